@@ -4,7 +4,7 @@
 #   deploy/kubernetes.sh [--namespace NAME] [--kube-context NAME] [--release NAME] ARGUMENTS OF HELM...
 #   deploy/kubernetes.sh --namespace video --values my-values.yaml
 #
-# It runs `helm upgrade --install` with the chart in deploy/chart. The first time, it founds the cluster and stores
+# It runs `helm upgrade --install` with the chart in deploy/chart. The first time, it bootstraps the cluster and stores
 # the join token in a Secret. With this token, pods with an empty disk join, also years later. Without it they
 # wait, so lost disks never found a second cluster. Then it waits until all voters are ready.
 set -euo pipefail
@@ -16,7 +16,7 @@ kubectl=(kubectl ${HELM_NAMESPACE:+--namespace "$HELM_NAMESPACE"} ${HELM_KUBECON
 helm=(helm)
 arguments=()
 is_dry_run=
-say() { echo "kubernetes: $*" >&2; }
+log_step() { echo "kubernetes: $*" >&2; }
 if [ -n "${HELM_KUBEAPISERVER:-}" ]; then set -- --kube-apiserver; fi
 while [ $# -gt 0 ]; do
     case $1 in
@@ -30,7 +30,7 @@ while [ $# -gt 0 ]; do
             shift
             ;;
         --kube-*)
-            say "${1%%=*} would reach only Helm, not kubectl. Use a kubeconfig file instead"
+            log_step "${1%%=*} would reach only Helm, not kubectl. Use a kubeconfig file instead"
             exit 2
             ;;
         --dry-run | --dry-run=client | --dry-run=server)
@@ -69,13 +69,13 @@ runs() {
         "jsonpath={.status.${list}[?(@.name=='$2')].state.running.startedAt}")" ]
 }
 
-# within_10_minutes POD COMMAND...: repeats a question about this pod until it succeeds.
+# within_10_minutes POD COMMAND...: repeats a request about this pod until it succeeds.
 within_10_minutes() {
     local tries=300
     until "${@:2}"; do
         tries=$((tries - 1))
         if [ "$tries" -eq 0 ]; then
-            say "$1 failed to start. For the reason, run: ${kubectl[*]} describe pod $1"
+            log_step "$1 failed to start. For the reason, run: ${kubectl[*]} describe pod $1"
             exit 1
         fi
         sleep 2
@@ -102,7 +102,7 @@ has_data() {
 # store TOKEN
 store() {
     if [[ $1 != YINJOIN-* ]]; then
-        say "the pod printed no join token. Run this command again"
+        log_step "the pod printed no join token. Run this command again"
         exit 1
     fi
     "${kubectl[@]}" create secret generic "$name-join" --from-file=token=/dev/stdin <<<"$1"
@@ -113,28 +113,28 @@ store() {
 
 secret=$("${kubectl[@]}" get secret "$name-join" --ignore-not-found --output name)
 if [ -z "$secret" ]; then
-    say "there is no join token yet: waiting for the pods (at most 10 minutes each)"
+    log_step "there is no join token yet: waiting for the pods (at most 10 minutes each)"
     if has_data "$first"; then
         # An earlier run was interrupted, or the Secret was deleted.
         within_10_minutes "$first" runs "$first" yin
         made=$(in_pod "$first" yin yin token "${token[@]}")
     else
-        # Other pods with data belong to a cluster that exists. So each one has to answer.
+        # Other pods with data belong to a cluster that exists. So each one has to respond.
         voters=$("${kubectl[@]}" get "statefulset/$name" --output 'jsonpath={.spec.replicas}')
         for ((number = 1; number < voters; number++)); do
             if has_data "$name-$number"; then
-                say "$first has no data, but $name-$number has: this cluster exists. Let $first join it again:"
-                say "    ${kubectl[*]} exec $name-$number -c yin -- yin token ${token[*]} |"
-                say "        ${kubectl[*]} create secret generic $name-join --from-file=token=/dev/stdin"
+                log_step "$first has no data, but $name-$number has: this cluster exists. Let $first join it again:"
+                log_step "    ${kubectl[*]} exec $name-$number -c yin -- yin token ${token[*]} |"
+                log_step "        ${kubectl[*]} create secret generic $name-join --from-file=token=/dev/stdin"
                 exit 1
             fi
         done
-        say "founding the cluster"
+        log_step "founding the cluster"
         # shellcheck disable=SC2016  # the pod's shell reads the variables
         made=$(in_pod "$first" place bash -c 'exec yin init --data "$YIN_DATA" --zone "$YIN_ZONE" "$@"' - "${token[@]}")
     fi
     store "$made"
 fi
 
-say "waiting until all voters are ready"
+log_step "waiting until all voters are ready"
 "${kubectl[@]}" rollout status "statefulset/$name" --timeout 1h

@@ -13,15 +13,15 @@ source "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 kind=${1:-${YIN_ROCKSDB:-}}
 version=${YIN_ROCKSDB_VERSION#*+}
 
-say() { echo "rocksdb: $*"; }
+log_step() { echo "rocksdb: $*"; }
 
 if [ "${ROCKSDB_LIB_DIR%/*}" != "$YIN_ROCKSDB_HOME" ]; then
     if compgen -G "$ROCKSDB_LIB_DIR/librocksdb.*" >/dev/null; then
-        say "using the library in $ROCKSDB_LIB_DIR"
+        log_step "using the library in $ROCKSDB_LIB_DIR"
         exit 0
     fi
-    say "ROCKSDB_LIB_DIR names $ROCKSDB_LIB_DIR, which has no librocksdb.a or librocksdb.so:" >&2
-    say "put version $version there, or unset ROCKSDB_LIB_DIR" >&2
+    log_step "ROCKSDB_LIB_DIR names $ROCKSDB_LIB_DIR, which has no librocksdb.a or librocksdb.so:" >&2
+    log_step "put version $version there, or unset ROCKSDB_LIB_DIR" >&2
     exit 1
 fi
 
@@ -45,24 +45,24 @@ fetch_shared() {
     local name sum
     read -r name sum < <(published) || true
     if [ -z "$name" ]; then
-        say "no published library is known for this platform ($version, $(uname -m))"
+        log_step "no published library is known for this platform ($version, $(uname -m))"
         return 1
     fi
     if ! command -v mvn >/dev/null && ! "$YIN_ROOT/deploy/install-deps.sh" --maven; then
-        say "Maven, which fetches the published library, is not installed"
+        log_step "Maven, which fetches the published library, is not installed"
         return 1
     fi
-    say "fetching the library that the RocksDB team publishes ($version, 32 MB, about 15 s)"
+    log_step "fetching the library that the RocksDB team publishes ($version, 32 MB, about 15 s)"
     # In a separate folder, because the plugin leaves a marker file in the current one.
     if ! cd "$work" || ! timeout 180 mvn --batch-mode --quiet -Dmaven.repo.local="$work/maven" \
         org.apache.maven.plugins:maven-dependency-plugin:3.8.1:unpack \
         -Dartifact="org.rocksdb:rocksdbjni:$version:jar:linux64" \
         -Dmdep.unpack.includes="$name" -DoutputDirectory="$work/fetched"; then
-        say "Maven could not download the library"
+        log_step "Maven could not download the library"
         return 1
     fi
     if ! echo "$sum  $work/fetched/$name" | sha256sum --check --status; then
-        say "the downloaded library has the wrong checksum"
+        log_step "the downloaded library has the wrong checksum"
         return 1
     fi
     fetched=$work/fetched/$name
@@ -81,7 +81,7 @@ install_shared() {
     cc -shared -nostdlib -Wl,-soname,"$library" "$work/names.s" -o "$work/librocksdb.so"
     # Moved last, because this file means that everything is complete.
     mv "$work/librocksdb.so" "$shared/librocksdb.so"
-    say "$version is in $shared"
+    log_step "$version is in $shared"
 }
 
 # crate NAME: prints the folder with the sources of a locked package.
@@ -101,7 +101,7 @@ compile_static() {
     FLAGS="$(compiler_flags) -I$sources/rocksdb -I$sources/rocksdb/include -I$sources"
     FLAGS+=" -I$(crate lz4-sys)/liblz4/lib -I$(crate zstd-sys)/zstd/lib"
     export FLAGS sources work
-    say "compiling $version in $GROUPS_OF_FILES parts: about 5 minutes on two cores"
+    log_step "compiling $version in $GROUPS_OF_FILES parts: about 5 minutes on two cores"
     (cd "$sources/rocksdb" && grep -v '^util/build_version.cc$' "$sources/rocksdb_lib_sources.txt" |
         sort | xargs stat --format '%s %n') |
         awk -v groups="$GROUPS_OF_FILES" -v work="$work" '
@@ -119,13 +119,13 @@ compile_static() {
     # shellcheck disable=SC2016  # the inner shell expands it
     find "$work" -maxdepth 1 -name '*.cc' -print0 | sort -z |
         xargs -0 -n 1 -P "$(nproc)" bash -c 'compile_part "$1"' compile |
-        while read -r part; do say "$part, $((SECONDS - began)) s"; done
+        while read -r part; do log_step "$part, $((SECONDS - began)) s"; done
     mkdir -p "$static"
     ar crs "$static/.librocksdb.new" "$objects"/*.o
     # Renamed last, so that an incomplete archive is never used.
     mv "$static/.librocksdb.new" "$static/librocksdb.a"
     rm -r "$objects"
-    say "$version is in $static, compiled in $((SECONDS - began)) s"
+    log_step "$version is in $static, compiled in $((SECONDS - began)) s"
 }
 
 # The same flags as in the crate's own build script for Linux.
@@ -179,7 +179,7 @@ case $kind in
         fi
         ;;
     *)
-        say "invalid argument '$kind': expected 'shared' or 'static'" >&2
+        log_step "invalid argument '$kind': expected 'shared' or 'static'" >&2
         exit 2
         ;;
 esac

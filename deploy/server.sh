@@ -2,7 +2,7 @@
 # Installs a node as a systemd service on this machine, and upgrades it. Run it as root.
 #
 #   deploy/server.sh YIN                                    upgrades the node to this binary (make release)
-#   deploy/server.sh YIN --found                            first start of the first machine: founds a cluster
+#   deploy/server.sh YIN --found                            first start of the first machine: bootstraps a cluster
 #   YIN_TOKEN=TOKEN deploy/server.sh YIN --join HOST:PORT   first start of each other machine
 #
 # The first start needs /etc/yin/yin.toml and the files access-key and secret-key in /etc/yin/credentials. Without
@@ -13,9 +13,9 @@ deploy=$(dirname "${BASH_SOURCE[0]}")
 data=/var/lib/yin
 # Exists while the installed build was never ready.
 untried=/usr/local/bin/yin.untried
-say() { echo "server: $*" >&2; }
+log_step() { echo "server: $*" >&2; }
 fail() {
-    say "$*"
+    log_step "$*"
     exit 1
 }
 
@@ -27,7 +27,7 @@ version=$("$binary" --version)
 # ready: waits until the node can serve clients. A node that copies much data may take hours.
 ready() {
     local process
-    say "waiting until the node is ready. Its log: journalctl -u yin -f"
+    log_step "waiting until the node is ready. Its log: journalctl -u yin -f"
     process=$(systemctl show --property=MainPID --value yin)
     until yin status --ready --data "$data" >/dev/null 2>&1; do
         # systemd starts a node that fails again and again, so the unit itself never stays failed.
@@ -38,16 +38,16 @@ ready() {
         sleep 1
     done
     rm -f "$untried"
-    say "ready: $version"
+    log_step "ready: $version"
 }
 
 # install_ffmpeg: a node works without ffmpeg, so a failure does not stop the installation.
 install_ffmpeg() {
     local apt=(env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 -q)
     ! command -v ffmpeg >/dev/null || return 0
-    say "installing ffmpeg"
+    log_step "installing ffmpeg"
     if ! { "${apt[@]}" update && "${apt[@]}" install -y --no-install-recommends ffmpeg; } >&2; then
-        say "ffmpeg could not be installed, so this node will not transcode. Install it, and restart the node"
+        log_step "ffmpeg could not be installed, so this node will not transcode. Install it, and restart the node"
     fi
 }
 
@@ -65,7 +65,7 @@ if [ $# -eq 1 ]; then
     unit=/etc/systemd/system/yin.service
     if [ -e "$unit" ] && ! cmp -s "$deploy/yin.service" "$unit"; then
         cp -p "$unit" "$unit.old"
-        say "replaced the unit. If you had changed it, move your changes from $unit.old to $unit.d/own.conf"
+        log_step "replaced the unit. If you had changed it, move your changes from $unit.old to $unit.d/own.conf"
     fi
     install -m 0644 "$deploy/yin.service" "$unit"
     systemctl daemon-reload
@@ -93,7 +93,7 @@ install -m 0644 "$deploy/yin.service" /etc/systemd/system/yin.service
 install -d -o yin -g yin -m 0700 "$data"
 case $2 in
     --found)
-        say "this token admits 20 more machines within a day of the first start:"
+        log_step "this token admits 20 more machines within a day of the first start:"
         runuser -u yin -- yin init --data "$data" --uses 20 --ttl-hours 24
         ;;
     --join)

@@ -138,7 +138,7 @@ impl Edge {
                 is_by_client: true,
             });
         }
-        // The next answer already considers it.
+        // The next response already considers it.
         self.0.hints.lock().reconsider(client, Instant::now());
     }
 
@@ -164,7 +164,7 @@ impl Edge {
         estimate::estimates(&self.nodes(), &own, &neighbours)
     }
 
-    /// Returns the node that is clearly nearer to a client than this one, `me`. It is seldom computed anew.
+    /// Returns the node that is clearly nearer to a client than this one, `me`. It is seldom computed again.
     /// `own` returns the address at which the client reached this node. It decides which others the client
     /// can use.
     pub(crate) fn nearer_node(

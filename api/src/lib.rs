@@ -14,7 +14,7 @@ mod mail;
 pub mod metric_table;
 mod options;
 pub mod push;
-pub mod seam;
+pub mod runtime;
 mod server;
 mod service;
 pub mod traces;
@@ -29,7 +29,7 @@ pub use crate::delivery::cache::{CacheOptions, CacheStats, MediaCache};
 pub use crate::delivery::keeper::CacheKeeper;
 pub use crate::http::error::Code;
 pub use crate::http::recent_requests::{MinuteCount, RecentRequests};
-pub use crate::limits::refusals::{Refusals, RefusedClient};
+pub use crate::limits::rejections::{RejectedClient, Rejections};
 pub use crate::mail::{MailOptions, MailTls, Mailer};
 pub use crate::options::{
     InvalidSetting, Options, PasswordOptions, Rate, RateLimits, UploadOptions, WordAction,

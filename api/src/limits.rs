@@ -4,6 +4,6 @@ pub(crate) mod fair_share;
 pub(crate) mod overload;
 pub(crate) mod queue;
 pub(crate) mod rate_limit;
-pub(crate) mod refusals;
+pub(crate) mod rejections;
 pub(crate) mod scheduler;
 pub(crate) mod slow_limit;

@@ -16,7 +16,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::http::address::subnet;
 use crate::http::error::{ApiError, Code};
-use crate::limits::refusals::MAILS;
+use crate::limits::rejections::MAILS;
 use crate::limits::slow_limit::SlowLimit;
 use crate::options::InvalidSetting;
 
@@ -58,7 +58,7 @@ pub enum MailTls {
 
 /// The purpose of a mailed code.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Letter {
+pub(crate) enum MailKind {
     VerifyEmail,
     ResetPassword,
 }
@@ -84,9 +84,9 @@ impl Mailer {
         password: Option<String>,
         public_url: Option<&str>,
     ) -> Result<Option<Self>, InvalidSetting> {
-        let invalid = |name, why: &str| InvalidSetting {
+        let invalid = |name, reason: &str| InvalidSetting {
             name,
-            why: why.to_owned(),
+            reason: reason.to_owned(),
         };
         let Some(host) = &options.host else {
             return match options.from.is_some() || options.user.is_some() {
@@ -122,8 +122,8 @@ impl Mailer {
             }
             (None, None) => {}
             _ => {
-                let why = "give both a user and a password (`mail.password_file` or YIN_MAIL_PASSWORD), or neither";
-                return Err(invalid("user", why));
+                let reason = "give both a user and a password (`mail.password_file` or YIN_MAIL_PASSWORD), or neither";
+                return Err(invalid("user", reason));
             }
         }
         Ok(Some(Self {
@@ -147,7 +147,7 @@ impl Mailer {
     /// The connection is tested so that an outage or a wrong setting uses up none of an account's codes.
     ///
     /// # Errors
-    /// [`Code::TooOften`] or [`Code::MailFailed`].
+    /// [`Code::RateLimited`] or [`Code::MailFailed`].
     pub(crate) async fn admit_verification(
         &self,
         client: IpAddr,
@@ -161,23 +161,29 @@ impl Mailer {
                 Err(error) => Err(error.to_string()),
             }
         };
-        if !attempt(Letter::VerifyEmail, to, connecting).await {
+        if !attempt(MailKind::VerifyEmail, to, connecting).await {
             return Err(Code::MailFailed.into());
         }
         self.recipients.count(&mailbox(to))
     }
 
     /// Mails `code` for the account `name`, and returns whether the server accepted the mail.
-    pub(crate) async fn send(&self, letter: Letter, to: Address, name: &str, code: &str) -> bool {
-        let (subject, purpose, lifetime) = match letter {
-            Letter::VerifyEmail => (
+    pub(crate) async fn send(
+        &self,
+        character: MailKind,
+        to: Address,
+        name: &str,
+        code: &str,
+    ) -> bool {
+        let (subject, purpose, lifetime) = match character {
+            MailKind::VerifyEmail => (
                 "Confirm your email address",
                 "confirm this address",
                 "24 hours",
             ),
-            Letter::ResetPassword => ("Reset your password", "choose a new password", "one hour"),
+            MailKind::ResetPassword => ("Reset your password", "choose a new password", "one hour"),
         };
-        let link = link(&self.public_url, letter, name, code);
+        let link = link(&self.public_url, character, name, code);
         let text = format!(
             "Open this link to {purpose} for your account at {site}:\n\n{link}\n\nOr enter this code in the \
              app: {code}\n\nIt is valid for {lifetime}. If you did not request it, ignore this mail.\n",
@@ -199,7 +205,7 @@ impl Mailer {
             let sent = self.transport.send(message).await;
             sent.map(drop).map_err(|error| error.to_string())
         };
-        let is_sent = attempt(letter, &to, sending).await;
+        let is_sent = attempt(character, &to, sending).await;
         if is_sent {
             metrics::counter!("yin_mails_total", "result" => "sent").increment(1);
         }
@@ -210,7 +216,7 @@ impl Mailer {
 /// Runs an exchange with the server within the time limit, and returns whether it succeeded. Logs and counts a
 /// failure.
 async fn attempt(
-    letter: Letter,
+    character: MailKind,
     to: &Address,
     exchange: impl Future<Output = Result<(), String>>,
 ) -> bool {
@@ -220,7 +226,7 @@ async fn attempt(
     };
     metrics::counter!("yin_mails_total", "result" => "failed").increment(1);
     let error = explain(&error, to);
-    tracing::error!(error, ?letter, "a mail could not be sent");
+    tracing::error!(error, ?character, "a mail could not be sent");
     false
 }
 
@@ -247,10 +253,10 @@ fn mailbox(address: &Address) -> String {
 
 /// Returns the web app's URL for entering a code. The code is in the fragment, which browsers send to
 /// no server.
-pub(crate) fn link(public_url: &str, letter: Letter, name: &str, code: &str) -> String {
-    let page = match letter {
-        Letter::VerifyEmail => "verify-email",
-        Letter::ResetPassword => "reset-password",
+pub(crate) fn link(public_url: &str, character: MailKind, name: &str, code: &str) -> String {
+    let page = match character {
+        MailKind::VerifyEmail => "verify-email",
+        MailKind::ResetPassword => "reset-password",
     };
     let name = percent_encoding::utf8_percent_encode(name, percent_encoding::NON_ALPHANUMERIC);
     format!(
@@ -310,7 +316,10 @@ mod tests {
             let to = format!("An.na+{client}@X.org");
             assert_eq!(admit(&mailer, client, &to).await, Ok(()));
         }
-        assert_eq!(admit(&mailer, 99, "anna@x.org").await, Err(Code::TooOften));
+        assert_eq!(
+            admit(&mailer, 99, "anna@x.org").await,
+            Err(Code::RateLimited)
+        );
         assert_eq!(admit(&mailer, 99, "berta@x.org").await, Ok(()));
     }
 
@@ -320,7 +329,10 @@ mod tests {
         for number in 0..PER_CLIENT.0 {
             assert_eq!(admit(&mailer, 1, &format!("{number}@x.org")).await, Ok(()));
         }
-        assert_eq!(admit(&mailer, 1, "anna@x.org").await, Err(Code::TooOften));
+        assert_eq!(
+            admit(&mailer, 1, "anna@x.org").await,
+            Err(Code::RateLimited)
+        );
         assert_eq!(admit(&mailer, 2, "anna@x.org").await, Ok(()));
     }
 

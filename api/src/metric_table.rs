@@ -6,7 +6,7 @@ use crate::http::error::Code;
 use crate::http::route::{Route, RouteClass, method_label};
 use crate::limits::queue::{LISTS, PASSWORDS, QUEUES, UPLOADS};
 use crate::limits::rate_limit::LimitScope;
-use crate::limits::refusals::{
+use crate::limits::rejections::{
     BODIES, CONNECTIONS, MAILS, OVERLOAD, REQUESTS_MAX, STREAMS, WRONG_PASSWORDS,
 };
 use crate::server::routes;

@@ -178,7 +178,8 @@ pub enum WordAction {
     /// It is stored with a `*` for each character of the word.
     Mask,
     /// It is rejected, and the error names the word.
-    Refuse,
+    #[serde(alias = "refuse")]
+    Reject,
 }
 
 impl Default for Options {
@@ -271,8 +272,8 @@ impl Default for WordOptions {
         Self {
             list: None,
             file: None,
-            names: WordAction::Refuse,
-            titles: WordAction::Refuse,
+            names: WordAction::Reject,
+            titles: WordAction::Reject,
             comments: WordAction::Mask,
             messages: WordAction::Mask,
         }
@@ -281,10 +282,10 @@ impl Default for WordOptions {
 
 /// An invalid setting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("setting `api.{name}`: {why}")]
+#[error("setting `api.{name}`: {reason}")]
 pub struct InvalidSetting {
     pub name: &'static str,
-    pub why: String,
+    pub reason: String,
 }
 
 impl Options {
@@ -322,19 +323,19 @@ mod tests {
 
     #[test]
     fn nonsense_is_named() {
-        let refused = |text: &str| {
+        let rejected = |text: &str| {
             serde_json::from_str::<Options>(text)
                 .map_err(|error| error.to_string())
                 .and_then(|options| options.check().map_err(|error| error.to_string()))
                 .unwrap_err()
         };
-        assert!(refused(r#"{"time_zone":"Mars/Olympus"}"#).contains("api.time_zone"));
-        assert!(refused(r#"{"public_url":"yin.example"}"#).contains("api.public_url"));
-        assert!(refused(r#"{"trusted_proxies":["10.0.0.0/33"]}"#).contains("trusted_proxies"));
-        assert!(refused(r#"{"push_trusted_origins":["http://a/"]}"#).contains("not an origin"));
-        assert!(refused(r#"{"requests_max":0}"#).contains("api.requests_max"));
-        assert!(refused(r#"{"password":{"memory_kib":1}}"#).contains("api.password"));
-        assert!(refused(r#"{"colour":"red"}"#).contains("colour"));
+        assert!(rejected(r#"{"time_zone":"Mars/Olympus"}"#).contains("api.time_zone"));
+        assert!(rejected(r#"{"public_url":"yin.example"}"#).contains("api.public_url"));
+        assert!(rejected(r#"{"trusted_proxies":["10.0.0.0/33"]}"#).contains("trusted_proxies"));
+        assert!(rejected(r#"{"push_trusted_origins":["http://a/"]}"#).contains("not an origin"));
+        assert!(rejected(r#"{"requests_max":0}"#).contains("api.requests_max"));
+        assert!(rejected(r#"{"password":{"memory_kib":1}}"#).contains("api.password"));
+        assert!(rejected(r#"{"colour":"red"}"#).contains("colour"));
         for wrong in [
             "/douyin/feed",
             "/douyin/feed=1",
@@ -343,7 +344,7 @@ mod tests {
         ] {
             let options = format!(r#"{{"limits":{{"per_route":"{wrong}"}}}}"#);
             assert!(
-                refused(&options).contains("api.limits.per_route"),
+                rejected(&options).contains("api.limits.per_route"),
                 "{wrong}"
             );
         }

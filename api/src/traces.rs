@@ -76,7 +76,7 @@ pub struct TimedStep {
 pub struct WrittenEntry {
     pub index: u64,
     /// How long the leader took to respond.
-    pub answered_after: Duration,
+    pub responded_after: Duration,
 }
 
 impl FinishedRequest {
@@ -110,7 +110,7 @@ impl Traces {
         let parent = headers.get(PARENT_HEADER);
         let parent = parent.and_then(|value| TraceParent::parse(value.as_bytes()));
         let is_marked = parent.is_some_and(|parent| parent.is_sampled);
-        let is_wanted = is_marked && (is_proxied || self.marked.has_room(Instant::now()));
+        let is_wanted = is_marked && (is_proxied || self.marked.has_capacity(Instant::now()));
         TraceOrigin {
             parent,
             is_sampled: is_wanted || (self.one_in > 0 && rand::random_ratio(1, self.one_in)),
@@ -205,7 +205,7 @@ impl Default for MarkedRequests {
 
 impl MarkedRequests {
     /// Counts one more, unless there were enough.
-    fn has_room(&self, now: Instant) -> bool {
+    fn has_capacity(&self, now: Instant) -> bool {
         let second = now.saturating_duration_since(self.since).as_secs();
         let count_one = |record: u64| {
             let count = if record >> 8 == second {
@@ -258,7 +258,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_parent_is_read_as_w3c_says() {
+    fn a_parent_is_read_as_w3c_specifies() {
         let parse = |text: &str| TraceParent::parse(text.as_bytes());
         let known = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
         let parent = parse(known).unwrap();
@@ -303,7 +303,7 @@ mod tests {
         let marked = MarkedRequests::default();
         let in_second = |second| {
             let now = marked.since + Duration::from_secs(second);
-            (0..20).filter(|_| marked.has_room(now)).count()
+            (0..20).filter(|_| marked.has_capacity(now)).count()
         };
         assert_eq!([0, 0, 1, 7].map(in_second), [10, 0, 10, 10]);
     }

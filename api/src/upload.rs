@@ -24,7 +24,7 @@ use crate::http::error::{ApiError, Code};
 use crate::limits::fair_share::{Pool, Share};
 use crate::limits::queue::{QueueTimer, UPLOADS};
 use crate::options::{InvalidSetting, UploadOptions};
-use crate::seam::Random;
+use crate::runtime::Random;
 
 /// The disk space that uploads may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ impl Uploads {
             parts,
             spool: Spool::open(spool).map_err(|error| InvalidSetting {
                 name: "spool",
-                why: format!("{}: {error}", spool.display()),
+                reason: format!("{}: {error}", spool.display()),
             })?,
             by_client: Pool::new(options.parallel_max as u64),
             by_user: Pool::new(options.parallel_max as u64),

@@ -43,7 +43,7 @@ use crate::http::route::RouteClass::{File, Login, Read, Upload, Write};
 use crate::http::route::{Row, Tag, row};
 use crate::limits::fair_share::Pool;
 use crate::limits::rate_limit::LimitKey;
-use crate::limits::refusals::REPORTS;
+use crate::limits::rejections::REPORTS;
 use crate::limits::slow_limit::SlowLimit;
 use crate::service::app::App;
 
@@ -58,7 +58,7 @@ pub(crate) struct V1State {
     streams: Pool<IpAddr>,
     push_key: OnceLock<String>,
     reporters: SlowLimit<LimitKey>,
-    census: moderation::LatestCensus,
+    site_counts: moderation::LatestCensus,
 }
 
 /// The route table: limit class, authentication and handler. Method and path come from the handler's
@@ -175,7 +175,7 @@ pub(crate) fn state(app: App) -> V1 {
         streams: Pool::new(event::STREAMS_MAX),
         push_key: OnceLock::new(),
         reporters: SlowLimit::new(REPORTS, report::RATE),
-        census: moderation::LatestCensus::default(),
+        site_counts: moderation::LatestCensus::default(),
     })
 }
 

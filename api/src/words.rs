@@ -153,7 +153,7 @@ impl WordFilter {
     /// Makes the filter for the words in the settings and in their file. This blocks the thread.
     ///
     /// # Errors
-    /// Says why the file cannot be used.
+    /// Reports why the file cannot be used.
     pub(crate) fn load(options: &WordOptions) -> Result<Self, String> {
         let text = options.file.as_deref().map(read).transpose()?;
         let text = text.unwrap_or_default();
@@ -182,12 +182,12 @@ impl WordFilter {
         let mut places = places.into_iter().peekable();
         let mut hidden_until = 0;
         let letters = text.char_indices();
-        let masked = letters.map(|(at, letter)| {
+        let masked = letters.map(|(at, character)| {
             while let Some(place) = places.next_if(|place| place.start <= at) {
                 hidden_until = hidden_until.max(place.end);
             }
-            let is_shown = letter.is_whitespace() || at >= hidden_until;
-            if is_shown { letter } else { '*' }
+            let is_shown = character.is_whitespace() || at >= hidden_until;
+            if is_shown { character } else { '*' }
         });
         Some(masked.collect())
     }
@@ -363,7 +363,7 @@ mod tests {
 
     /// Each row has a list, texts that it finds, and texts that pass. All are tried in NFC and in NFD.
     #[test]
-    fn accents_and_signs_tell_words_apart() {
+    fn accents_and_signs_distinguish_words() {
         let rows = [
             ("cặc,coño", "cặc,CẶC,c ặ c,COÑO,c̶o̶ñ̶o̶", "các,cac,cạc,cono"),
             ("cac,+các", "cac,cặc", "các,CÁC"),
@@ -469,8 +469,8 @@ mod tests {
         std::fs::write(file.path(), b"sp\xffam").unwrap();
         let folder = std::env::temp_dir();
         for wrong in ["/no/such/file", &path, folder.to_str().unwrap()] {
-            let why = check_file(wrong).unwrap_err();
-            assert!(why.contains(wrong), "{why}");
+            let reason = check_file(wrong).unwrap_err();
+            assert!(reason.contains(wrong), "{reason}");
         }
     }
 

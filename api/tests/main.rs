@@ -1,7 +1,7 @@
 //! Tests of the HTTP APIs. The replicas are real; disk, network and bucket are in memory.
 #![allow(
     clippy::unwrap_used,
-    reason = "a test that cannot go on has failed; helpers are not #[test] functions"
+    reason = "a test that cannot continue has failed; helpers are not #[test] functions"
 )]
 mod contract;
 mod support;

@@ -30,7 +30,7 @@ CHART = pathlib.Path(__file__).resolve().parent
 CLIP = CHART / "../../tests/fixtures/clip1.mp4"
 NAMESPACE = "video"
 KEYS = {"access-key": "test", "secret-key": "test-secret-key"}
-PATIENCE_S = 120
+TIMEOUT_S = 120
 # Balancers send requests to a deleted pod for this long. Source: ingress-nginx #3639.
 BALANCER_DELAY_S = 5
 # The client stops by itself after so many comments.
@@ -44,9 +44,9 @@ def require(is_right, what):
 
 def until(what, found):
     """Waits until `found()` returns something true, and returns it."""
-    end = time.monotonic() + PATIENCE_S
+    end = time.monotonic() + TIMEOUT_S
     while not (result := found()):
-        require(time.monotonic() < end, f"timed out after {PATIENCE_S} s waiting for {what}")
+        require(time.monotonic() < end, f"timed out after {TIMEOUT_S} s waiting for {what}")
         time.sleep(0.1)
     return result
 
@@ -56,12 +56,12 @@ def call(url, path, method="GET", **parameters):
     request = urllib.request.Request(f"{url}/douyin/{path}/?{urllib.parse.urlencode(parameters)}", method=method)
     try:
         with HTTP.open(request, timeout=10) as response:
-            answer = json.load(response)
+            response = json.load(response)
     except http.client.HTTPException as error:
         raise OSError(repr(error)) from error
-    if answer["status_code"] != 0:
-        raise OSError(answer)
-    return answer
+    if response["status_code"] != 0:
+        raise OSError(response)
+    return response
 
 
 class Release:
@@ -103,10 +103,10 @@ class Release:
         return [pod.url for pod in pods if pod.deleted_at is None or pod.deleted_at > since]
 
     def statuses(self):
-        asked = [pod.execute("yin", "status", "--output", "json") for pod in self.pods.values()]
-        # 3: it was answered, with a warning.
-        require(all(done.returncode in [0, 3] for done in asked), [done.stderr for done in asked])
-        return [json.loads(done.stdout) for done in asked]
+        requested = [pod.execute("yin", "status", "--output", "json") for pod in self.pods.values()]
+        # 3: it was served, with a warning.
+        require(all(done.returncode in [0, 3] for done in requested), [done.stderr for done in requested])
+        return [json.loads(done.stdout) for done in requested]
 
     def have_all_votes(self):
         statuses = self.statuses()
@@ -122,8 +122,8 @@ class Client:
         url = release.endpoints()[0]
         self.token = call(url, "user/register", "POST", username="anna", password="secret-1")["token"]
         form = ["--form", f"token={self.token}", "--form", "title=first", "--form", f"data=@{CLIP}"]
-        answer = subprocess.check_output(["curl", "--silent", "--noproxy", "*", *form, f"{url}/douyin/publish/action/"])
-        require(json.loads(answer)["status_code"] == 0, f"the upload was refused: {answer}")
+        response = subprocess.check_output(["curl", "--silent", "--noproxy", "*", *form, f"{url}/douyin/publish/action/"])
+        require(json.loads(response)["status_code"] == 0, f"the upload was refused: {response}")
         self.video = call(url, "feed", token=self.token)["video_list"][0]["id"]
         self.acknowledged, self.failures = [], []
         threading.Thread(target=self.run, daemon=True).start()

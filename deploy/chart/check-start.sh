@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks when deploy/kubernetes.sh founds a cluster, with stand-ins for kubectl, helm and yin: only once, and never
+# Checks when deploy/kubernetes.sh bootstraps a cluster, with stand-ins for kubectl, helm and yin: only once, and never
 # beside pods that have data. tests/scripts/chart-check.sh runs it.
 # shellcheck disable=SC2016  # texts are evaluated later
 set -euo pipefail

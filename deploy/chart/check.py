@@ -22,7 +22,7 @@ EXAMPLES = sorted((CHART / "examples").glob("*.yaml"))
 # The oldest version that the chart allows, and the newest known one.
 VERSIONS = ["1.27", kubernetes_validate.latest_version()]
 
-# Kubernetes refuses an upgrade that changes these fields of a StatefulSet. They are those of the first version, for
+# Kubernetes rejects an upgrade that changes these fields of a StatefulSet. They are those of the first version, for
 # the release "yin" and examples/small.yaml. Do not change them.
 FIXED_FIELDS = {
     "selector": {
@@ -87,7 +87,7 @@ BREAKS = {
 }
 
 
-class Refused(Exception):
+class Rejected(Exception):
     """Helm or a check refuses the chart."""
 
 
@@ -100,7 +100,7 @@ class Helm:
     def run(self, *arguments):
         done = subprocess.run([self.program, *map(str, arguments)], capture_output=True, text=True, check=False)
         if done.returncode != 0:
-            raise Refused(done.stdout + done.stderr)
+            raise Rejected(done.stdout + done.stderr)
         return done.stdout
 
     def lint(self, chart, values):
@@ -112,12 +112,12 @@ class Helm:
         try:
             return [found for found in yaml.safe_load_all(text) if found]
         except yaml.YAMLError as error:
-            raise Refused(str(error)) from error
+            raise Rejected(str(error)) from error
 
 
 def require(is_right, what):
     if not is_right:
-        raise Refused(what)
+        raise Rejected(what)
 
 
 ACCEPTED = set()
@@ -136,7 +136,7 @@ def check_schemas(objects):
             for version in VERSIONS if found["kind"] != "ServiceMonitor" else []:
                 kubernetes_validate.validate(found, version, strict=True)
         except (jsonschema.ValidationError, kubernetes_validate.ValidationError) as error:
-            raise Refused(f"{name}: {error}") from error
+            raise Rejected(f"{name}: {error}") from error
         ACCEPTED.add(text)
 
 
@@ -236,15 +236,15 @@ def check_breaks(helm, folder):
     require(templates == set(BREAKS), f"BREAKS in check.py needs exactly {sorted(templates)}")
     for name, (text, broken) in BREAKS.items():
         chart = broken_chart(folder, f"templates/{name}", text, broken)
-        why = None
+        reason = None
         for values in EXAMPLES:
             try:
                 check(helm.render(chart, values))
-            except Refused as error:
-                why = str(error).strip().splitlines()[0]
+            except Rejected as error:
+                reason = str(error).strip().splitlines()[0]
                 break
-        require(why, f"a broken {name} was accepted, so the checks of it mean nothing")
-        print(f"  broken {name}: refused ({why[:90]})")
+        require(reason, f"a broken {name} was accepted, so the checks of it mean nothing")
+        print(f"  broken {name}: refused ({reason[:90]})")
 
 
 def check_rules_can_fail(objects):
@@ -268,14 +268,14 @@ def check_rules_can_fail(objects):
     def drop_volume(found):
         voters(found)["template"]["spec"]["volumes"].pop()
 
-    for damage in (rename_label, scale_voters, rename_port, drop_service, drop_volume):
-        damaged = copy.deepcopy(objects)
-        damage(damaged)
+    for corrupt in (rename_label, scale_voters, rename_port, drop_service, drop_volume):
+        corrupted = copy.deepcopy(objects)
+        corrupt(corrupted)
         try:
-            check_rules(damaged)
-        except Refused:
+            check_rules(corrupted)
+        except Rejected:
             continue
-        raise Refused(f"the check accepted {damage.__name__}")
+        raise Rejected(f"the check accepted {corrupt.__name__}")
 
 
 def main(program):
@@ -309,5 +309,5 @@ def main(program):
 if __name__ == "__main__":
     try:
         main(sys.argv[1])
-    except Refused as refused:
+    except Rejected as refused:
         sys.exit(f"chart: {refused}")

@@ -46,7 +46,7 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 4m
         exp_samples: [{ labels: '{alertname="YinQuorumLost"}', value: 1 }]
-  - name: YinNoFailureLeft
+  - name: YinNoFaultTolerance
     interval: 1m
     input_series:
       - { series: 'yin_raft_voters{job="yin",instance="n1"}', values: '3x12' }
@@ -55,7 +55,7 @@ tests:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 4m }
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 10m
-        exp_samples: [{ labels: '{alertname="YinNoFailureLeft"}', value: 1 }]
+        exp_samples: [{ labels: '{alertname="YinNoFaultTolerance"}', value: 1 }]
   - name: YinNoLeader
     interval: 1m
     input_series:
@@ -150,7 +150,7 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 3h
         exp_samples: [{ labels: '{alertname="YinDiskFillsUp"}', value: 1 }]
-  - name: YinFilesRunOut
+  - name: YinFileDescriptorsLow
     interval: 1m
     input_series:
       - { series: 'process_max_fds{job="yin",instance="n1"}', values: '1000x20' }
@@ -159,7 +159,7 @@ tests:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 5m }
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 15m
-        exp_samples: [{ labels: '{alertname="YinFilesRunOut"}', value: 1 }]
+        exp_samples: [{ labels: '{alertname="YinFileDescriptorsLow"}', value: 1 }]
   - name: YinNotReady
     interval: 1m
     input_series:
@@ -231,7 +231,7 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 2h
         exp_samples: [{ labels: '{alertname="YinCertificateNotRenewed"}', value: 1 }]
-  - name: YinHttpsCertificateEnds
+  - name: YinHttpsCertificateExpiring
     # Time begins at 0 here: n1 has 9 of 90 days left, and n2 has 3 of 6, which is normal.
     interval: 1m
     input_series:
@@ -244,7 +244,7 @@ tests:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 30m }
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 2h
-        exp_samples: [{ labels: '{alertname="YinHttpsCertificateEnds"}', value: 2 }]
+        exp_samples: [{ labels: '{alertname="YinHttpsCertificateExpiring"}', value: 2 }]
   - name: YinRequestsFail
     interval: 1m
     input_series:
@@ -267,15 +267,15 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="YinRequestsSlow"}', value: 1 }]
-  - name: YinWritesRefused
+  - name: YinWritesRejected
     interval: 1m
     input_series:
-      - { series: 'yin_raft_writes_refused_total{job="yin",instance="n1",why="disk"}', values: '0 0 0+1x12' }
+      - { series: 'yin_raft_writes_rejected_total{job="yin",instance="n1",reason="disk"}', values: '0 0 0+1x12' }
     promql_expr_test:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 4m }
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 10m
-        exp_samples: [{ labels: '{alertname="YinWritesRefused"}', value: 1 }]
+        exp_samples: [{ labels: '{alertname="YinWritesRejected"}', value: 1 }]
   - name: YinPanics
     interval: 1m
     input_series:

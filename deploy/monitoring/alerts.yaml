@@ -42,7 +42,7 @@ groups:
           summary: "The cluster has no quorum: writes are blocked"
           description: "Restart the other voters. If most of them are permanently lost, see docs/guides/disaster-recovery.md."
 
-      - alert: YinNoFailureLeft
+      - alert: YinNoFaultTolerance
         expr: |
           max by (job) (yin_cluster_voters_alive - floor(yin_raft_voters / 2)) == 1
           and max by (job) (yin_raft_voters - yin_cluster_voters_alive) > 0
@@ -134,7 +134,7 @@ groups:
           summary: "The disk of {{ $labels.instance }} will be full within a day"
           description: "Add disk space before the node starts rejecting writes."
 
-      - alert: YinFilesRunOut
+      - alert: YinFileDescriptorsLow
         expr: process_open_fds{job="yin"} / process_max_fds{job="yin"} > 0.8
         for: 10m
         labels: { severity: warning }
@@ -200,7 +200,7 @@ groups:
 
       # Only nodes with HTTPS have this metric. The threshold is a quarter of the lifetime, and at most 10 days.
       # Older builds do not report the lifetime.
-      - alert: YinHttpsCertificateEnds
+      - alert: YinHttpsCertificateExpiring
         expr: yin_https_certificate_expires_seconds - time() < (clamp_max(yin_https_certificate_lifetime_seconds / 4, 864000) or yin_https_certificate_expires_seconds * 0 + 864000)
         for: 1h
         labels: { severity: warning }
@@ -233,12 +233,12 @@ groups:
           summary: "The p99 request latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
           description: "Check sync latency, queues and CPU usage on the dashboard `yin: node`."
 
-      - alert: YinWritesRefused
-        expr: sum by (job, instance, why) (increase(yin_raft_writes_refused_total[5m])) > 0
+      - alert: YinWritesRejected
+        expr: sum by (job, instance, reason) (increase(yin_raft_writes_rejected_total[5m])) > 0
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} rejects writes ({{ $labels.why }})"
+          summary: "{{ $labels.instance }} rejects writes ({{ $labels.reason }})"
           description: "disk: free up disk space on this node. places (the concurrency limit) or queue: the cluster is overloaded with writes."
 
       - alert: YinPanics
@@ -257,7 +257,7 @@ groups:
           description: "`yin status` on that machine says whether the S3 server is down, or which setting to change."
 
       - alert: YinBucketFails
-        expr: sum by (job, instance, operation) (increase(yin_blob_requests_total{outcome=~"failed|not_asked"}[10m])) > 10
+        expr: sum by (job, instance, operation) (increase(yin_blob_requests_total{outcome=~"failed|not_sent"}[10m])) > 10
         for: 5m
         labels: { severity: warning }
         annotations:

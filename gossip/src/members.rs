@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_told_is_read() {
+    fn what_is_reported_is_read() {
         assert_eq!(read(&report().keys()), report());
         assert_eq!(read(&[]), NodeReport::default());
     }

@@ -132,7 +132,9 @@ impl GossipTask {
             match end {
                 EndReason::Stopped => return,
                 EndReason::Broken(_) if self.transport.is_closed() => return,
-                EndReason::Broken(why) => tracing::error!(why, "gossip failed; restarting it"),
+                EndReason::Broken(reason) => {
+                    tracing::error!(reason, "gossip failed; restarting it")
+                }
             }
             // The other nodes already know the versions of this generation.
             self.options.generation += 1;

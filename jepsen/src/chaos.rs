@@ -1,7 +1,7 @@
 //! `jepsen chaos`: starts a cluster, injects faults under load on a seeded schedule, heals it, reads
 //! everything back, and checks the histories.
 mod converge;
-mod judgement;
+mod evaluation;
 mod watch;
 
 use std::path::PathBuf;
@@ -10,26 +10,26 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use harness::wait;
-use tokio::sync::watch as tell;
+use tokio::sync::watch as report;
 use tokio::task::JoinSet;
 
-use crate::evidence::{Begun, Evidence, Phase};
-use crate::nemesis::atlas::Atlas;
-use crate::nemesis::journal::{Journal, Trouble};
-use crate::nemesis::runner::{RECOVER_WITHIN, Runner};
-use crate::nemesis::{self, Nemesis, Scene};
+use crate::evidence::{Evidence, Phase, RunStart};
+use crate::nemesis::fault_claims::FaultClaims;
+use crate::nemesis::journal::{HarnessViolation, Journal};
+use crate::nemesis::runner::{RECOVER_TIMEOUT, Runner};
+use crate::nemesis::{self, FaultContext, Nemesis};
 use crate::schedule::{self, Kind, Planned};
 use crate::target::Target;
 use crate::workload::{self, Load};
 use crate::world::config::{self, Election};
 use crate::world::stall::Probe;
-use crate::world::{self, Ground, World, admin};
-use watch::Watch;
+use crate::world::{self, Environment, World, admin};
+use watch::Monitor;
 
 /// Time limit for the last reads of everything from every node. They also wait for transcodes and deliveries.
 const LAST_READS_MAX: Duration = Duration::from_secs(100);
 /// Time limit for all faults to end after the main phase.
-const END_WITHIN: Duration = Duration::from_secs(240);
+const END_TIMEOUT: Duration = Duration::from_secs(240);
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Chaos {
@@ -88,7 +88,7 @@ struct Running {
     chaos: Chaos,
     seed: u64,
     dir: PathBuf,
-    begun: Begun,
+    begun: RunStart,
     world: Arc<World>,
     journal: Journal,
     phases: Vec<Phase>,
@@ -105,19 +105,19 @@ impl Chaos {
         let seed = self.seed.unwrap_or_else(crate::chosen_seed);
         self.yin = std::fs::canonicalize(&self.yin)
             .with_context(|| format!("binary not found: {}", self.yin.display()))?;
-        let ground = Ground::prepare(seed, self.nodes.into(), self.without_root)?;
+        let environment = Environment::prepare(seed, self.nodes.into(), self.without_root)?;
         println!("seed {seed}");
-        let faults = self.faults(seed, &ground)?;
+        let faults = self.faults(seed, &environment)?;
         crate::runtime()?.block_on(async {
             tokio::select! {
-                ran = self.in_order(seed, ground, faults) => ran,
+                ran = self.in_order(seed, environment, faults) => ran,
                 _ = tokio::signal::ctrl_c() => bail!("interrupted"),
             }
         })
     }
 
     /// Returns the requested faults that are possible here.
-    fn faults(&self, seed: u64, ground: &Ground) -> Result<Faults> {
+    fn faults(&self, seed: u64, environment: &Environment) -> Result<Faults> {
         let mut wanted: Vec<Arc<dyn Nemesis>> = Vec::new();
         if self.nemesis.is_empty() {
             for profile in &self.profile {
@@ -137,11 +137,11 @@ impl Chaos {
         let mut off = std::collections::BTreeMap::new();
         let mut kinds = Vec::new();
         for kind in wanted {
-            match kind.is_possible(&ground.abilities, self.nodes.into()) {
+            match kind.is_possible(&environment.capabilities, self.nodes.into()) {
                 Ok(()) => kinds.push(kind),
-                Err(why) => {
-                    println!("off        {}: {why}", kind.name());
-                    off.insert(kind.name().to_owned(), why);
+                Err(reason) => {
+                    println!("off        {}: {reason}", kind.name());
+                    off.insert(kind.name().to_owned(), reason);
                 }
             }
         }
@@ -161,13 +161,13 @@ impl Chaos {
         })
     }
 
-    async fn in_order(self, seed: u64, ground: Ground, faults: Faults) -> Result<u8> {
+    async fn in_order(self, seed: u64, environment: Environment, faults: Faults) -> Result<u8> {
         let dir = self.out.join(format!("{}-{seed}", self.profile_name()));
         std::fs::create_dir_all(&dir).with_context(|| format!("creating {}", dir.display()))?;
         let dir = std::fs::canonicalize(&dir).context("finding the output folder")?;
         let clip = std::fs::read(&self.clip)
             .with_context(|| format!("reading the clip {}", self.clip.display()))?;
-        let begun = Begun::now();
+        let begun = RunStart::now();
         let journal = Journal::new(&dir, begun)?;
         let plan = serde_json::to_vec_pretty(&faults.planned)?;
         std::fs::write(dir.join("schedule.json"), plan).context("writing schedule.json")?;
@@ -182,7 +182,7 @@ impl Chaos {
             zones: Vec::new(),
             has_clocks,
         };
-        let world = World::start(ground, options, begun).await?;
+        let world = World::start(environment, options, begun).await?;
         let mut running = Running {
             chaos: self,
             seed,
@@ -244,20 +244,20 @@ impl Running {
             world: Some(self.world.clone()),
         };
         let load = Arc::new(Load::start(target, options, self.begun).await?);
-        let scene = Scene {
+        let cx = FaultContext {
             world: self.world.clone(),
-            atlas: Atlas::default(),
+            fault_claims: FaultClaims::default(),
             load: Some(load.clone()),
             journal: self.journal.clone(),
         };
-        let watch = Watch::start(
+        let watch = Monitor::start(
             self.world.clone(),
-            scene.atlas.clone(),
+            cx.fault_claims.clone(),
             self.journal.clone(),
         );
         tokio::time::sleep(Duration::from_millis(schedule::QUIET_MS)).await;
         self.phase("quiet");
-        self.break_it(&scene).await?;
+        self.break_it(&cx).await?;
         self.phase("main");
         self.heal(&load).await;
         self.phase("heal");
@@ -265,9 +265,9 @@ impl Running {
         let stall_max_ms = self.stall_max_ms();
         let main_ns = self.phases.last().map_or(0, |phase| phase.from_ns);
         let stalled_ms = self.probe.worst_ms(main_ns, self.begun.elapsed_ns());
-        let found = converge::judge(&self.world, stalled_ms, stall_max_ms).await;
+        let found = converge::evaluate(&self.world, stalled_ms, stall_max_ms).await;
         self.phase("converge");
-        drop(scene);
+        drop(cx);
         let load = Arc::into_inner(load).context("a fault is still controlling the load")?;
         let histories = load.finish(LAST_READS_MAX).await;
         self.phase("final");
@@ -276,10 +276,10 @@ impl Running {
     }
 
     /// Injects the planned faults, and returns when all have ended.
-    async fn break_it(&self, scene: &Scene) -> Result<()> {
-        let (end, is_ending) = tell::channel(false);
+    async fn break_it(&self, cx: &FaultContext) -> Result<()> {
+        let (end, is_ending) = report::channel(false);
         let runner = Runner {
-            scene: scene.clone(),
+            cx: cx.clone(),
             is_ending,
         };
         let start = tokio::time::Instant::now();
@@ -304,7 +304,7 @@ impl Running {
             }
             Ok(())
         };
-        tokio::time::timeout(END_WITHIN, all)
+        tokio::time::timeout(END_TIMEOUT, all)
             .await
             .context("timed out waiting for the faults to end")?
     }
@@ -322,15 +322,15 @@ impl Running {
             }
         }
         let healed_ns = self.begun.elapsed_ns();
-        let written = wait::within(RECOVER_WITHIN, || async {
+        let written = wait::within(RECOVER_TIMEOUT, || async {
             (load.last_ok_ns(true) > healed_ns).then_some(())
         });
         if written.await.is_none() {
-            self.journal.trouble(Trouble {
+            self.journal.violation(HarnessViolation {
                 check: "liveness",
                 node: None,
-                why: format!(
-                    "no write succeeded within {RECOVER_WITHIN:?} after all faults were healed"
+                reason: format!(
+                    "no write succeeded within {RECOVER_TIMEOUT:?} after all faults were healed"
                 ),
                 from_ns: healed_ns,
                 until_ns: self.begun.elapsed_ns(),
@@ -381,7 +381,7 @@ impl Running {
         if !self.journal.failures().is_empty() {
             bail!("the harness failed: {}", self.journal.failures().join("; "));
         }
-        Ok(crate::exit_code(&evidence.judgement.overall))
+        Ok(crate::exit_code(&evidence.evaluation.overall))
     }
 
     async fn version(&self) -> Result<String> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::evidence::{FaultEvent, FaultStep, Gate, Judged, LinkCount, Sample};
+use crate::evidence::{FaultEvent, FaultStep, Gate, LinkCount, Sample, WorkloadResult};
 use crate::nemesis::{Class, Nemesis};
 use crate::schedule::Planned;
 
@@ -19,18 +19,18 @@ pub(crate) struct Seen<'a> {
     pub(crate) events: &'a [FaultEvent],
     pub(crate) samples: &'a [Sample],
     pub(crate) links: &'a [LinkCount],
-    pub(crate) judged: &'a [Judged],
+    pub(crate) evaluated: &'a [WorkloadResult],
     pub(crate) snapshots_installed: u64,
 }
 
 /// Returns all gates, green and red.
 pub(crate) fn gates(seen: &Seen<'_>) -> Vec<Gate> {
     let mut gates = Vec::new();
-    for judged in seen.judged {
+    for evaluated in seen.evaluated {
         gates.push(Gate {
-            name: format!("{} successful operations", judged.workload),
+            name: format!("{} successful operations", evaluated.workload),
             wanted: (OK_PER_MINUTE * seen.seconds / 60).max(5),
-            seen: judged.ok as u64,
+            seen: evaluated.ok as u64,
         });
     }
     let is_long = seen.seconds >= LONG_S;
@@ -168,7 +168,7 @@ mod tests {
             events: &[],
             samples: &[],
             links: &[],
-            judged: &[],
+            evaluated: &[],
             snapshots_installed: 0,
         });
         assert!(gates.len() >= 7);

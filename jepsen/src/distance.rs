@@ -21,8 +21,8 @@ use clap::ValueEnum;
 
 use self::finding::{Finding, exit_code, table};
 use self::region::{Plan, Region};
-use crate::evidence::Begun;
-use crate::world::Ground;
+use crate::evidence::RunStart;
+use crate::world::Environment;
 use crate::world::stall::Probe;
 
 /// What can be checked, in this order.
@@ -87,24 +87,24 @@ impl Distance {
         let seed = self.seed.unwrap_or_else(crate::chosen_seed);
         self.yin = std::fs::canonicalize(&self.yin)
             .with_context(|| format!("binary not found: {}", self.yin.display()))?;
-        let ground = Ground::prepare(seed, self.nodes.into(), false)?;
-        if let Err(why) = &ground.abilities.network {
-            bail!("simulating latency needs the simulated network: {why}");
+        let environment = Environment::prepare(seed, self.nodes.into(), false)?;
+        if let Err(reason) = &environment.capabilities.network {
+            bail!("simulating latency needs the simulated network: {reason}");
         }
         println!("seed {seed}");
         let findings = crate::runtime()?.block_on(async {
             tokio::select! {
-                findings = self.check(seed, ground) => findings,
+                findings = self.check(seed, environment) => findings,
                 _ = tokio::signal::ctrl_c() => bail!("interrupted"),
             }
         })?;
-        let figures = serde_json::to_vec_pretty(&findings)?;
-        std::fs::write(self.out.join("findings.json"), figures).context("writing the results")?;
+        let stats = serde_json::to_vec_pretty(&findings)?;
+        std::fs::write(self.out.join("findings.json"), stats).context("writing the results")?;
         println!("\n{}", table(&findings));
         Ok(exit_code(&findings))
     }
 
-    async fn check(&self, seed: u64, ground: Ground) -> Result<Vec<Finding>> {
+    async fn check(&self, seed: u64, environment: Environment) -> Result<Vec<Finding>> {
         std::fs::create_dir_all(&self.out)
             .with_context(|| format!("creating {}", self.out.display()))?;
         let clip = std::fs::read(&self.clip);
@@ -115,9 +115,9 @@ impl Distance {
             clip: clip.with_context(|| format!("reading {}", self.clip.display()))?,
             out: std::fs::canonicalize(&self.out).context("finding the output folder")?,
         };
-        let region = Region::start(ground, plan).await?;
+        let region = Region::start(environment, plan).await?;
         let phase = Duration::from_secs(self.seconds);
-        let begun = Begun::now();
+        let begun = RunStart::now();
         let probe = Probe::start(begun);
         let mut findings = Vec::new();
         for check in Check::value_variants() {

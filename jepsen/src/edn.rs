@@ -87,7 +87,7 @@ fn set(texts: Option<&Vec<String>>) -> String {
 fn grant(granted: Option<&Grant>) -> String {
     match granted {
         None => "nil".into(),
-        Some(Grant::Refused) => ":refused".into(),
+        Some(Grant::Rejected) => ":refused".into(),
         Some(Grant::To(user)) => string(user),
     }
 }

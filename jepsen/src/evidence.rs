@@ -1,7 +1,7 @@
 //! The complete record of a run: injected faults, client histories, measurements and verdicts. The report
 //! uses nothing else.
 //!
-//! Times are nanoseconds since the run began, on the harness's own clock ([`Begun`]).
+//! Times are nanoseconds since the run began, on the harness's own clock ([`RunStart`]).
 use std::collections::BTreeMap;
 use std::time::Instant;
 
@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 
 /// The moment from which all times of a run are counted.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Begun(Instant);
+pub(crate) struct RunStart(Instant);
 
-impl Begun {
+impl RunStart {
     pub(crate) fn now() -> Self {
         Self(Instant::now())
     }
@@ -37,7 +37,7 @@ pub(crate) struct Evidence {
     pub(crate) histories: BTreeMap<String, Vec<Event>>,
     /// The last lines of each node's log, and every line that reports a panic.
     pub(crate) logs: BTreeMap<String, Vec<String>>,
-    pub(crate) judgement: Judgement,
+    pub(crate) evaluation: Evaluation,
 }
 
 /// How the run was set up.
@@ -87,11 +87,11 @@ pub(crate) struct FaultEvent {
 pub(crate) enum FaultStep {
     /// The fault is in effect from now on.
     Installed,
-    /// An effect was seen (a packet dropped, a byte lost, a process gone). `detail` says which.
+    /// An effect was seen (a packet dropped, a byte lost, a process gone). `detail` reports which.
     Bit,
     /// It ended.
     Healed,
-    /// It was not installed. `detail` says why.
+    /// It was not installed. `detail` reports why.
     Skipped,
 }
 
@@ -100,7 +100,7 @@ pub(crate) enum FaultStep {
 pub(crate) struct Sample {
     pub(crate) time_ns: u64,
     pub(crate) node: String,
-    /// `None`: the node did not answer.
+    /// `None`: the node did not respond.
     pub(crate) status: Option<NodeStatus>,
 }
 
@@ -126,20 +126,20 @@ pub(crate) struct LinkCount {
     pub(crate) reordered: u64,
 }
 
-/// The judgement of the whole run.
+/// The evaluation of the whole run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Judgement {
-    pub(crate) workloads: Vec<Judged>,
-    /// The harness's own checks: `convergence`, `recount`, `blobs`, `liveness`, `exits`, `damage`,
+pub(crate) struct Evaluation {
+    pub(crate) workloads: Vec<WorkloadResult>,
+    /// The harness's own checks: `convergence`, `recount`, `blobs`, `liveness`, `exits`, `corruption`,
     /// `stderr`, `panics`.
-    pub(crate) cluster: Vec<Found>,
+    pub(crate) cluster: Vec<CheckResult>,
     pub(crate) coverage: Vec<Gate>,
     pub(crate) overall: Verdict,
 }
 
-/// The judgement of one workload.
+/// The evaluation of one workload.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Judged {
+pub(crate) struct WorkloadResult {
     pub(crate) workload: String,
     pub(crate) ok: usize,
     pub(crate) failed: usize,
@@ -150,7 +150,7 @@ pub(crate) struct Judged {
 
 /// The result of one check of the harness.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Found {
+pub(crate) struct CheckResult {
     pub(crate) check: String,
     #[serde(flatten)]
     pub(crate) verdict: Verdict,

@@ -86,19 +86,19 @@ fn main() -> ExitCode {
 }
 
 /// Reads an earlier run. Returns the exit code for its evidence.
-fn again(dir: &std::path::Path, is_judged: bool) -> Result<u8> {
+fn again(dir: &std::path::Path, is_evaluated: bool) -> Result<u8> {
     let mut evidence = report::load(dir)?;
-    if is_judged {
-        evidence.judgement.workloads = workload::judge(&evidence.histories);
+    if is_evaluated {
+        evidence.evaluation.workloads = workload::evaluate(&evidence.histories);
         // The overall verdict is computed again from its parts.
-        evidence.judgement.overall = Verdict::Valid;
-        evidence.judgement.overall = report::overall(&evidence);
+        evidence.evaluation.overall = Verdict::Valid;
+        evidence.evaluation.overall = report::overall(&evidence);
         report::save(dir, &evidence)?;
     }
     report::write(dir, &evidence)?;
     println!("{}", report::summary(&evidence));
     println!("report     {}", dir.join("report.html").display());
-    Ok(exit_code(&evidence.judgement.overall))
+    Ok(exit_code(&evidence.evaluation.overall))
 }
 
 fn runtime() -> Result<tokio::runtime::Runtime> {

@@ -4,17 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 
-use crate::evidence::Begun;
-use crate::nemesis::atlas::Atlas;
+use crate::evidence::RunStart;
+use crate::nemesis::fault_claims::FaultClaims;
 use crate::nemesis::journal::Journal;
-use crate::nemesis::{self, Nemesis, Scene, runner};
+use crate::nemesis::{self, FaultContext, Nemesis, runner};
 use crate::target::Target;
 use crate::workload::{self, Load};
-use crate::world::abilities::Abilities;
+use crate::world::capabilities::Capabilities;
 use crate::world::config::{self, Election};
-use crate::world::{self, Ground, World};
+use crate::world::{self, Environment, World};
 
 /// Operations a second during the self-test.
 const RATE: f64 = 100.0;
@@ -24,17 +24,17 @@ const RATE: f64 = 100.0;
 /// # Errors
 /// Never. Problems are printed.
 pub(crate) fn doctor() -> Result<u8> {
-    let abilities = Abilities::look(false);
-    println!("On this machine:\n{}", abilities.lines().join("\n"));
+    let capabilities = Capabilities::look(false);
+    println!("On this machine:\n{}", capabilities.lines().join("\n"));
     println!("Faults:");
     let mut is_complete = true;
     for nemesis in nemesis::all() {
         let (name, class) = (nemesis.name(), nemesis.class().name());
-        match nemesis.is_possible(&abilities, 3) {
+        match nemesis.is_possible(&capabilities, 3) {
             Ok(()) => println!("  yes  {name:26} ({class})"),
-            Err(why) => {
+            Err(reason) => {
                 is_complete = false;
-                println!("  no   {name:26} ({class}): {why}");
+                println!("  no   {name:26} ({class}): {reason}");
             }
         }
     }
@@ -72,7 +72,7 @@ impl SelfTest {
         let kinds = self.kinds()?;
         let yin = std::fs::canonicalize(&self.yin)
             .with_context(|| format!("binary not found: {}", self.yin.display()))?;
-        let ground = Ground::prepare(self.seed, 3, self.without_root)?;
+        let environment = Environment::prepare(self.seed, 3, self.without_root)?;
         std::fs::create_dir_all(&self.out).context("creating the output folder")?;
         let options = world::Options {
             yin,
@@ -83,16 +83,16 @@ impl SelfTest {
             has_clocks: true,
         };
         crate::runtime()?.block_on(async {
-            let scene = self.scene(ground, options).await?;
-            Ok(self.each(&scene, &kinds).await)
+            let cx = self.cx(environment, options).await?;
+            Ok(self.each(&cx, &kinds).await)
         })
     }
 
     /// Starts a cluster under some load.
-    async fn scene(&self, ground: Ground, options: world::Options) -> Result<Scene> {
-        let begun = Begun::now();
+    async fn cx(&self, environment: Environment, options: world::Options) -> Result<FaultContext> {
+        let begun = RunStart::now();
         let journal = Journal::new(&options.out, begun)?;
-        let world = World::start(ground, options, begun).await?;
+        let world = World::start(environment, options, begun).await?;
         let nodes = world.nodes();
         let nodes = nodes.iter().map(|node| (node.name.clone(), node.url()));
         let clip = std::fs::read(&self.clip)
@@ -106,9 +106,9 @@ impl SelfTest {
             world: None,
         };
         let load = Load::start(Target::new(nodes.collect())?, options, begun).await?;
-        Ok(Scene {
+        Ok(FaultContext {
             world,
-            atlas: Atlas::default(),
+            fault_claims: FaultClaims::default(),
             load: Some(Arc::new(load)),
             journal,
         })
@@ -125,16 +125,16 @@ impl SelfTest {
         named.collect()
     }
 
-    async fn each(&self, scene: &Scene, kinds: &[Arc<dyn Nemesis>]) -> u8 {
+    async fn each(&self, cx: &FaultContext, kinds: &[Arc<dyn Nemesis>]) -> u8 {
         let mut code = 0;
         for nemesis in kinds {
             let name = nemesis.name();
-            if let Err(why) = nemesis.is_possible(&scene.world.abilities, 3) {
-                println!("off     {name}: {why}");
+            if let Err(reason) = nemesis.is_possible(&cx.world.capabilities, 3) {
+                println!("off     {name}: {reason}");
                 code = code.max(2);
                 continue;
             }
-            match self.one(scene, &**nemesis).await {
+            match self.one(cx, &**nemesis).await {
                 Ok(proof) => println!(
                     "works   {name}: {}; {}; {}",
                     proof.done, proof.bit, proof.healed
@@ -148,24 +148,24 @@ impl SelfTest {
         code
     }
 
-    async fn one(&self, scene: &Scene, nemesis: &dyn Nemesis) -> Result<runner::Proof> {
-        let troubles_before = scene.journal.troubles().len();
-        let proof = runner::prove(scene, nemesis, self.seed).await?;
-        for node in scene.world.nodes() {
-            let ready = node.ready(PATIENCE).await;
+    async fn one(&self, cx: &FaultContext, nemesis: &dyn Nemesis) -> Result<runner::Proof> {
+        let violations_before = cx.journal.violations().len();
+        let proof = runner::prove(cx, nemesis, self.seed).await?;
+        for node in cx.world.nodes() {
+            let ready = node.ready(TIMEOUT).await;
             ready.context("it did not heal")?;
         }
-        let load = scene.load.as_ref().context("there is no load")?;
-        let before = scene.journal.now_ns();
+        let load = cx.load.as_ref().context("there is no load")?;
+        let before = cx.journal.now_ns();
         let written = wait::within(Duration::from_secs(10), || async {
             (load.last_ok_ns(true) > before).then_some(())
         });
         if written.await.is_none() {
             bail!("it did not heal: no write succeeds");
         }
-        let troubles = scene.journal.troubles().len() - troubles_before;
-        if troubles > 0 {
-            bail!("it found {troubles} violations, see above");
+        let violations = cx.journal.violations().len() - violations_before;
+        if violations > 0 {
+            bail!("it found {violations} violations, see above");
         }
         Ok(proof)
     }

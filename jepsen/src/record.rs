@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use checkers::history::{Action, Event, Kind};
 use parking_lot::Mutex;
 
-use crate::evidence::Begun;
+use crate::evidence::RunStart;
 
 /// What succeeded so far, over all workloads of a run. Clones share the counts.
 #[derive(Clone, Default)]
@@ -48,14 +48,14 @@ impl Progress {
 /// A history that is being recorded. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Recorder {
-    begun: Begun,
+    begun: RunStart,
     progress: Progress,
     events: Arc<Mutex<Vec<Event>>>,
     processes: Arc<AtomicU64>,
 }
 
 impl Recorder {
-    pub(crate) fn new(begun: Begun, progress: Progress) -> Self {
+    pub(crate) fn new(begun: RunStart, progress: Progress) -> Self {
         Self {
             begun,
             progress,

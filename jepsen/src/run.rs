@@ -6,11 +6,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use checkers::verdict::Verdict;
 
-use crate::evidence::{Begun, Judged};
+use crate::evidence::{RunStart, WorkloadResult};
 use crate::target::Target;
 use crate::workload;
 
-/// How long the last reads are repeated at a node that does not answer.
+/// How long the last reads are repeated at a node that does not respond.
 const LAST_READS_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Debug, clap::Args)]
@@ -66,19 +66,20 @@ impl Run {
             only: self.only.clone(),
             world: None,
         };
-        let load = workload::Load::start(target, options, Begun::now()).await?;
+        let load = workload::Load::start(target, options, RunStart::now()).await?;
         tokio::time::sleep(Duration::from_secs(self.seconds)).await;
         let histories = load.finish(LAST_READS_MAX).await;
         workload::write(&self.out, &histories)?;
-        self.report(seed, &workload::judge(&histories))
+        self.report(seed, &workload::evaluate(&histories))
     }
 
-    fn report(&self, seed: u64, judged: &[Judged]) -> Result<u8> {
-        let verdict = serde_json::json!({ "seed": seed, "nodes": self.nodes, "workloads": judged });
+    fn report(&self, seed: u64, evaluated: &[WorkloadResult]) -> Result<u8> {
+        let verdict =
+            serde_json::json!({ "seed": seed, "nodes": self.nodes, "workloads": evaluated });
         let verdict = serde_json::to_vec_pretty(&verdict)?;
         std::fs::write(self.out.join("verdict.json"), verdict).context("writing the verdict")?;
         let mut overall = Verdict::Valid;
-        for one in judged {
+        for one in evaluated {
             println!(
                 "{:10} {:6} ok {:5} failed {:5} unknown  {:?}",
                 one.workload, one.ok, one.failed, one.unknown, one.verdict

@@ -36,7 +36,7 @@ const LAST_MS: u64 = 3_000;
 /// Returns the faults for a run of `seconds` seconds.
 pub(crate) fn plan(seed: u64, seconds: u64, kinds: &[Kind]) -> Vec<Planned> {
     let mut rng = Rng::named(seed, "schedule");
-    let mut deck = Deck::default();
+    let mut deck = ShuffledKinds::default();
     let mut planned = Vec::new();
     let mut at_ms = 0;
     let end_ms = (seconds * 1_000).saturating_sub(LAST_MS);
@@ -86,9 +86,9 @@ fn classes(kinds: &[Kind]) -> usize {
 
 /// The kinds in shuffled order, with the classes in turn. An empty deck is filled again.
 #[derive(Default)]
-struct Deck<'a>(Vec<&'a Kind>);
+struct ShuffledKinds<'a>(Vec<&'a Kind>);
 
-impl<'a> Deck<'a> {
+impl<'a> ShuffledKinds<'a> {
     fn draw(&mut self, kinds: &'a [Kind], rng: &mut Rng) -> &'a Kind {
         if self.0.is_empty() {
             self.0 = in_turn(kinds, rng);

@@ -11,10 +11,10 @@ use serde_json::Value;
 /// A missing node must not block a client for long.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
 const WRITE_MAX: Duration = Duration::from_secs(5);
-/// After 10 s a node answers that it does not know the outcome of a write. One write in
-/// `PATIENT_ONE_IN` waits for that.
-const PATIENT_MAX: Duration = Duration::from_secs(12);
-const PATIENT_ONE_IN: usize = 8;
+/// After 10 s a node responds that it does not know the outcome of a write. One write in
+/// `LONG_TIMEOUT_ONE_IN` waits for that.
+const LONG_TIMEOUT_MAX: Duration = Duration::from_secs(12);
+const LONG_TIMEOUT_ONE_IN: usize = 8;
 /// Shorter, because a read changes nothing.
 const READ_MAX: Duration = Duration::from_secs(3);
 const UPLOAD_MAX: Duration = Duration::from_secs(10);
@@ -26,10 +26,10 @@ const STUCK_AFTER: Duration = Duration::from_millis(500);
 const STUCK_MAX: usize = 6;
 
 #[derive(Debug)]
-pub(crate) enum Answer {
+pub(crate) enum ApiResponse {
     Done(Body),
-    /// The node refused it, with this `status_code` and reason.
-    Refused(i64, String),
+    /// The node rejected it, with this `status_code` and reason.
+    Rejected(i64, String),
     /// It was certainly not done.
     NotDone(String),
     /// It may have been done, or may still be done later.
@@ -60,12 +60,12 @@ impl Response {
     }
 }
 
-impl From<Response> for Answer {
+impl From<Response> for ApiResponse {
     fn from(response: Response) -> Self {
         let position = None;
         match serde_json::from_slice(&response.body) {
             Ok(json) => Self::Done(Body { json, position }),
-            Err(error) => Self::Refused(response.status.into(), format!("not JSON: {error}")),
+            Err(error) => Self::Rejected(response.status.into(), format!("not JSON: {error}")),
         }
     }
 }
@@ -80,7 +80,7 @@ pub(crate) struct Request {
     pub(crate) query: Vec<(&'static str, String)>,
     /// For example a position or a level.
     pub(crate) headers: Vec<(&'static str, String)>,
-    /// It sends only its token, as existing apps do. Other reads with a token ask for everything that is
+    /// It sends only its token, as existing apps do. Other reads with a token request everything that is
     /// committed, because most checkers judge them so.
     is_of_app: bool,
 }
@@ -171,27 +171,29 @@ impl Target {
         self.nodes[node].stuck.load(Ordering::Relaxed) >= STUCK_MAX
     }
 
-    pub(crate) async fn get(&self, node: usize, request: &Request) -> Answer {
+    pub(crate) async fn get(&self, node: usize, request: &Request) -> ApiResponse {
         let url = format!("{}{}", self.url(node), request.path);
         let mut sent = with_headers(self.http.get(url).query(&request.query), request);
         let has_token = request.query.iter().any(|(name, _)| *name == "token");
         let mut headers = request.headers.iter();
-        let says_level = headers.any(|(name, _)| [POSITION, CONSISTENCY].contains(name));
-        if has_token && !says_level && !request.is_of_app {
+        let reports_level = headers.any(|(name, _)| [POSITION, CONSISTENCY].contains(name));
+        if has_token && !reports_level && !request.is_of_app {
             sent = sent.header(CONSISTENCY, "linearizable");
         }
-        self.watched(node, answer(sent.timeout(READ_MAX))).await
+        self.watched(node, read_response(sent.timeout(READ_MAX)))
+            .await
     }
 
-    pub(crate) async fn post(&self, node: usize, request: &Request) -> Answer {
+    pub(crate) async fn post(&self, node: usize, request: &Request) -> ApiResponse {
         let url = format!("{}{}", self.url(node), request.path);
         let sent = with_headers(self.http.post(url).query(&request.query), request);
         let number = self.writes.fetch_add(1, Ordering::Relaxed);
-        let within = match number % PATIENT_ONE_IN {
-            0 => PATIENT_MAX,
+        let timeout = match number % LONG_TIMEOUT_ONE_IN {
+            0 => LONG_TIMEOUT_MAX,
             _ => WRITE_MAX,
         };
-        self.watched(node, answer(sent.timeout(within))).await
+        self.watched(node, read_response(sent.timeout(timeout)))
+            .await
     }
 
     /// Publishes a video. With `torn_at`, the connection breaks after that many bytes.
@@ -202,7 +204,7 @@ impl Target {
         title: &str,
         clip: Vec<u8>,
         torn_at: Option<usize>,
-    ) -> Answer {
+    ) -> ApiResponse {
         let part = match torn_at {
             None => reqwest::multipart::Part::bytes(clip),
             Some(until) => torn(&clip, until),
@@ -210,22 +212,22 @@ impl Target {
         let form = upload(token, title, part.file_name("clip.mp4"));
         let url = format!("{}/douyin/publish/action/", self.url(node));
         let sent = self.http.post(url).multipart(form).timeout(UPLOAD_MAX);
-        self.watched(node, answer(sent)).await
+        self.watched(node, read_response(sent)).await
     }
 
     /// Downloads an absolute URL. Returns its path after redirects, and its bytes unless they certainly do not exist.
     pub(crate) async fn fetch(&self, node: usize, url: &str) -> Result<(String, Option<Vec<u8>>)> {
         self.watched(node, async {
             let sent = self.http.get(url).timeout(UPLOAD_MAX).send().await;
-            let answer = sent.context("requesting the content")?;
-            let (status, path) = (answer.status(), answer.url().path().to_owned());
+            let response = sent.context("requesting the content")?;
+            let (status, path) = (response.status(), response.url().path().to_owned());
             if matches!(status.as_u16(), 404 | 410) {
                 return Ok((path, None));
             }
             if !status.is_success() {
                 bail!("{url}: {status}");
             }
-            let bytes = answer.bytes().await.context("reading the content")?;
+            let bytes = response.bytes().await.context("reading the content")?;
             Ok((path, Some(bytes.to_vec())))
         })
         .await
@@ -249,18 +251,18 @@ impl Target {
         &self,
         node: usize,
         request: reqwest::RequestBuilder,
-    ) -> Result<Response, Answer> {
+    ) -> Result<Response, ApiResponse> {
         classify(self.send(node, request).await)
     }
 
     /// Returns a linearizable request with a timeout.
     pub(crate) fn request(&self, node: usize, method: &str, path: &str) -> reqwest::RequestBuilder {
-        let within = if method == "GET" { READ_MAX } else { WRITE_MAX };
+        let timeout = if method == "GET" { READ_MAX } else { WRITE_MAX };
         let method = method.parse().expect("a standard method");
         let sent = self
             .http
             .request(method, format!("{}{path}", self.url(node)));
-        sent.timeout(within).header(CONSISTENCY, "linearizable")
+        sent.timeout(timeout).header(CONSISTENCY, "linearizable")
     }
 
     async fn send(&self, node: usize, sent: reqwest::RequestBuilder) -> reqwest::Result<Response> {
@@ -286,8 +288,8 @@ impl Target {
     /// Counts a request as stuck once it takes long.
     async fn watched<T>(&self, node: usize, request: impl Future<Output = T>) -> T {
         tokio::pin!(request);
-        if let Ok(answer) = tokio::time::timeout(STUCK_AFTER, &mut request).await {
-            return answer;
+        if let Ok(response) = tokio::time::timeout(STUCK_AFTER, &mut request).await {
+            return response;
         }
         let _stuck = Stuck::new(&self.nodes[node].stuck);
         request.await
@@ -329,33 +331,33 @@ fn with_headers(mut sent: reqwest::RequestBuilder, request: &Request) -> reqwest
 }
 
 /// Returns a successful response of `/v1`, or else what is known about the request's effect.
-pub(crate) fn classify(sent: reqwest::Result<Response>) -> Result<Response, Answer> {
+pub(crate) fn classify(sent: reqwest::Result<Response>) -> Result<Response, ApiResponse> {
     let response = match sent {
         Ok(response) if response.status < 300 => return Ok(response),
         Ok(response) => response,
-        Err(error) if error.is_connect() => return Err(Answer::NotDone(format!("{error:?}"))),
-        Err(error) => return Err(Answer::Unknown(format!("{error:?}"))),
+        Err(error) if error.is_connect() => return Err(ApiResponse::NotDone(format!("{error:?}"))),
+        Err(error) => return Err(ApiResponse::Unknown(format!("{error:?}"))),
     };
     let status = response.status;
-    let why = format!("{status}: {}", String::from_utf8_lossy(&response.body));
+    let reason = format!("{status}: {}", String::from_utf8_lossy(&response.body));
     Err(match status {
-        // 408 and 423 ask for a retry.
-        400..429 if ![408, 423].contains(&status) => Answer::Refused(status.into(), why),
-        _ if response.is_not_applied => Answer::NotDone(why),
-        _ => Answer::Unknown(why),
+        // 408 and 423 request a retry.
+        400..429 if ![408, 423].contains(&status) => ApiResponse::Rejected(status.into(), reason),
+        _ if response.is_not_applied => ApiResponse::NotDone(reason),
+        _ => ApiResponse::Unknown(reason),
     })
 }
 
 /// Sorts the result by what is known about its effect.
-async fn answer(request: reqwest::RequestBuilder) -> Answer {
+async fn read_response(request: reqwest::RequestBuilder) -> ApiResponse {
     let Exchange { outcome, position } = send(request).await;
     match outcome {
-        Outcome::Answered(json) => match json["status_code"].as_i64() {
-            Some(0) => Answer::Done(Body { json, position }),
-            Some(code) => Answer::Refused(code, json["status_msg"].to_string()),
-            None => Answer::Unknown(format!("without status_code: {json}")),
+        Outcome::Responded(json) => match json["status_code"].as_i64() {
+            Some(0) => ApiResponse::Done(Body { json, position }),
+            Some(code) => ApiResponse::Rejected(code, json["status_msg"].to_string()),
+            None => ApiResponse::Unknown(format!("without status_code: {json}")),
         },
-        Outcome::NotApplied(why) => Answer::NotDone(why),
-        Outcome::Unknown(why) => Answer::Unknown(why),
+        Outcome::NotApplied(reason) => ApiResponse::NotDone(reason),
+        Outcome::Unknown(reason) => ApiResponse::Unknown(reason),
     }
 }

@@ -29,17 +29,17 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use async_trait::async_trait;
 use checkers::history::{self, Call, Event, Outcome};
-use checkers::refusals;
+use checkers::rejections;
 use checkers::verdict::Verdict;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::evidence::{Begun, Judged};
+use crate::evidence::{RunStart, WorkloadResult};
 use crate::record::{self, Progress, Recorder};
 use crate::target::Target;
 use crate::workload::client::Client;
 use crate::workload::pace::Pace;
-use crate::workload::stage::Stage;
+use crate::workload::stage::WorkloadContext;
 use crate::world::World;
 
 pub(crate) struct Options {
@@ -64,16 +64,16 @@ trait Workload: Send + Sync + 'static {
     /// Does one operation of one client, or a few in a row.
     async fn step(&self, client: &mut Client);
 
-    /// Reads everything at the client's node. Returns whether the node answered it all.
+    /// Reads everything at the client's node. Returns whether the node responded to it all.
     async fn last_reads(&self, client: &mut Client) -> bool;
 }
 
 /// Makes a workload with its own users and videos.
-type Make = for<'a> fn(&'a Stage) -> client::Boxed<'a, Result<Arc<dyn Workload>>>;
+type Factory = for<'a> fn(&'a WorkloadContext) -> client::Boxed<'a, Result<Arc<dyn Workload>>>;
 
 struct Kind {
     name: &'static str,
-    make: Make,
+    make: Factory,
     /// Its share of the operations.
     weight: u32,
     check: fn(&[Call]) -> Verdict,
@@ -112,7 +112,12 @@ const KINDS: &[Kind] = &[
 /// The workloads that need a moderator, a webhook or ffmpeg.
 const NEEDING_SETUP: [&str; 3] = ["moderation", "outbox", "renditions"];
 
-const fn kind(name: &'static str, weight: u32, make: Make, check: fn(&[Call]) -> Verdict) -> Kind {
+const fn kind(
+    name: &'static str,
+    weight: u32,
+    make: Factory,
+    check: fn(&[Call]) -> Verdict,
+) -> Kind {
     Kind {
         name,
         make,
@@ -148,13 +153,13 @@ impl Load {
     ///
     /// # Errors
     /// If a name is unknown, or the users and videos cannot be made.
-    pub(crate) async fn start(target: Target, options: Options, begun: Begun) -> Result<Self> {
+    pub(crate) async fn start(target: Target, options: Options, begun: RunStart) -> Result<Self> {
         let mut kinds = chosen(&options.only)?;
         if options.world.is_none() && options.only.is_empty() {
             kinds.retain(|kind| !NEEDING_SETUP.contains(&kind.name));
         }
         let progress = Progress::default();
-        let stage = Stage::set(target.clone(), options.seed, options.clip, options.world)
+        let stage = WorkloadContext::set(target.clone(), options.seed, options.clip, options.world)
             .await
             .context("preparing users and videos")?;
         let mut running = Vec::new();
@@ -196,7 +201,7 @@ impl Load {
         self.progress.ok_count()
     }
 
-    /// Returns when the last read (write) succeeded, in nanoseconds of `Begun`; 0: none has yet.
+    /// Returns when the last read (write) succeeded, in nanoseconds of `RunStart`; 0: none has yet.
     pub(crate) fn last_ok_ns(&self, is_write: bool) -> u64 {
         self.progress.last_ok_ns(is_write)
     }
@@ -225,11 +230,11 @@ impl Load {
         }
     }
 
-    /// Reads everything from every node, until each has answered or `patience` is over. Returns the
+    /// Reads everything from every node, until each has responded or `timeout` is over. Returns the
     /// histories. Call it after healing.
-    pub(crate) async fn finish(self, patience: Duration) -> BTreeMap<String, Vec<Event>> {
+    pub(crate) async fn finish(self, timeout: Duration) -> BTreeMap<String, Vec<Event>> {
         self.stop().await;
-        let until = Instant::now() + patience;
+        let until = Instant::now() + timeout;
         let mut readers = JoinSet::new();
         for one in &self.running {
             for node in 0..self.target.node_count() {
@@ -254,7 +259,7 @@ async fn drive(workload: Arc<dyn Workload>, mut client: Client, pace: Pace, lane
     }
 }
 
-/// Repeats all reads until the node answers every one.
+/// Repeats all reads until the node responds to every one.
 async fn last_reads(workload: Arc<dyn Workload>, mut client: Client, until: Instant) {
     loop {
         let left = until.saturating_duration_since(Instant::now());
@@ -278,41 +283,41 @@ fn chosen(only: &[String]) -> Result<Vec<&'static Kind>> {
 }
 
 /// In the order of their names.
-pub(crate) fn judge(histories: &BTreeMap<String, Vec<Event>>) -> Vec<Judged> {
+pub(crate) fn evaluate(histories: &BTreeMap<String, Vec<Event>>) -> Vec<WorkloadResult> {
     std::thread::scope(|scope| {
         let threads: Vec<_> = histories
             .iter()
-            .map(|(name, events)| scope.spawn(move || judge_one(name, events)))
+            .map(|(name, events)| scope.spawn(move || evaluate_one(name, events)))
             .collect();
-        let judged = threads.into_iter();
-        judged
+        let evaluated = threads.into_iter();
+        evaluated
             .map(|thread| thread.join().expect("no checker panics"))
             .collect()
     })
 }
 
-fn judge_one(name: &str, events: &[Event]) -> Judged {
+fn evaluate_one(name: &str, events: &[Event]) -> WorkloadResult {
     let (calls, broken) = match history::calls(events) {
         Ok(calls) => (calls, None),
-        Err(why) => (
+        Err(reason) => (
             Vec::new(),
-            Some(format!("the harness recorded an invalid history: {why}")),
+            Some(format!("the harness recorded an invalid history: {reason}")),
         ),
     };
     let count = |outcome| calls.iter().filter(|call| call.outcome == outcome).count();
     let ok = count(Outcome::Ok);
     let kind = KINDS.iter().find(|kind| kind.name == name);
     let verdict = match (kind, broken) {
-        (_, Some(why)) => Verdict::Unknown { why },
+        (_, Some(reason)) => Verdict::Unknown { reason },
         (None, None) => Verdict::Unknown {
-            why: format!("unknown workload {name}"),
+            reason: format!("unknown workload {name}"),
         },
         (Some(_), None) if ok == 0 => Verdict::Unknown {
-            why: "nothing succeeded".into(),
+            reason: "nothing succeeded".into(),
         },
-        (Some(kind), None) => (kind.check)(&calls).and(refusals::check(events)),
+        (Some(kind), None) => (kind.check)(&calls).and(rejections::check(events)),
     };
-    Judged {
+    WorkloadResult {
         workload: name.to_owned(),
         ok,
         failed: count(Outcome::Fail),

@@ -31,8 +31,8 @@ pub(crate) enum Malformed {
          upgrade this node"
     )]
     Version { what: &'static str, found: u8 },
-    #[error("{what} is malformed: {why}")]
-    Bytes { what: &'static str, why: String },
+    #[error("{what} is malformed: {reason}")]
+    Bytes { what: &'static str, reason: String },
 }
 
 impl From<Malformed> for io::Error {
@@ -70,11 +70,11 @@ pub(crate) fn decode<'a, T: Deserialize<'a>>(
         Ok((value, [])) => Ok(value),
         Ok((_, rest)) => Err(Malformed::Bytes {
             what,
-            why: format!("{} trailing bytes", rest.len()),
+            reason: format!("{} trailing bytes", rest.len()),
         }),
         Err(error) => Err(Malformed::Bytes {
             what,
-            why: error.to_string(),
+            reason: error.to_string(),
         }),
     }
 }
@@ -85,7 +85,7 @@ fn check_version<'a>(what: &'static str, bytes: &'a [u8]) -> Result<&'a [u8], Ma
         Some((&found, _)) => Err(Malformed::Version { what, found }),
         None => Err(Malformed::Bytes {
             what,
-            why: "it is empty".to_owned(),
+            reason: "it is empty".to_owned(),
         }),
     }
 }
@@ -193,7 +193,7 @@ impl WireMembership {
             .collect();
         Membership::new(self.configs, nodes).map_err(|error| Malformed::Bytes {
             what: "a membership",
-            why: error.to_string(),
+            reason: error.to_string(),
         })
     }
 }
@@ -213,7 +213,7 @@ struct WireEntry<'a> {
     payload: WirePayload<'a>,
 }
 
-/// Says how far a state has applied the log: its last entry, and the membership at that point.
+/// Reports how far a state has applied the log: its last entry, and the membership at that point.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct WireMarker {
     // This field comes first, so that the index can be read without the rest.
@@ -306,7 +306,7 @@ pub(crate) fn decode_sequence<T: DeserializeOwned>(
     while !rest.is_empty() {
         let (value, left) = postcard::take_from_bytes(rest).map_err(|error| Malformed::Bytes {
             what,
-            why: error.to_string(),
+            reason: error.to_string(),
         })?;
         values.push(value);
         rest = left;
@@ -347,7 +347,7 @@ pub(crate) fn marker_index(bytes: &[u8]) -> Result<u64, Malformed> {
     let (applied, _): (Option<WireLogId>, _) =
         postcard::take_from_bytes(body).map_err(|error| Malformed::Bytes {
             what,
-            why: error.to_string(),
+            reason: error.to_string(),
         })?;
     Ok(applied.map_or(0, |id| id.index))
 }

@@ -12,7 +12,7 @@ const LAG_MAX: u64 = 100_000;
 /// Entries are purged in groups, because each purge costs a write.
 const PURGE_BATCH: u64 = 256;
 const CHANNEL: u64 = 4_096;
-/// Applies and snapshots under way between the core and the state machine.
+/// Applies and snapshots in progress between the core and the state machine.
 const MACHINE_CHANNEL: u64 = 256;
 
 /// # Errors
@@ -27,10 +27,10 @@ pub(crate) fn config(options: &Options) -> Result<Config, String> {
         election_timeout_max: timing.election_max_ms,
         // Without it, a node that comes back raises the term and deposes a good leader.
         enable_pre_vote: Some(true),
-        // Otherwise a leader that has lost its quorum would go on sending heartbeats. A node that it still
+        // Otherwise a leader that has lost its quorum would continue sending heartbeats. A node that it still
         // reaches would then vote for no other, even if a new leader needs its vote.
         quorum_loss_probe_interval: Some(2 * timing.election_max_ms),
-        // A restarted leader has to be elected anew. Its state may be rolled back, or be an older copy that
+        // A restarted leader has to be elected again. Its state may be rolled back, or be an older copy that
         // would write other entries under the same ids.
         enable_leader_restore: Some(false),
         allow_log_reversion: None,

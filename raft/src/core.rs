@@ -90,8 +90,8 @@ pub(crate) struct Core {
     pub(crate) is_disk_low: AtomicBool,
     /// At the leader: so many voters are low on disk space that no write could be committed.
     pub(crate) is_quorum_low: AtomicBool,
-    /// Limits the writes of clients that are under way.
-    pub(crate) places: Semaphore,
+    /// Limits the writes of clients that are in progress.
+    pub(crate) write_permits: Semaphore,
     pub(crate) proposals: mpsc::Sender<QueuedWrite>,
     pub(crate) outgoing: mpsc::Sender<OutgoingWrite>,
     pub(crate) write_origins: WriteOrigins,
@@ -106,7 +106,7 @@ pub(crate) struct Core {
     pub(crate) own_requests: AtomicU64,
     /// The random number that identifies this start of the node.
     start: u64,
-    /// The members' answers to the latest check.
+    /// The members' responses to the latest check.
     pub(crate) survey: Mutex<Arc<Survey>>,
     seal: Mutex<Option<Seal>>,
 }
@@ -144,14 +144,14 @@ impl Core {
             state: parts.state,
             progress: Progress::default(),
             events: broadcast::Sender::new(options.limits.events_waiting_max.max(1)),
-            room: parts.room,
+            space: parts.space,
             applied_bytes: AtomicU64::new(0),
             times: Arc::default(),
         };
         let started = parts.clock.since_boot().as_nanos();
         let sessions = SessionLeases::new(options.limits.lease, Arc::clone(&parts.clock), sessions);
         Self {
-            places: Semaphore::new(options.limits.writes_max.min(Semaphore::MAX_PERMITS)),
+            write_permits: Semaphore::new(options.limits.writes_max.min(Semaphore::MAX_PERMITS)),
             options,
             network: parts.network,
             log: parts.log,
@@ -211,7 +211,9 @@ impl Core {
         match &*running {
             Running::Raft(raft) => Ok(raft.clone()),
             Running::Restarting => Err(self.unavailable("this replica is restarting")),
-            Running::Stopped(why) => Err(Error::Stopped { why: why.clone() }),
+            Running::Stopped(reason) => Err(Error::Stopped {
+                reason: reason.clone(),
+            }),
         }
     }
 
@@ -221,15 +223,19 @@ impl Core {
 
     pub(crate) fn stopped(&self) -> Option<String> {
         match &*self.running.read() {
-            Running::Stopped(why) => Some(why.clone()),
+            Running::Stopped(reason) => Some(reason.clone()),
             Running::Raft(_) | Running::Restarting => None,
         }
     }
 
-    /// Describes the damage on this node's disk, if there is any.
-    pub(crate) fn damage(&self) -> Option<String> {
-        let damage = self.applied.state.damage().or_else(|| self.log.damage());
-        damage.map(|what| format!("its data is corrupt: {what}"))
+    /// Describes the corruption on this node's disk, if there is any.
+    pub(crate) fn corruption(&self) -> Option<String> {
+        let corruption = self
+            .applied
+            .state
+            .corruption()
+            .or_else(|| self.log.corruption());
+        corruption.map(|what| format!("its data is corrupt: {what}"))
     }
 
     pub(crate) fn leader(&self) -> Leadership {
@@ -252,18 +258,18 @@ impl Core {
     }
 
     /// Returns the error for "certainly nothing was done, a retry may succeed".
-    pub(crate) fn unavailable(&self, why: impl Into<String>) -> Error {
+    pub(crate) fn unavailable(&self, reason: impl Into<String>) -> Error {
         Error::Unavailable {
-            why: why.into(),
+            reason: reason.into(),
             retry_after: self.heartbeat() * 2,
         }
     }
 
     /// Like [`Core::unavailable`], as the outcome of a write.
-    pub(crate) fn refused(&self, why: &str) -> WriteOutcome {
+    pub(crate) fn rejected(&self, reason: &str) -> WriteOutcome {
         let retry_after = self.heartbeat() * 2;
-        WriteOutcome::Refused {
-            why: why.to_owned(),
+        WriteOutcome::Rejected {
+            reason: reason.to_owned(),
             retry_after_ms: u64::try_from(retry_after.as_millis()).unwrap_or(u64::MAX),
         }
     }
@@ -292,17 +298,17 @@ impl Core {
 
     fn look_up<T>(
         &self,
-        question: impl FnOnce(&SharedView) -> Result<T, Fault>,
+        request: impl FnOnce(&SharedView) -> Result<T, Fault>,
     ) -> Result<T, Error> {
-        let answer = self.applied.state.read().and_then(|it| question(&it.view));
-        answer.map_err(|fault| Error::Stopped {
-            why: fault.to_string(),
+        let response = self.applied.state.read().and_then(|it| request(&it.view));
+        response.map_err(|fault| Error::Stopped {
+            reason: fault.to_string(),
         })
     }
 
     /// Returns a view of what this node has applied.
     pub(crate) fn reading(&self) -> Result<Reading, Error> {
-        let fault = |why: String| Error::Stopped { why };
+        let fault = |reason: String| Error::Stopped { reason };
         let reading = self
             .applied
             .state
@@ -335,13 +341,13 @@ impl Core {
             return Ok(Some(seal));
         }
         let identity = cluster::identity(view).map_err(|fault| Error::Stopped {
-            why: fault.to_string(),
+            reason: fault.to_string(),
         })?;
         let seal = identity.map(|identity| Seal {
             epoch: identity.epoch,
             key: identity.position_key,
         });
-        // The seal stays valid: restoring a cluster with another epoch starts its nodes anew.
+        // The seal stays valid: restoring a cluster with another epoch starts its nodes again.
         if seal.is_some() {
             *self.seal.lock() = seal;
         }
@@ -349,7 +355,7 @@ impl Core {
     }
 }
 
-/// Waits until this node knows that another node than `leader` leads. While no leader is known, the answer
+/// Waits until this node knows that another node than `leader` leads. While no leader is known, the response
 /// may still arrive.
 pub(crate) async fn leader_replaced(leadership: &mut watch::Receiver<Leadership>, leader: u64) {
     let is_other = |now: &Leadership| now.leader.is_some_and(|now| now != leader);

@@ -27,16 +27,16 @@ pub(crate) fn update(core: &Core) {
     let proposals = &core.proposals;
     let waiting = proposals.max_capacity() - proposals.capacity();
     gauge!("yin_raft_writes_waiting").set(waiting as f64);
-    let places = core.options.limits.writes_max.min(Semaphore::MAX_PERMITS);
-    let in_flight = places.saturating_sub(core.places.available_permits());
+    let write_permits = core.options.limits.writes_max.min(Semaphore::MAX_PERMITS);
+    let in_flight = write_permits.saturating_sub(core.write_permits.available_permits());
     gauge!("yin_raft_writes_in_flight").set(in_flight as f64);
 }
 
 /// A node that cannot reach a majority begins no election, so it keeps naming its last leader. That leader only
 /// counts if it sent a message within the time of two elections.
 fn has_leader(core: &Core, status: &Status) -> bool {
-    let patience = Duration::from_millis(2 * core.options.timing.election_max_ms);
-    let is_heard = core.leader_contact.last().elapsed() < patience;
+    let timeout = Duration::from_millis(2 * core.options.timing.election_max_ms);
+    let is_heard = core.leader_contact.last().elapsed() < timeout;
     status.role == Role::Leader || status.leader.is_some() && is_heard
 }
 

@@ -32,7 +32,7 @@ pub struct Written {
     pub reply: Reply,
     pub position: Position,
     /// How long the leader took to respond. This excludes applying the change on this node.
-    pub answered_after: Duration,
+    pub responded_after: Duration,
 }
 
 /// The consistency level of a read.
@@ -68,17 +68,20 @@ pub struct Reading {
 pub enum Error {
     /// Definitely not applied: no leader, no quorum, no disk space, or overload. Retry after
     /// `retry_after`.
-    #[error("not applied: {why}")]
-    Unavailable { why: String, retry_after: Duration },
+    #[error("not applied: {reason}")]
+    Unavailable {
+        reason: String,
+        retry_after: Duration,
+    },
     /// The response was lost, so it may have been applied. The same request id may be retried.
-    #[error("the outcome is unknown: {why}")]
-    Unknown { why: String },
+    #[error("the outcome is unknown: {reason}")]
+    Unknown { reason: String },
     /// The position is ahead of everything this cluster has.
     #[error("the session position is ahead of this cluster's log: retry without it")]
     FuturePosition,
     /// The replica stopped because of a fault of this machine.
-    #[error("this replica has stopped: {why}")]
-    Stopped { why: String },
+    #[error("this replica has stopped: {reason}")]
+    Stopped { reason: String },
 }
 
 /// A node's role in the cluster.
@@ -114,7 +117,7 @@ pub struct Status {
     /// Why it stopped, if it did.
     pub stopped: Option<String>,
     /// The latest disk read error within the last minute. Some requests on this node fail.
-    pub refused: Option<String>,
+    pub rejected: Option<String>,
     /// Whether this node rejects writes because it is low on disk space.
     pub is_disk_low: bool,
     /// This node has applied everything that was committed before it started: local reads do not go back in
@@ -141,7 +144,7 @@ impl Status {
             replicated: BTreeMap::new(),
             quorum_age_ms: None,
             stopped: None,
-            refused: None,
+            rejected: None,
             is_disk_low: false,
             is_recovered: false,
         }

@@ -23,7 +23,7 @@ pub(crate) enum RequestOrigin {
 
 pub(crate) struct LeaderBreaker {
     breaker: CircuitBreaker,
-    /// The term of the leader whose answers it counts.
+    /// The term of the leader whose responses it counts.
     term: AtomicU64,
 }
 
@@ -44,35 +44,35 @@ impl LeaderBreaker {
     }
 }
 
-/// Waits for `answer`, which needs the leader. While the breaker is open, it is not even begun.
+/// Waits for `response`, which needs the leader. While the breaker is open, it is not even begun.
 ///
 /// # Errors
-/// [`Error::Unavailable`] at once while the breaker is open, and those of `answer`.
-pub(crate) async fn ask<T>(
+/// [`Error::Unavailable`] at once while the breaker is open, and those of `response`.
+pub(crate) async fn call<T>(
     core: &Core,
-    asker: RequestOrigin,
-    answer: impl Future<Output = Result<T, Error>>,
+    requester: RequestOrigin,
+    response: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
     let leadership = core.leader();
-    if asker == RequestOrigin::Node || leadership.leader == Some(core.me()) {
-        return answer.await;
+    if requester == RequestOrigin::Node || leadership.leader == Some(core.me()) {
+        return response.await;
     }
     let breaker = core.leader_breaker.of(leadership);
     let mut call = breaker.admit().map_err(|wait| Error::Unavailable {
-        why: "the circuit breaker is open because the leader was recently slow or unavailable"
+        reason: "the circuit breaker is open because the leader was recently slow or unavailable"
             .to_owned(),
         retry_after: wait.max(core.heartbeat() * 2),
     })?;
-    let answer = call.watch(late(core, breaker), answer).await;
-    // An error that came in time is no answer of the leader, or one about this request only.
-    if answer.is_ok() {
-        call.answered();
+    let response = call.watch(late(core, breaker), response).await;
+    // An error that came in time is no response of the leader, or one about this request only.
+    if response.is_ok() {
+        call.on_response();
     }
-    answer
+    response
 }
 
 /// Ends when a request is slow. While this node hears of no leader, that takes two elections: a usual change
-/// of the leader is no reason to refuse requests.
+/// of the leader is no reason to reject requests.
 async fn late(core: &Core, breaker: &CircuitBreaker) {
     let began = Instant::now();
     // Over long distances, a write takes two round trips when all is well, and a heartbeat is one.

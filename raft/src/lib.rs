@@ -28,7 +28,7 @@ mod write;
 
 pub use members::{leader_placement, member_survey, plan, role_reason, round_trips};
 pub use read::position;
-pub use recovery::{quorum_recovery, refounding};
+pub use recovery::{quorum_recovery, rebootstrap};
 pub use time::{clock, entry_times, wrong_clock};
 
 #[cfg(test)]

@@ -31,7 +31,7 @@ pub(crate) mod service {
     pub(crate) const WRITES: Service = service(11, TrafficClass::Forward, "raft-writes");
     pub(crate) const START: Service = service(12, TrafficClass::Urgent, "raft-start");
     pub(crate) const VOTERS: Service = service(13, TrafficClass::Urgent, "raft-voters");
-    /// Asks the leader about sessions: a sorted list of [`SessionKey`](super::SessionKey), perhaps empty.
+    /// Queries the leader about sessions: a sorted list of [`SessionKey`](super::SessionKey), perhaps empty.
     pub(crate) const SESSIONS: Service = service(14, TrafficClass::Forward, "raft-sessions");
     pub(crate) const REVOKE: Service = service(15, TrafficClass::Urgent, "raft-revoke-sessions");
     /// Asks a member to give up what leaders before this term granted.
@@ -49,7 +49,7 @@ pub(crate) mod service {
     }
 }
 
-/// Asks for a vote or, in a pre-vote, whether there would be one.
+/// Requests a vote or, in a pre-vote, whether there would be one.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct WireVoteRequest {
     pub(crate) vote: WireVote,
@@ -68,9 +68,9 @@ impl From<VoteRequest<Types>> for WireVoteRequest {
 }
 
 impl From<WireVoteRequest> for VoteRequest<Types> {
-    fn from(ask: WireVoteRequest) -> Self {
-        let mut request = Self::new(ask.vote.into(), ask.last.map(LogId::from));
-        request.leadership_transfer = ask.is_transfer;
+    fn from(query: WireVoteRequest) -> Self {
+        let mut request = Self::new(query.vote.into(), query.last.map(LogId::from));
+        request.leadership_transfer = query.is_transfer;
         request
     }
 }
@@ -240,14 +240,14 @@ pub(crate) enum WriteOutcome {
     /// Certainly not done: another node leads, or none.
     NotLeader { leader: Option<u64> },
     /// Certainly not done; a retry may succeed after `retry_after_ms`.
-    Refused { why: String, retry_after_ms: u64 },
+    Rejected { reason: String, retry_after_ms: u64 },
     /// It may be in the log, or may still get there.
-    Unknown { why: String },
+    Unknown { reason: String },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum ReadIndex {
-    /// Everything that was committed when the question came is at or below this index.
+    /// Everything that was committed when the request came is at or below this index.
     At(u64),
     NotLeader {
         leader: Option<u64>,
@@ -255,7 +255,7 @@ pub(crate) enum ReadIndex {
     NoQuorum,
 }
 
-/// The leader's answer about sessions.
+/// The leader's response about sessions.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum SessionResponse {
     Given {
@@ -264,7 +264,7 @@ pub(crate) enum SessionResponse {
         index: u64,
         /// The decision with which the node's lease began; `None` if it is not renewed.
         lease: Option<u64>,
-        /// In the order of the question.
+        /// In the order of the request.
         sessions: Vec<SessionGrant>,
     },
     NotLeader,
@@ -276,7 +276,7 @@ pub(crate) enum SessionGrant {
     /// Read without asking, until this is revoked or the node's lease is over. `number`: the leader's
     /// decision.
     Holder { number: u64 },
-    /// Answer the reads that were waiting when it asked.
+    /// Response the reads that were waiting when it asked.
     Once,
     /// Nothing yet: another node can still read there. Ask again.
     Later,
@@ -307,7 +307,7 @@ pub(crate) struct Yielded {
     pub(crate) lent: Option<BTreeSet<u64>>,
 }
 
-/// A change of members, leader or log time. Each is safe to ask for twice.
+/// A change of members, leader or log time. Each is safe to request twice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Admin {
     AddLearner {
@@ -337,15 +337,15 @@ pub(crate) enum AdminOutcome {
     NotLeader {
         leader: Option<u64>,
     },
-    Refused {
-        why: String,
+    Rejected {
+        reason: String,
     },
     Unknown {
-        why: String,
+        reason: String,
     },
-    /// Certainly not done: something else is under way, which ends by itself.
+    /// Certainly not done: something else is in progress, which ends by itself.
     Later {
-        why: String,
+        reason: String,
     },
 }
 
@@ -385,9 +385,9 @@ pub(crate) struct StartAnnouncement {
     pub(crate) takes_part: bool,
 }
 
-/// The voter's answer.
+/// The voter's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Heard {
+pub(crate) enum StartResponse {
     /// The starts fit. The node's log must also reach `had`, because this leader knows that it did. 0 from
     /// nodes that do not lead.
     Plausible { had: u64 },

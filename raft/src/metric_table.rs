@@ -116,10 +116,10 @@ fn describe_leadership() {
 
 fn describe_writes() {
     describe_counter!(
-        "yin_raft_writes_refused_total",
+        "yin_raft_writes_rejected_total",
         Unit::Count,
-        "Rejected writes, by reason (label why): disk means that this node is low on disk space; \
-         places (the concurrency limit) and queue mean that the cluster is overloaded"
+        "Rejected writes, by reason (label reason): disk means that this node is low on disk space; \
+         concurrency (the concurrency limit) and queue mean that the cluster is overloaded"
     );
     describe_gauge!(
         "yin_raft_writes_in_flight",
@@ -158,8 +158,8 @@ fn describe_writes() {
 
 /// Prometheus does not see the first events of a counter that appears with them.
 fn begin() {
-    for why in ["disk", "places", "queue"] {
-        counter!("yin_raft_writes_refused_total", "why" => why).absolute(0);
+    for reason in ["disk", "concurrency", "queue"] {
+        counter!("yin_raft_writes_rejected_total", "reason" => reason).absolute(0);
     }
     counter!("yin_raft_barrier_rounds_total").absolute(0);
     counter!("yin_raft_deaths_total").absolute(0);

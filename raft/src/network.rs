@@ -33,9 +33,9 @@ use crate::store::snapshot_schedule;
 use crate::store::snapshot_transfer;
 use crate::types::{LogId, Member, Payload, Types, Vote, index_of};
 
-/// Bytes of appends to one follower that are under way at once, unless a single append is larger.
+/// Bytes of appends to one follower that are in progress at once, unless a single append is larger.
 const APPEND_BYTES_IN_FLIGHT: usize = 2 << 20;
-/// Appends get more time for each byte under way, so that a follower behind a line as slow as this, in bytes
+/// Appends get more time for each byte in progress, so that a follower behind a line as slow as this, in bytes
 /// per second, still catches up. A follower that is gone is noticed by its connection.
 const SLOWEST_LINK: usize = 16 << 10;
 /// Chunks of a snapshot that are read ahead.
@@ -47,7 +47,7 @@ pub(crate) struct Peers {
     network: Arc<dyn Network>,
     /// How long an append with entries may take. That includes the follower's sync of up to 1 MiB, and of
     /// earlier appends. openraft's own limit, 3/4 of a heartbeat, would take a busy disk for a dead node.
-    append_within: Duration,
+    append_timeout: Duration,
     appends_max: usize,
     transfer_stall: Duration,
 }
@@ -57,7 +57,7 @@ impl Peers {
         Self {
             core: Arc::downgrade(core),
             network: Arc::clone(&core.network),
-            append_within: Duration::from_millis(core.options.timing.election_max_ms),
+            append_timeout: Duration::from_millis(core.options.timing.election_max_ms),
             appends_max: core.options.limits.requests_in_flight_max.max(1),
             transfer_stall: core.options.limits.transfer_stall,
         }
@@ -75,8 +75,8 @@ impl Peers {
             network: Arc::clone(&self.network),
             peer,
             is_heartbeat,
-            room: Arc::new(Semaphore::new(APPEND_BYTES_IN_FLIGHT)),
-            append_within: self.append_within,
+            space: Arc::new(Semaphore::new(APPEND_BYTES_IN_FLIGHT)),
+            append_timeout: self.append_timeout,
             appends_max: self.appends_max,
             transfer_stall: self.transfer_stall,
         }
@@ -104,10 +104,10 @@ pub(crate) struct Peer {
     network: Arc<dyn Network>,
     peer: PeerId,
     is_heartbeat: bool,
-    /// Has a permit for each byte of appends that may be under way.
-    room: Arc<Semaphore>,
-    append_within: Duration,
-    /// Appends that are under way at once. The second arrives while the first is being synced, and entries
+    /// Has a permit for each byte of appends that may be in progress.
+    space: Arc<Semaphore>,
+    append_timeout: Duration,
+    /// Appends that are in progress at once. The second arrives while the first is being synced, and entries
     /// that come meanwhile share the third. With more, appends are smaller, and commits are sent on their own.
     appends_max: usize,
     transfer_stall: Duration,
@@ -116,45 +116,45 @@ pub(crate) struct Peer {
 type RpcResult<T> = Result<T, RPCError<Types>>;
 
 impl Peer {
-    async fn ask<T: DeserializeOwned>(
+    async fn send_request<T: DeserializeOwned>(
         &self,
         service: Service,
         body: Bytes,
-        within: Duration,
+        timeout: Duration,
     ) -> RpcResult<T> {
-        let answer = self
+        let response = self
             .network
-            .request(self.peer, service, body, within)
+            .request(self.peer, service, body, timeout)
             .await
             .map_err(rpc_error)?;
-        decode_answer(service, &answer)
+        decode_response(service, &response)
     }
 
-    /// Asks for a vote, after the peer could check whether this node is an older copy of itself.
-    async fn ask_vote(
+    /// Requests a vote, after the peer could check whether this node is an older copy of itself.
+    async fn request_vote(
         &self,
         service: Service,
         rpc: VoteRequest<Types>,
-        within: Duration,
+        timeout: Duration,
     ) -> RpcResult<VoteResponse<Types>> {
         if let Some(core) = self.core.upgrade() {
-            let may_ask = stale_copy::before_voting(&core, self.peer).await;
-            may_ask.map_err(|refusal| RPCError::Unreachable(Unreachable::new(&refusal)))?;
+            let may_request = stale_copy::before_voting(&core, self.peer).await;
+            may_request.map_err(|rejection| RPCError::Unreachable(Unreachable::new(&rejection)))?;
         }
         let body = codec::encode(&WireVoteRequest::from(rpc));
-        let give: WireVoteResponse = self.ask(service, body, within).await?;
+        let give: WireVoteResponse = self.send_request(service, body, timeout).await?;
         Ok(give.into())
     }
 
-    /// Waits until `bytes` more may be under way, in the order of the calls. Returns their place, and the time
-    /// that the slowest line needs for everything under way.
+    /// Waits until `bytes` more may be in progress, in the order of the calls. Returns their place, and the time
+    /// that the slowest line needs for everything in progress.
     async fn place(&self, bytes: usize) -> (Option<SemaphorePermit<'_>>, Duration) {
         // An append without commands takes a permit too. Otherwise it would overtake those that wait.
         let bytes = bytes.clamp(1, APPEND_BYTES_IN_FLIGHT);
         let bytes = u32::try_from(bytes).expect("the limit fits");
         // The semaphore is never closed.
-        let place = self.room.acquire_many(bytes).await.ok();
-        let under_way = APPEND_BYTES_IN_FLIGHT - self.room.available_permits();
+        let place = self.space.acquire_many(bytes).await.ok();
+        let under_way = APPEND_BYTES_IN_FLIGHT - self.space.available_permits();
         let time = under_way * 1_000 / SLOWEST_LINK;
         (place, Duration::from_millis(time as u64))
     }
@@ -170,21 +170,21 @@ impl Peer {
             .last()
             .map_or(previous, |it| Some(it.log_id));
         let (_place, sending) = self.place(bytes_of(&request)).await;
-        let (service, within) = if self.is_heartbeat {
+        let (service, timeout) = if self.is_heartbeat {
             (service::HEARTBEAT, option.soft_ttl())
         } else {
-            let syncing = self.append_within.max(option.soft_ttl());
+            let syncing = self.append_timeout.max(option.soft_ttl());
             (service::APPEND, sending + syncing)
         };
         let body = encode_append(&request);
         drop(request);
-        let appended: Appended = self.ask(service, body, within).await?;
+        let appended: Appended = self.send_request(service, body, timeout).await?;
         if appended == Appended::Conflict && previous.is_none() {
-            let why = format!(
+            let reason = format!(
                 "node {} reports a conflict before the first entry",
                 self.peer
             );
-            return Err(RPCError::Network(NetworkError::from_string(why)));
+            return Err(RPCError::Network(NetworkError::from_string(reason)));
         }
         Ok(AppendEntriesResponse::from(appended).into_stream_result(previous, last))
     }
@@ -194,7 +194,7 @@ impl Peer {
     /// Returns the service and the head for sending a snapshot, and how many bytes of it the peer has already.
     ///
     /// # Errors
-    /// When the peer does not answer. It may have a part of the snapshot, and would drop that part if all of
+    /// When the peer does not respond. It may have a part of the snapshot, and would drop that part if all of
     /// the snapshot came again.
     async fn announce(&self, vote: Vote, info: &SnapshotInfo) -> RpcResult<(Bytes, u64)> {
         let head = SnapshotHead {
@@ -202,13 +202,13 @@ impl Peer {
             bytes: info.bytes,
             marker: Raw(&info.marker),
         };
-        let question = codec::encode(&info.id);
-        let (kept, within) = (service::SNAPSHOT_KEPT, self.transfer_stall);
-        let answer = self
+        let request = codec::encode(&info.id);
+        let (kept, timeout) = (service::SNAPSHOT_KEPT, self.transfer_stall);
+        let response = self
             .network
-            .request(self.peer, kept, question, within)
+            .request(self.peer, kept, request, timeout)
             .await;
-        let skipped = decode_answer(kept, &answer.map_err(rpc_error)?)?;
+        let skipped = decode_response(kept, &response.map_err(rpc_error)?)?;
         let id = info.id.clone();
         Ok((codec::encode(&SnapshotRest { head, id, skipped }), skipped))
     }
@@ -235,13 +235,13 @@ impl RaftNetworkV2<Types> for Peer {
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> RpcResult<AppendEntriesResponse<Types>> {
-        let within = self.append_within.max(option.soft_ttl());
+        let timeout = self.append_timeout.max(option.soft_ttl());
         let body = encode_append(&rpc);
-        let appended: Appended = self.ask(service::APPEND, body, within).await?;
+        let appended: Appended = self.send_request(service::APPEND, body, timeout).await?;
         Ok(appended.into())
     }
 
-    /// Sends appends without waiting for each answer; the transport keeps their order. The stream ends at the
+    /// Sends appends without waiting for each response; the transport keeps their order. The stream ends at the
     /// first append that did not succeed in full.
     fn stream_append<'s, S>(
         &'s mut self,
@@ -252,7 +252,7 @@ impl RaftNetworkV2<Types> for Peer {
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         let peer = self.clone();
-        let answers = input
+        let responses = input
             .map(move |request| {
                 let sent = last_of(&request);
                 let append = peer.clone().append(request, option.clone());
@@ -260,13 +260,13 @@ impl RaftNetworkV2<Types> for Peer {
             })
             .buffered(self.appends_max);
         let session = Session {
-            answers,
+            responses,
             acked: None,
         };
-        let answers =
+        let responses =
             futures_util::stream::unfold(Some(session), |session| async { session?.next().await });
-        let answers: BoxStream<'s, _> = Box::pin(answers);
-        Box::pin(std::future::ready(Ok(answers)))
+        let responses: BoxStream<'s, _> = Box::pin(responses);
+        Box::pin(std::future::ready(Ok(responses)))
     }
 
     async fn vote(
@@ -274,7 +274,8 @@ impl RaftNetworkV2<Types> for Peer {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> RpcResult<VoteResponse<Types>> {
-        self.ask_vote(service::VOTE, rpc, option.soft_ttl()).await
+        self.request_vote(service::VOTE, rpc, option.soft_ttl())
+            .await
     }
 
     async fn pre_vote(
@@ -282,7 +283,7 @@ impl RaftNetworkV2<Types> for Peer {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> RpcResult<VoteResponse<Types>> {
-        self.ask_vote(service::PRE_VOTE, rpc, option.soft_ttl())
+        self.request_vote(service::PRE_VOTE, rpc, option.soft_ttl())
             .await
     }
 
@@ -303,9 +304,9 @@ impl RaftNetworkV2<Types> for Peer {
             };
             self.is_renewed = true;
             if renewed {
-                // openraft asks for the snapshot again at once, and gets the newer one.
-                let why = "a newer snapshot was built for this peer";
-                return Err(NetworkError::from_string(why).into());
+                // openraft requests the snapshot again at once, and gets the newer one.
+                let reason = "a newer snapshot was built for this peer";
+                return Err(NetworkError::from_string(reason).into());
             }
         }
         let data = snapshot.snapshot;
@@ -323,7 +324,7 @@ impl RaftNetworkV2<Types> for Peer {
             .transfer(self.peer, service, head, taken, self.transfer_stall);
         tokio::pin!(reading, sending);
         let mut is_read = false;
-        let answer = loop {
+        let response = loop {
             tokio::select! {
                 closed = &mut cancel => return Err(StreamingError::Closed(closed)),
                 read = &mut reading, if !is_read => match read {
@@ -331,11 +332,11 @@ impl RaftNetworkV2<Types> for Peer {
                     // Dropping the transfer tells the receiver that the snapshot is incomplete.
                     Err(error) => return Err(self.take_another_snapshot(&error).await),
                 },
-                answer = &mut sending => break answer,
+                response = &mut sending => break response,
             }
         };
-        let answer = answer.map_err(|error| StreamingError::from(rpc_error(error)))?;
-        let taken: SnapshotTaken = decode_answer(service::SNAPSHOT_REST, &answer)?;
+        let response = response.map_err(|error| StreamingError::from(rpc_error(error)))?;
+        let taken: SnapshotTaken = decode_response(service::SNAPSHOT_REST, &response)?;
         Ok(SnapshotResponse::new(taken.vote.into()))
     }
 
@@ -349,7 +350,9 @@ impl RaftNetworkV2<Types> for Peer {
             to: *req.to_node_id(),
             last: req.last_log_id().map(|id| (*id).into()),
         });
-        let transferred = self.ask(service::TRANSFER, body, option.soft_ttl()).await?;
+        let transferred = self
+            .send_request(service::TRANSFER, body, option.soft_ttl())
+            .await?;
         Ok(match transferred {
             Transferred::Done => Ok(()),
             Transferred::VoteChanged { expected, actual } => {
@@ -368,30 +371,30 @@ impl RaftNetworkV2<Types> for Peer {
     }
 }
 
-/// The answers to one stream of appends.
+/// The responses to one stream of appends.
 struct Session<S> {
-    answers: S,
-    /// The last entry that the follower has acknowledged in this stream, if there is an answer.
+    responses: S,
+    /// The last entry that the follower has acknowledged in this stream, if there is a response.
     acked: Option<Option<LogId>>,
 }
 
 type AppendResult = RpcResult<StreamAppendResult<Types>>;
 
 impl<S: Stream<Item = (Option<LogId>, AppendResult)> + Unpin> Session<S> {
-    /// Returns the next answer, and the session if more answers may follow.
+    /// Returns the next response, and the session if more responses may follow.
     async fn next(mut self) -> Option<(AppendResult, Option<Self>)> {
-        let (sent, mut answer) = self.answers.next().await?;
-        if let Ok(Err(StreamAppendError::Conflict(previous))) = &answer
+        let (sent, mut response) = self.responses.next().await?;
+        if let Ok(Err(StreamAppendError::Conflict(previous))) = &response
             && self.acked == Some(Some(*previous))
         {
             // The follower has acknowledged the entry that it now misses, so this append overtook the one
             // before it. openraft would conclude that the follower lost its log, and panic.
             let error = NetworkError::from_string("append requests arrived out of order");
-            answer = Err(RPCError::Network(error));
+            response = Err(RPCError::Network(error));
         }
-        let is_complete = matches!(&answer, Ok(Ok(appended)) if *appended == sent);
+        let is_complete = matches!(&response, Ok(Ok(appended)) if *appended == sent);
         self.acked = Some(sent);
-        Some((answer, is_complete.then_some(self)))
+        Some((response, is_complete.then_some(self)))
     }
 }
 
@@ -409,18 +412,18 @@ fn last_of(request: &AppendEntriesRequest<Types>) -> Option<LogId> {
     last.or(request.prev_log_id)
 }
 
-fn decode_answer<T: DeserializeOwned>(service: Service, answer: &[u8]) -> RpcResult<T> {
-    codec::decode(service.name, answer)
+fn decode_response<T: DeserializeOwned>(service: Service, response: &[u8]) -> RpcResult<T> {
+    codec::decode(service.name, response)
         .map_err(|error| RPCError::Network(NetworkError::new(&error)))
 }
 
-/// openraft pauses before it calls a peer that is away or refuses. It calls one that gave no answer again at
+/// openraft pauses before it calls a peer that is away or rejects. It calls one that gave no response again at
 /// once.
 fn rpc_error(error: Error) -> RPCError<Types> {
     match error {
-        Error::Unreachable { .. } | Error::Refused { .. } => {
+        Error::Unreachable { .. } | Error::Rejected { .. } => {
             RPCError::Unreachable(Unreachable::new(&error))
         }
-        Error::NoAnswer { .. } => RPCError::Network(NetworkError::new(&error)),
+        Error::NoResponse { .. } => RPCError::Network(NetworkError::new(&error)),
     }
 }

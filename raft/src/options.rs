@@ -12,7 +12,7 @@ use transport::network::Network;
 use crate::time::clock::Clock;
 
 /// Measures the disk that holds the log and the state.
-pub type Room = Arc<dyn Fn() -> DiskSpace + Send + Sync>;
+pub type DiskProbe = Arc<dyn Fn() -> DiskSpace + Send + Sync>;
 
 /// Which writes the free space allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -205,7 +205,7 @@ pub struct Parts {
     /// A random number that names this start of the node.
     pub start: u64,
     /// `None`: disk space is not checked.
-    pub room: Option<Room>,
+    pub space: Option<DiskProbe>,
 }
 
 #[cfg(test)]
@@ -213,7 +213,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_leave_room_for_the_round_trip() {
+    fn times_leave_space_for_the_round_trip() {
         for longest_ms in [1, LAN_ROUND_TRIP_MS, WAN_ROUND_TRIP_MS, 600] {
             let timing = Timing::for_round_trip(longest_ms);
             assert!(timing.heartbeat_ms >= longest_ms, "{timing:?}");

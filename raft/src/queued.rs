@@ -16,7 +16,7 @@ pub(crate) struct QueuedWrite {
     write: Write,
     since: Instant,
     claim: Arc<Claim>,
-    answer: oneshot::Sender<WriteOutcome>,
+    response: oneshot::Sender<WriteOutcome>,
 }
 
 /// A write on its way to a leader.
@@ -40,13 +40,13 @@ pub(crate) struct OutcomeReceiver {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Missing {
     /// The write was never taken from the queue, and never will be.
-    Untaken(Why),
+    Untaken(MissingReason),
     /// The write was taken, so it may or may not be done.
-    Taken(Why),
+    Taken(MissingReason),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Why {
+pub(crate) enum MissingReason {
     /// The time was up.
     Late,
     /// The queue is closed.
@@ -72,7 +72,7 @@ impl Claim {
 /// Creates both halves of a waiting write.
 pub(crate) fn queued_write(write: Write) -> (QueuedWrite, OutcomeReceiver) {
     let claim = Arc::new(Claim::default());
-    let (answer, outcome) = oneshot::channel();
+    let (response, outcome) = oneshot::channel();
     let receiver = OutcomeReceiver {
         claim: Arc::clone(&claim),
         outcome,
@@ -81,7 +81,7 @@ pub(crate) fn queued_write(write: Write) -> (QueuedWrite, OutcomeReceiver) {
         write,
         since: Instant::now(),
         claim,
-        answer,
+        response,
     };
     (queued, receiver)
 }
@@ -95,23 +95,23 @@ impl QueuedWrite {
     /// Returns the write and the sender for its outcome; `None` if the caller has given up. From
     /// here on, the write may be done.
     pub(crate) fn take(self) -> Option<(Write, oneshot::Sender<WriteOutcome>)> {
-        let is_wanted = !self.answer.is_closed() && self.claim.win(TAKEN);
-        is_wanted.then_some((self.write, self.answer))
+        let is_wanted = !self.response.is_closed() && self.claim.win(TAKEN);
+        is_wanted.then_some((self.write, self.response))
     }
 }
 
 impl OutcomeReceiver {
     /// Waits for the outcome, until `deadline` at the latest.
     pub(crate) async fn outcome(self, deadline: Instant) -> Result<WriteOutcome, Missing> {
-        let why = match timeout_at(deadline, self.outcome).await {
+        let reason = match timeout_at(deadline, self.outcome).await {
             Ok(Ok(outcome)) => return Ok(outcome),
-            Ok(Err(_)) => Why::Stopped,
-            Err(_) => Why::Late,
+            Ok(Err(_)) => MissingReason::Stopped,
+            Err(_) => MissingReason::Late,
         };
         Err(if self.claim.win(GIVEN_UP) {
-            Missing::Untaken(why)
+            Missing::Untaken(reason)
         } else {
-            Missing::Taken(why)
+            Missing::Taken(reason)
         })
     }
 }

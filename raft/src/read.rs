@@ -16,58 +16,58 @@ use crate::leader_breaker::{self, RequestOrigin};
 use crate::read::position::Position;
 use crate::read::session_lease::member;
 
-/// Most answers are sent within this time after the view was taken.
-const FOR_ANSWER_MAX: Duration = Duration::from_millis(20);
+/// Most responses are sent within this time after the view was taken.
+const FOR_RESPONSE_MAX: Duration = Duration::from_millis(20);
 
 /// # Errors
 /// As [`crate::replica::Replica::read`].
 pub(crate) async fn read(
     core: &Core,
-    asker: RequestOrigin,
+    requester: RequestOrigin,
     consistency: Consistency,
-    within: Duration,
+    timeout: Duration,
 ) -> Result<Reading, Error> {
-    let deadline = Instant::now() + within;
-    if let Some(why) = core.stopped() {
-        return Err(Error::Stopped { why });
+    let deadline = Instant::now() + timeout;
+    if let Some(reason) = core.stopped() {
+        return Err(Error::Stopped { reason });
     }
     match consistency {
         Consistency::Local => recovered(core, deadline).await?,
-        Consistency::Bounded(age) => return bounded(core, asker, age, deadline).await,
-        Consistency::Token(token) => return member::read(core, asker, token, deadline).await,
-        Consistency::Session(Some(position)) => reach(core, asker, position, deadline).await?,
+        Consistency::Bounded(age) => return bounded(core, requester, age, deadline).await,
+        Consistency::Token(token) => return member::read(core, requester, token, deadline).await,
+        Consistency::Session(Some(position)) => reach(core, requester, position, deadline).await?,
         Consistency::Session(None) | Consistency::Linearizable => {
-            newest(core, asker, deadline).await?;
+            newest(core, requester, deadline).await?;
         }
     }
     core.reading()
 }
 
 /// Returns a view that has everything that was committed `age` before this call. A tenth of `age` is left for
-/// the answer, because its header tells how old the view is when the client gets it.
+/// the response, because its header tells how old the view is when the client gets it.
 async fn bounded(
     core: &Core,
-    asker: RequestOrigin,
+    requester: RequestOrigin,
     age: Duration,
     deadline: Instant,
 ) -> Result<Reading, Error> {
     let began = core.clock.since_boot();
     let reading = core.reading()?;
-    let for_answer = (age / 10).min(FOR_ANSWER_MAX);
+    let for_response = (age / 10).min(FOR_RESPONSE_MAX);
     if reading
         .complete_until
-        .is_some_and(|until| until + age >= began + for_answer)
+        .is_some_and(|until| until + age >= began + for_response)
     {
         return Ok(reading);
     }
-    newest(core, asker, deadline).await?;
+    newest(core, requester, deadline).await?;
     core.reading()
 }
 
 /// Waits until this node has everything that was committed before this call.
-async fn newest(core: &Core, asker: RequestOrigin, deadline: Instant) -> Result<(), Error> {
+async fn newest(core: &Core, requester: RequestOrigin, deadline: Instant) -> Result<(), Error> {
     let index = read_index::fetch(core, deadline);
-    let index = leader_breaker::ask(core, asker, index).await?;
+    let index = leader_breaker::call(core, requester, index).await?;
     applied(core, index, deadline).await
 }
 
@@ -94,7 +94,7 @@ async fn recovered(core: &Core, deadline: Instant) -> Result<(), Error> {
 
 async fn reach(
     core: &Core,
-    asker: RequestOrigin,
+    requester: RequestOrigin,
     position: Position,
     deadline: Instant,
 ) -> Result<(), Error> {
@@ -104,14 +104,14 @@ async fn reach(
     {
         return Err(Error::FuturePosition);
     }
-    let soon = deadline.min(Instant::now() + read_index::patience(core));
+    let soon = deadline.min(Instant::now() + read_index::time_limit(core));
     if core.applied.progress.reach(position.index, soon).await {
         return Ok(());
     }
     // Either this node lags, or there is no such position. A client gets a position after its commit, so a
     // read index from now on covers every real one.
     let newest = read_index::fetch(core, deadline);
-    if leader_breaker::ask(core, asker, newest).await? < position.index {
+    if leader_breaker::call(core, requester, newest).await? < position.index {
         return Err(Error::FuturePosition);
     }
     applied(core, position.index, deadline).await

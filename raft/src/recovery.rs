@@ -2,7 +2,7 @@
 pub(crate) mod cancel_safety;
 pub(crate) mod lost_entries;
 pub mod quorum_recovery;
-pub mod refounding;
+pub mod rebootstrap;
 pub(crate) mod shutdown;
 pub(crate) mod stale_copy;
 pub(crate) mod supervisor;

@@ -45,7 +45,7 @@ use crate::write::proposer;
 #[derive(Clone)]
 pub struct Replica {
     shared: Arc<SharedReplica>,
-    asker: RequestOrigin,
+    requester: RequestOrigin,
 }
 
 /// The replica and the tasks that run it.
@@ -75,19 +75,19 @@ impl Replica {
     }
 
     async fn open(options: Options, parts: Parts) -> Result<(Self, Handlers), Error> {
-        let stopped = |why: String| Error::Stopped { why };
+        let stopped = |reason: String| Error::Stopped { reason };
         if parts.network.me().0 != options.node.0 {
-            let why = format!(
+            let reason = format!(
                 "this is node {}, but the network's certificate belongs to node {}",
                 options.node,
                 parts.network.me()
             );
-            return Err(stopped(why));
+            return Err(stopped(reason));
         }
         let (proposals, proposed) = mpsc::channel(options.limits.waiting_writes_max.max(1));
         let (outgoing, forwarded) = mpsc::channel(options.limits.writes_max.max(1));
         let (reads, reading) = mpsc::channel(read_index::WAITING_MAX);
-        let (sessions, asked) = mpsc::channel(session_lease::member::WAITING_MAX);
+        let (sessions, requested) = mpsc::channel(session_lease::member::WAITING_MAX);
         let starts = Starts::begin(Arc::clone(&parts.metadata), parts.start)
             .map_err(|fault| stopped(format!("could not record this start: {fault}")))?;
         let core = Core::new(options, parts, starts, proposals, outgoing, reads, sessions);
@@ -103,17 +103,17 @@ impl Replica {
             tokio::spawn(batcher::run(Arc::clone(&core), forwarded)),
             tokio::spawn(read_index::run(Arc::clone(&core), reading)),
             tokio::spawn(session_lease::leader::run(Arc::clone(&core))),
-            tokio::spawn(session_lease::member::run(Arc::clone(&core), asked)),
+            tokio::spawn(session_lease::member::run(Arc::clone(&core), requested)),
             tokio::spawn(session_lease::member::keep(Arc::clone(&core))),
             tokio::spawn(health::run(Arc::clone(&core))),
             tokio::spawn(heartbeat::run(Arc::clone(&core))),
             tokio::spawn(snapshot_schedule::run(Arc::clone(&core))),
-            tokio::spawn(stale_copy::tell_all(Arc::clone(&core))),
+            tokio::spawn(stale_copy::notify_all(Arc::clone(&core))),
         ];
         let tasks = Mutex::new(tasks);
         let shared = Arc::new(SharedReplica { core, tasks });
-        let asker = RequestOrigin::Node;
-        Ok((Self { shared, asker }, handlers))
+        let requester = RequestOrigin::Node;
+        Ok((Self { shared, requester }, handlers))
     }
 
     /// Returns a handle for the requests of clients. Those that need the leader fail immediately
@@ -122,7 +122,7 @@ impl Replica {
     pub fn for_clients(&self) -> Self {
         Self {
             shared: Arc::clone(&self.shared),
-            asker: RequestOrigin::Client,
+            requester: RequestOrigin::Client,
         }
     }
 
@@ -132,7 +132,7 @@ impl Replica {
     pub fn for_node(&self) -> Self {
         Self {
             shared: Arc::clone(&self.shared),
-            asker: RequestOrigin::Node,
+            requester: RequestOrigin::Node,
         }
     }
 
@@ -151,7 +151,7 @@ impl Replica {
     }
 
     /// Applies a change: here if this node leads, otherwise in one hop at the leader. Retries with
-    /// the same request id until the timeout `within` expires. Returns once this node has applied
+    /// the same request id until the timeout `timeout` expires. Returns once this node has applied
     /// the change, so that a later read here sees it.
     ///
     /// A rejection is a [`Reply`], not an error.
@@ -159,10 +159,10 @@ impl Replica {
     /// # Errors
     /// [`Error::Unavailable`] when certainly nothing was changed, [`Error::Unknown`] when that is not
     /// certain, [`Error::Stopped`].
-    pub async fn write(&self, proposal: Proposal, within: Duration) -> Result<Written, Error> {
+    pub async fn write(&self, proposal: Proposal, timeout: Duration) -> Result<Written, Error> {
         let core = &self.shared.core;
-        let writing = write::write(core, proposal, within);
-        leader_breaker::ask(core, self.asker, writing).await
+        let writing = write::write(core, proposal, timeout);
+        leader_breaker::call(core, self.requester, writing).await
     }
 
     /// Like [`Replica::write`], for an operation of the node itself: it has no actor, and gets a new request
@@ -170,27 +170,31 @@ impl Replica {
     ///
     /// # Errors
     /// As [`Replica::write`].
-    pub async fn propose(&self, operation: Operation, within: Duration) -> Result<Reply, Error> {
+    pub async fn propose(&self, operation: Operation, timeout: Duration) -> Result<Reply, Error> {
         let proposal = Proposal {
             request: self.shared.core.next_request(),
             issued: None,
             actor: None,
             operation,
         };
-        Ok(self.write(proposal, within).await?.reply)
+        Ok(self.write(proposal, timeout).await?.reply)
     }
 
-    /// Returns a view that is as fresh as `consistency` asks for, or an error; never an older view.
+    /// Returns a view that is as fresh as `consistency` requests, or an error; never an older view.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] when there is none `within` this time, [`Error::FuturePosition`],
+    /// [`Error::Unavailable`] when there is none `timeout` this time, [`Error::FuturePosition`],
     /// [`Error::Stopped`].
-    pub async fn read(&self, consistency: Consistency, within: Duration) -> Result<Reading, Error> {
-        read::read(&self.shared.core, self.asker, consistency, within).await
+    pub async fn read(
+        &self,
+        consistency: Consistency,
+        timeout: Duration,
+    ) -> Result<Reading, Error> {
+        read::read(&self.shared.core, self.requester, consistency, timeout).await
     }
 
     /// As [`Replica::read`] with [`Consistency::Token`], but without waiting. Returns `None` when this node
-    /// has to ask the leader first, as it does for tokens that do not exist.
+    /// has to query the leader first, as it does for tokens that do not exist.
     ///
     /// # Errors
     /// [`Error::Stopped`].
@@ -201,7 +205,7 @@ impl Replica {
     /// Returns the staleness bound of a response that is sent now from a view with this
     /// [`Reading::complete_until`]; `None` if it is unknown.
     ///
-    /// If the bound is not fresh, the node asks the leader for a new one in the background, for
+    /// If the bound is not fresh, the node queries the leader for a new one in the background, for
     /// later responses.
     pub fn age(&self, complete_until: Option<Duration>) -> Option<Duration> {
         let core = &self.shared.core;
@@ -228,7 +232,7 @@ impl Replica {
     /// Reads a position that a client sent.
     ///
     /// # Errors
-    /// [`Invalid`] says why the text is not valid.
+    /// [`Invalid`] reports why the text is not valid.
     pub fn decode_position(&self, text: &str) -> Result<Position, Invalid> {
         match self.shared.core.seal() {
             Ok(Some(seal)) => self

@@ -35,12 +35,12 @@ use crate::write::proposer;
 
 /// All services of this crate.
 pub(crate) fn handlers(core: &Arc<Core>) -> Handlers {
-    let ask = |service: Service| -> (Service, Arc<dyn Handler>) {
-        let answering = ServiceHandler {
+    let send = |service: Service| -> (Service, Arc<dyn Handler>) {
+        let responding = ServiceHandler {
             core: Arc::downgrade(core),
             service,
         };
-        (service, Arc::new(answering))
+        (service, Arc::new(responding))
     };
     let snapshots: Arc<dyn Receiver> = Arc::new(SnapshotHandler {
         core: Arc::downgrade(core),
@@ -63,13 +63,13 @@ pub(crate) fn handlers(core: &Arc<Core>) -> Handlers {
             service::REVOKE,
             service::YIELD,
         ]
-        .map(ask)
+        .map(send)
         .into(),
         transfers: [(service::SNAPSHOT_REST, snapshots)].into(),
     }
 }
 
-/// Answers one service. It does not keep the replica alive, because the network outlives that.
+/// Responds to one service. It does not keep the replica alive, because the network outlives that.
 struct ServiceHandler {
     core: Weak<Core>,
     service: Service,
@@ -77,12 +77,12 @@ struct ServiceHandler {
 
 impl Handler for ServiceHandler {
     fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
-        Box::pin(self.answer(from, body, left))
+        Box::pin(self.respond(from, body, left))
     }
 }
 
 impl ServiceHandler {
-    async fn answer(
+    async fn respond(
         &self,
         from: PeerId,
         body: Bytes,
@@ -96,13 +96,13 @@ impl ServiceHandler {
                 let writes: Vec<Write> = codec::decode_sequence(self.service.name, &body)?;
                 core.write_origins.note(from.0, writes.len());
                 // The rest is for the way back: an outcome that arrives too late counts as unknown.
-                let within = left.mul_f32(0.9);
-                let outcomes = proposer::propose_all(&core, from.0, writes, within).await;
+                let timeout = left.mul_f32(0.9);
+                let outcomes = proposer::propose_all(&core, from.0, writes, timeout).await;
                 Ok(codec::encode(&outcomes))
             }
             service::READ_INDEX => {
                 let raft = running(&core)?;
-                match read_index::answer_as_leader(&raft).await {
+                match read_index::respond_as_leader(&raft).await {
                     Some(index) => Ok(codec::encode(&index)),
                     None => Err(HandlerError("this replica is stopping".to_owned())),
                 }
@@ -123,16 +123,16 @@ impl ServiceHandler {
                 Ok(codec::encode(&about))
             }
             service::START => {
-                let told: StartAnnouncement = codec::decode(self.service.name, &body)?;
+                let reported: StartAnnouncement = codec::decode(self.service.name, &body)?;
                 // This syncs a small file, once per start of another node. Another thread would keep the
                 // stores open after this replica has stopped.
-                Ok(codec::encode(&stale_copy::hear(&core, from, &told)))
+                Ok(codec::encode(&stale_copy::hear(&core, from, &reported)))
             }
             service::VOTERS => Ok(codec::encode(&Voters::known(&core, &running(&core)?))),
             service::SESSIONS => {
                 let sessions: Vec<SessionKey> = codec::decode(self.service.name, &body)?;
-                let answer = session_lease::leader::answer(&core, from.0, &sessions, left).await;
-                Ok(codec::encode(&answer))
+                let response = session_lease::leader::respond(&core, from.0, &sessions, left).await;
+                Ok(codec::encode(&response))
             }
             service::REVOKE => {
                 let revocation: Revocation = codec::decode(self.service.name, &body)?;
@@ -160,20 +160,20 @@ impl ServiceHandler {
         from: PeerId,
         body: &[u8],
     ) -> Result<Bytes, HandlerError> {
-        let ask: WireVoteRequest = codec::decode(self.service.name, body)?;
-        in_own_name(from, ask.vote.node())?;
+        let request: WireVoteRequest = codec::decode(self.service.name, body)?;
+        in_own_name(from, request.vote.node())?;
         let raft = running(core)?;
         voter_check::check(core, &raft, from).await?;
         stale_copy::before_voting(core, from).await?;
-        let (asked, is_pre_vote) = (raft.clone(), self.service == service::PRE_VOTE);
-        let asking = async move {
+        let (requested, is_pre_vote) = (raft.clone(), self.service == service::PRE_VOTE);
+        let pending = async move {
             if is_pre_vote {
-                asked.pre_vote(ask.into()).await
+                requested.pre_vote(request.into()).await
             } else {
-                asked.vote(ask.into()).await
+                requested.vote(request.into()).await
             }
         };
-        let given = uncancelled(&raft, asking).await;
+        let given = uncancelled(&raft, pending).await;
         let given = given.map_err(|fatal| HandlerError(fatal.to_string()))?;
         Ok(codec::encode(&WireVoteResponse::from(given)))
     }
@@ -199,13 +199,13 @@ impl ServiceHandler {
         let has_all = lost_entries::check_append(core, &append.request)?;
         let vote = append.request.vote;
         let is_heartbeat = self.service == service::HEARTBEAT && append.request.entries.is_empty();
-        let asked = raft.clone();
-        let asking = async move { asked.append_entries(append.request).await };
-        let asking = uncancelled(&raft, asking);
+        let handle = raft.clone();
+        let pending = async move { handle.append_entries(append.request).await };
+        let pending = uncancelled(&raft, pending);
         let appended = if is_heartbeat {
-            heartbeat::answer(&raft, vote, asking).await
+            heartbeat::respond(&raft, vote, pending).await
         } else {
-            asking.await.map(Some)
+            pending.await.map(Some)
         };
         let appended = appended.map_err(|error| HandlerError(error.to_string()))?;
         let Some(appended) = appended else {
@@ -221,9 +221,11 @@ impl ServiceHandler {
             }
             // This node lacks an entry, as one that was away does. But if the leader knows that it had the
             // entry, the whole machine was set back without a new start, and openraft would panic at the
-            // leader. Its answer to the starts shows that.
+            // leader. Its response to the starts shows that.
             AppendEntriesResponse::Conflict => {
-                stale_copy::tell(core, from).await.map_err(HandlerError)?;
+                stale_copy::announce(core, from)
+                    .await
+                    .map_err(HandlerError)?;
             }
             AppendEntriesResponse::HigherVote(_) => {}
         }
@@ -246,9 +248,9 @@ impl ServiceHandler {
         let raft = running(core)?;
         voter_check::check(core, &raft, from).await?;
         stale_copy::before_following(core, from).await?;
-        let asked = raft.clone();
-        let asking = async move { asked.handle_transfer_leader(request).await };
-        let transferred = uncancelled(&raft, asking)
+        let handle = raft.clone();
+        let pending = async move { handle.handle_transfer_leader(request).await };
+        let transferred = uncancelled(&raft, pending)
             .await
             .map_err(|fatal| HandlerError(fatal.to_string()))?;
         Ok(codec::encode(&match transferred {
@@ -333,9 +335,9 @@ impl SnapshotHandler {
         if core.is_disk_low() {
             return Err(HandlerError("the disk is nearly full".to_owned()));
         }
-        let _place = core
+        let _permit = core
             .incoming_snapshots
-            .places
+            .permits
             .try_acquire()
             .map_err(|_| HandlerError("another snapshot is being received".to_owned()))?;
         let vote = Vote::from(announced.vote);
@@ -354,9 +356,9 @@ impl SnapshotHandler {
         let announced = (marker, announced.bytes);
         let info = store(&core, rest.id, rest.skipped, announced, chunks).await?;
         let snapshot = snapshot_of(&core.applied.durability, info)?;
-        let asked = raft.clone();
-        let asking = async move { asked.install_full_snapshot(vote, snapshot).await };
-        let taken = uncancelled(&raft, asking)
+        let handle = raft.clone();
+        let pending = async move { handle.install_full_snapshot(vote, snapshot).await };
+        let taken = uncancelled(&raft, pending)
             .await
             .map_err(|fatal| HandlerError(fatal.to_string()))?;
         Ok(codec::encode(&SnapshotTaken {
@@ -366,7 +368,7 @@ impl SnapshotHandler {
 }
 
 /// Writes an incoming snapshot to the disk, without its first `skipped` bytes, which are there already. If the
-/// transfer breaks off, what has arrived is kept.
+/// transfer is interrupted, what has arrived is kept.
 async fn store(
     core: &Core,
     id: String,
@@ -377,24 +379,24 @@ async fn store(
     let durability = &core.applied.durability;
     if core.incoming_snapshots.kept_bytes(&id) > skipped {
         // The last part of a broken transfer was still being written when the sender asked.
-        let why = "more of this snapshot has already been received: request the offset again";
-        return Err(HandlerError(why.to_owned()));
+        let reason = "more of this snapshot has already been received: request the offset again";
+        return Err(HandlerError(reason.to_owned()));
     }
     let arrived = match core.incoming_snapshots.take(&id, skipped) {
         Some(arrived) => arrived,
         None if skipped > 0 => {
-            let why = "the partial snapshot was discarded: send it from the beginning";
-            return Err(HandlerError(why.to_owned()));
+            let reason = "the partial snapshot was discarded: send it from the beginning";
+            return Err(HandlerError(reason.to_owned()));
         }
         None => ArrivedPart::nothing(durability)
             .await
             .map_err(|error| HandlerError(error.to_string()))?,
     };
     let stored = snapshot_transfer::receive(durability, arrived, announced, chunks).await;
-    stored.map_err(|BrokenTransfer { why, arrived }| {
+    stored.map_err(|BrokenTransfer { reason, arrived }| {
         if let Some(arrived) = arrived {
             core.incoming_snapshots.keep(id, arrived);
         }
-        HandlerError(why)
+        HandlerError(reason)
     })
 }

@@ -29,7 +29,7 @@ pub(crate) fn now(core: &Core) -> Status {
     status.applied_index = core.applied.progress.applied();
     status.committed_index = status.committed_index.max(status.applied_index);
     status.stopped = core.stopped();
-    status.refused = core.applied.state.refused();
+    status.rejected = core.applied.state.rejected();
     status.is_disk_low = core.is_disk_low();
     status.is_recovered = *core.is_recovered.borrow();
     status
@@ -48,7 +48,7 @@ pub(crate) fn publish(core: &Core) {
     });
 }
 
-/// Checks whether this node's disk has room, and reports a change.
+/// Checks whether this node's disk has space, and reports a change.
 pub(crate) fn check_disk(core: &Core) {
     let is_low = core.applied.disk_space() != DiskSpace::Sufficient;
     if core.is_disk_low.swap(is_low, Ordering::Relaxed) == is_low {
@@ -114,7 +114,7 @@ fn of(me: u64, metrics: &RaftMetrics<Types>) -> Status {
             u64::try_from(age).unwrap_or(u64::MAX)
         }),
         stopped: None,
-        refused: None,
+        rejected: None,
         is_disk_low: false,
         is_recovered: false,
     }

@@ -102,7 +102,7 @@ impl Subscriber {
     /// As [`Self::next`].
     pub fn reading(&self) -> Result<Reading, Error> {
         let core = self.core.upgrade().ok_or_else(|| Error::Stopped {
-            why: "the replica was shut down".to_owned(),
+            reason: "the replica was shut down".to_owned(),
         })?;
         core.reading()
     }

@@ -68,7 +68,7 @@ impl<'de> Deserialize<'de> for CommandBatch {
     }
 }
 
-/// The state machine's answers to the commands of a batch, in the same order.
+/// The state machine's responses to the commands of a batch, in the same order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Replies(pub(crate) Vec<Reply>);
 

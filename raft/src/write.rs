@@ -28,21 +28,21 @@ const PAUSE_MIN: Duration = Duration::from_millis(5);
 pub(crate) async fn write(
     core: &Core,
     proposal: Proposal,
-    within: Duration,
+    timeout: Duration,
 ) -> Result<Written, Error> {
     let begun = Instant::now();
-    let deadline = begun + within;
+    let deadline = begun + timeout;
     if core.is_disk_low() {
         // Space may have been freed since the last periodic check.
         crate::status::check_disk(core);
     }
-    // This node too must log and apply the write before it can answer.
+    // This node too must log and apply the write before it can respond.
     if core.is_disk_low() && !(proposal.operation.is_essential() && core.may_use_reserve()) {
-        metrics::counter!("yin_raft_writes_refused_total", "why" => "disk").increment(1);
+        metrics::counter!("yin_raft_writes_rejected_total", "reason" => "disk").increment(1);
         return Err(core.unavailable("the disk of this node is nearly full: free some space"));
     }
-    let Ok(_place) = core.places.try_acquire() else {
-        metrics::counter!("yin_raft_writes_refused_total", "why" => "places").increment(1);
+    let Ok(_permit) = core.write_permits.try_acquire() else {
+        metrics::counter!("yin_raft_writes_rejected_total", "reason" => "concurrency").increment(1);
         return Err(core.unavailable("too many writes are in progress on this node"));
     };
     let issued = match proposal.issued {
@@ -63,24 +63,24 @@ pub(crate) async fn write(
         doubt: None,
     };
     let (mut reply, mut index) = retried.until_done().await?;
-    let mut answered_after = begun.elapsed();
+    let mut responded_after = begun.elapsed();
     reach(core, index, deadline).await?;
     if proposal.issued.is_none() && reply == Reply::Rejected(Rejection::RequestExpired) {
         // Certainly not done: this node was far behind the log when it set the time of issue, and is not any
         // more.
         retried.write.issued = issue(core)?;
         (reply, index) = retried.until_done().await?;
-        answered_after = begun.elapsed();
+        responded_after = begun.elapsed();
         reach(core, index, deadline).await?;
     }
     let seal = core.seal().map_err(|error| Error::Unknown {
-        why: format!("the write is committed, but this node has failed: {error}"),
+        reason: format!("the write is committed, but this node has failed: {error}"),
     })?;
     let epoch = seal.map_or(0, |seal| seal.epoch);
     Ok(Written {
         reply,
         position: Position { epoch, index },
-        answered_after,
+        responded_after,
     })
 }
 
@@ -90,7 +90,7 @@ async fn reach(core: &Core, index: u64, deadline: Instant) -> Result<(), Error> 
         return Ok(());
     }
     Err(Error::Unknown {
-        why: "the write is committed, but this node did not apply it in time".to_owned(),
+        reason: "the write is committed, but this node did not apply it in time".to_owned(),
     })
 }
 
@@ -119,52 +119,52 @@ struct RetriedWrite<'a> {
 impl RetriedWrite<'_> {
     async fn until_done(&mut self) -> Result<(Reply, u64), Error> {
         loop {
-            let mut why = "no leader is known";
+            let mut reason = "no leader is known";
             let leader = self.leadership.borrow_and_update().leader;
             if let Some(leader) = leader {
                 match self.attempt(leader).await {
                     WriteOutcome::Done { reply, index } => {
-                        return answer(reply, index, self.doubt.is_some());
+                        return outcome_of(reply, index, self.doubt.is_some());
                     }
-                    WriteOutcome::NotLeader { .. } => why = "no leader accepted the request",
-                    WriteOutcome::Unknown { why } => {
-                        self.doubt.get_or_insert(why);
+                    WriteOutcome::NotLeader { .. } => reason = "no leader accepted the request",
+                    WriteOutcome::Unknown { reason } => {
+                        self.doubt.get_or_insert(reason);
                     }
-                    WriteOutcome::Refused {
-                        why,
+                    WriteOutcome::Rejected {
+                        reason,
                         retry_after_ms,
                     } if self.doubt.is_none() => {
                         return Err(Error::Unavailable {
-                            why,
+                            reason,
                             retry_after: Duration::from_millis(retry_after_ms),
                         });
                     }
-                    WriteOutcome::Refused { .. } => why = "the leader rejected the write",
+                    WriteOutcome::Rejected { .. } => reason = "the leader rejected the write",
                 }
-            } else if let Some(why) = self.core.stopped() {
-                return Err(self.give_up(Error::Stopped { why }));
+            } else if let Some(reason) = self.core.stopped() {
+                return Err(self.give_up(Error::Stopped { reason }));
             }
             if !self.wait().await {
-                return Err(self.give_up(self.core.unavailable(why)));
+                return Err(self.give_up(self.core.unavailable(reason)));
             }
         }
     }
 
     async fn attempt(&mut self, leader: u64) -> WriteOutcome {
-        let within = self.deadline.saturating_duration_since(Instant::now());
+        let timeout = self.deadline.saturating_duration_since(Instant::now());
         let mut leadership = self.leadership.clone();
         let attempt = async {
             if leader == self.core.me() {
-                proposer::propose(self.core, self.write.clone(), within).await
+                proposer::propose(self.core, self.write.clone(), timeout).await
             } else {
-                batcher::forward(self.core, leader, self.write.clone(), within).await
+                batcher::forward(self.core, leader, self.write.clone(), timeout).await
             }
         };
         tokio::select! {
             biased;
             outcome = attempt => outcome,
             () = leader_replaced(&mut leadership, leader) => WriteOutcome::Unknown {
-                why: "the leader changed while the write was in progress".to_owned(),
+                reason: "the leader changed while the write was in progress".to_owned(),
             },
         }
     }
@@ -183,18 +183,20 @@ impl RetriedWrite<'_> {
     /// Returns `certain`, or "unknown" if an earlier attempt may have been done.
     fn give_up(&self, certain: Error) -> Error {
         match &self.doubt {
-            Some(why) => Error::Unknown { why: why.clone() },
+            Some(reason) => Error::Unknown {
+                reason: reason.clone(),
+            },
             None => certain,
         }
     }
 }
 
-/// Returns the log's answer. "Expired" says nothing about earlier attempts: if one of them may have been done
+/// Returns the log's response. "Expired" says nothing about earlier attempts: if one of them may have been done
 /// (`is_in_doubt`), the outcome is unknown.
-fn answer(reply: Reply, index: u64, is_in_doubt: bool) -> Result<(Reply, u64), Error> {
+fn outcome_of(reply: Reply, index: u64, is_in_doubt: bool) -> Result<(Reply, u64), Error> {
     if is_in_doubt && reply == Reply::Rejected(Rejection::RequestExpired) {
-        let why = "the retry arrived after the deduplication window".to_owned();
-        return Err(Error::Unknown { why });
+        let reason = "the retry arrived after the deduplication window".to_owned();
+        return Err(Error::Unknown { reason });
     }
     Ok((reply, index))
 }
@@ -204,16 +206,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_repeat_that_is_too_late_tells_nothing_of_what_it_repeats() {
+    fn a_repeat_that_is_too_late_has_an_unknown_outcome() {
         let late = || Reply::Rejected(Rejection::RequestExpired);
         assert!(matches!(
-            answer(late(), 7, true),
+            outcome_of(late(), 7, true),
             Err(Error::Unknown { .. })
         ));
-        // A first attempt gets the log's answer, and so does a repeat with any other answer.
-        assert!(matches!(answer(late(), 7, false), Ok((reply, 7)) if reply == late()));
+        // A first attempt gets the log's response, and so does a repeat with any other response.
+        assert!(matches!(outcome_of(late(), 7, false), Ok((reply, 7)) if reply == late()));
         let other = Reply::Rejected(Rejection::VideoNotFound);
-        assert!(matches!(answer(other.clone(), 8, true), Ok((reply, 8)) if reply == other));
-        assert!(matches!(answer(Reply::Done, 9, true), Ok((Reply::Done, 9))));
+        assert!(matches!(outcome_of(other.clone(), 8, true), Ok((reply, 8)) if reply == other));
+        assert!(matches!(
+            outcome_of(Reply::Done, 9, true),
+            Ok((Reply::Done, 9))
+        ));
     }
 }

@@ -9,13 +9,13 @@ use transport::network::{Error, Network as _, PeerId, Service};
 
 use crate::codec;
 use crate::message::{WireVoteRequest, encode_append, service};
-use crate::tests::support::cluster::{Cluster, WITHIN};
+use crate::tests::support::cluster::{Cluster, TIMEOUT};
 use crate::tests::support::wait::until;
 use crate::types::{Vote, log_id};
 
 /// Returns the requests with which `node` could claim to lead in a later term.
 fn claims(node: u64, term: u64) -> [(Service, Bytes); 4] {
-    let ask = |vote| {
+    let send = |vote| {
         codec::encode(&WireVoteRequest::from(VoteRequest::new(
             vote,
             Some(log_id(term, 9_999)),
@@ -28,8 +28,8 @@ fn claims(node: u64, term: u64) -> [(Service, Bytes); 4] {
         leader_commit: None,
     });
     [
-        (service::PRE_VOTE, ask(Vote::new(term, node))),
-        (service::VOTE, ask(Vote::new(term, node))),
+        (service::PRE_VOTE, send(Vote::new(term, node))),
+        (service::VOTE, send(Vote::new(term, node))),
         (service::HEARTBEAT, append.clone()),
         (service::APPEND, append),
     ]
@@ -43,15 +43,17 @@ async fn a_node_without_a_vote_cannot_lead() {
     let term = cluster.node(leader).replica.status().term;
     for voter in 1..=3 {
         for (service, body) in claims(4, term + 100) {
-            let asked = &cluster.node(4).network;
-            let answer = asked.request(PeerId(voter), service, body, WITHIN).await;
-            let Err(Error::Refused { why, .. }) = answer else {
-                panic!("{} at node {voter}: {answer:?}", service.name);
+            let requested = &cluster.node(4).network;
+            let response = requested
+                .request(PeerId(voter), service, body, TIMEOUT)
+                .await;
+            let Err(Error::Rejected { reason, .. }) = response else {
+                panic!("{} at node {voter}: {response:?}", service.name);
             };
-            assert!(why.contains("is not a voter"), "{why}");
+            assert!(reason.contains("is not a voter"), "{reason}");
         }
     }
-    cluster.say(leader, "as before").await.unwrap();
+    cluster.send_message(leader, "as before").await.unwrap();
     assert_eq!(cluster.node(leader).replica.status().term, term);
 }
 
@@ -63,8 +65,8 @@ async fn a_node_that_was_away_follows_a_leader_that_it_does_not_know() {
     cluster.join(5).await;
     let asleep = cluster.kill(3).await;
     let voters: BTreeSet<NodeId> = [3, 4, 5].map(NodeId).into();
-    let asked = &cluster.node(4).replica;
-    asked.set_voters(voters).await.unwrap();
+    let requested = &cluster.node(4).replica;
+    requested.set_voters(voters).await.unwrap();
     for gone in [1, 2] {
         until("a new leader", &cluster.node(4).replica, |it| {
             it.leader.is_some_and(|leader| leader.0 > 3)
@@ -77,5 +79,5 @@ async fn a_node_that_was_away_follows_a_leader_that_it_does_not_know() {
     let (log, state) = (asleep.log.kill(), asleep.state.crash());
     cluster.start_again(asleep, log, state).await;
     let leader = cluster.leader().await;
-    cluster.say(leader, "two of three").await.unwrap();
+    cluster.send_message(leader, "two of three").await.unwrap();
 }

@@ -20,24 +20,27 @@ async fn log_ahead_ms(cluster: &Cluster, node: u64) -> i64 {
     i64::try_from(log_time.0).unwrap() - i64::try_from(right.0).unwrap()
 }
 
-async fn say_everywhere(cluster: &Cluster, text: &str) {
+async fn write_everywhere(cluster: &Cluster, text: &str) {
     for id in cluster.nodes.keys() {
-        let written = cluster.say(*id, &format!("{text} {id}")).await.unwrap();
+        let written = cluster
+            .send_message(*id, &format!("{text} {id}"))
+            .await
+            .unwrap();
         assert!(matches!(written.reply, Reply::Sent { .. }), "{written:?}");
     }
 }
 
 /// Reports R3 and R5: every node takes writes while one clock is wrong, and after it is right again.
 #[tokio::test(start_paused = true)]
-async fn a_wrong_clock_refuses_no_write() {
+async fn a_wrong_clock_rejects_no_write() {
     let cluster = Cluster::raised(3).await;
     let leader = cluster.leader().await;
     for wrong in [leader, cluster.follower().await] {
         for ahead_ms in [8 * HOUR_MS, 90 * MINUTE_MS, -8 * HOUR_MS, 400 * DAY_MS, 0] {
             cluster.node(wrong).clock.set_ahead(ahead_ms);
-            say_everywhere(&cluster, "at once").await;
+            write_everywhere(&cluster, "at once").await;
             tokio::time::sleep(Duration::from_secs(10)).await;
-            say_everywhere(&cluster, "later").await;
+            write_everywhere(&cluster, "later").await;
             let log_ahead_ms = log_ahead_ms(&cluster, leader).await;
             assert!(log_ahead_ms.abs() < 5_000, "{ahead_ms}: {log_ahead_ms}");
         }
@@ -51,19 +54,19 @@ async fn a_lone_leader_follows_its_clock_by_half_an_hour() {
     let cluster = Cluster::raised(1).await;
     cluster.node(1).clock.set_ahead(8 * HOUR_MS);
     tokio::time::sleep(Duration::from_secs(10)).await;
-    say_everywhere(&cluster, "ahead").await;
+    write_everywhere(&cluster, "ahead").await;
     let ahead_ms = log_ahead_ms(&cluster, 1).await;
     assert!((ahead_ms - 30 * MINUTE_MS).abs() < 5_000, "{ahead_ms}");
     cluster.node(1).clock.set_ahead(0);
-    say_everywhere(&cluster, "right again").await;
+    write_everywhere(&cluster, "right again").await;
 }
 
 /// The cluster was off over the weekend: the clocks have gone on, log time has not.
 #[tokio::test(start_paused = true)]
-async fn a_cluster_that_was_off_leaps_and_takes_writes_at_once() {
+async fn a_cluster_that_was_off_advances_its_clock_and_accepts_writes_at_once() {
     for count in [1, 3] {
         let mut cluster = Cluster::raised(count).await;
-        say_everywhere(&cluster, "friday").await;
+        write_everywhere(&cluster, "friday").await;
         let ids: Vec<u64> = cluster.nodes.keys().copied().collect();
         for days in [3, 33] {
             for id in &ids {
@@ -78,7 +81,7 @@ async fn a_cluster_that_was_off_leaps_and_takes_writes_at_once() {
                 cluster.start_again(node, log, state).await;
             }
             let began = tokio::time::Instant::now();
-            say_everywhere(&cluster, "back").await;
+            write_everywhere(&cluster, "back").await;
             assert!(began.elapsed() < Duration::from_secs(10));
             // A jump of more than a week needs an operator's consent.
             let leapt_ms = log_ahead_ms(&cluster, 1).await;
@@ -86,7 +89,7 @@ async fn a_cluster_that_was_off_leaps_and_takes_writes_at_once() {
             assert!(more_ms.abs() < 31 * MINUTE_MS, "{days}: {leapt_ms}");
         }
         cluster.node(1).replica.accept_clocks().await.unwrap();
-        say_everywhere(&cluster, "accepted").await;
+        write_everywhere(&cluster, "accepted").await;
         let leapt_ms = log_ahead_ms(&cluster, 1).await;
         assert!((leapt_ms - 33 * DAY_MS).abs() < 5_000, "{leapt_ms}");
     }
@@ -94,7 +97,7 @@ async fn a_cluster_that_was_off_leaps_and_takes_writes_at_once() {
 
 /// Nodes measure how far their clocks are apart. The round trip must not distort that.
 #[tokio::test(start_paused = true)]
-async fn a_wrong_clock_is_seen_by_all() {
+async fn a_wrong_clock_is_detected_by_all() {
     let cluster = Cluster::raised(3).await;
     cluster.node(3).clock.set_ahead(-90_000);
     for id in 1..=3 {

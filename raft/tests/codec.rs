@@ -14,10 +14,10 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, V
 
 use crate::codec::{self, Malformed, SequenceBuilder};
 use crate::message::{
-    Admin, AdminOutcome, Appended, Heard, NodeInfo, ReadIndex, Revocation, Revoked, SessionGrant,
-    SessionResponse, SnapshotHead, SnapshotRest, SnapshotTaken, StartAnnouncement, Transfer,
-    Transferred, WireVoteRequest, WireVoteResponse, Write, WriteOutcome, Yielded, decode_append,
-    encode_append,
+    Admin, AdminOutcome, Appended, NodeInfo, ReadIndex, Revocation, Revoked, SessionGrant,
+    SessionResponse, SnapshotHead, SnapshotRest, SnapshotTaken, StartAnnouncement, StartResponse,
+    Transfer, Transferred, WireVoteRequest, WireVoteResponse, Write, WriteOutcome, Yielded,
+    decode_append, encode_append,
 };
 use crate::read::session_lease::SessionKey;
 use crate::types::{
@@ -112,8 +112,8 @@ fn a_batch_in_an_entry_is_not_copied() {
 
 #[test]
 fn votes_and_appends_keep_their_bytes() {
-    let mut ask = VoteRequest::<Types>::new(Vote::new(2, 3), Some(log_id(1, 9)));
-    ask.leadership_transfer = true;
+    let mut request = VoteRequest::<Types>::new(Vote::new(2, 3), Some(log_id(1, 9)));
+    request.leadership_transfer = true;
     let give = VoteResponse::<Types>::new(Vote::new(2, 3), Some(log_id(1, 9)), true);
     let append = AppendEntriesRequest::<Types> {
         vote: Vote::new_committed(2, 3),
@@ -124,7 +124,7 @@ fn votes_and_appends_keep_their_bytes() {
     let vote = Vote::new_committed(2, 3);
     let held = [
         (
-            codec::encode(&WireVoteRequest::from(ask)),
+            codec::encode(&WireVoteRequest::from(request)),
             "0102030001010901".to_owned(),
         ),
         (
@@ -179,7 +179,7 @@ fn votes_and_appends_keep_their_bytes() {
 }
 
 #[test]
-fn questions_and_outcomes_keep_their_bytes() {
+fn requests_and_outcomes_keep_their_bytes() {
     let write = Write {
         request: RequestId([7; 16]),
         issued: Timestamp(300),
@@ -212,8 +212,8 @@ fn questions_and_outcomes_keep_their_bytes() {
             "01010103".to_owned(),
         ),
         (
-            codec::encode(&WriteOutcome::Refused {
-                why: "no".to_owned(),
+            codec::encode(&WriteOutcome::Rejected {
+                reason: "no".to_owned(),
                 retry_after_ms: 200,
             }),
             "0102026e6fc801".to_owned(),
@@ -248,11 +248,11 @@ fn starts_keep_their_bytes() {
             "01ac0202010201".to_owned(),
         ),
         (
-            codec::encode(&Heard::Plausible { had: 300 }),
+            codec::encode(&StartResponse::Plausible { had: 300 }),
             "0100ac02".to_owned(),
         ),
         (
-            codec::encode(&Heard::Later { number: 3 }),
+            codec::encode(&StartResponse::Later { number: 3 }),
             "010103".to_owned(),
         ),
     ]);
@@ -333,20 +333,20 @@ fn appends_come_back() {
     assert_eq!(back.request.prev_log_id, append.prev_log_id);
     assert_eq!(back.request.leader_commit, append.leader_commit);
     assert_eq!(back.request.entries, append.entries);
-    for answer in [
+    for response in [
         AppendEntriesResponse::Success,
         AppendEntriesResponse::PartialSuccess(Some(log_id(1, 2))),
         AppendEntriesResponse::Conflict,
         AppendEntriesResponse::HigherVote(Vote::new(9, 1)),
     ] {
-        let bytes = codec::encode(&Appended::from(answer.clone()));
+        let bytes = codec::encode(&Appended::from(response.clone()));
         let back: Appended = codec::decode("an answer", &bytes).unwrap();
-        assert_eq!(AppendEntriesResponse::from(back), answer);
+        assert_eq!(AppendEntriesResponse::from(back), response);
     }
 }
 
 #[test]
-fn strange_bytes_are_refused_in_words() {
+fn invalid_bytes_are_rejected_as_text() {
     let newer = Bytes::from_static(&[2, 0, 0, 0]);
     let what = codec::decode_entry(&newer).unwrap_err();
     assert!(

@@ -58,19 +58,19 @@ async fn no_profile_elects_without_need_over_long_lines() {
         let cluster = Cluster::with(3, make).await;
         spread(&cluster);
         let before = reign(&cluster).await;
-        // Without writes, only the answers to heartbeats show the leader that it has a quorum.
+        // Without writes, only the responses to heartbeats show the leader that it has a quorum.
         sleep(LONG).await;
-        cluster.say(before.0, "still here").await.unwrap();
+        cluster.send_message(before.0, "still here").await.unwrap();
         assert_eq!(reign(&cluster).await, before);
         for id in cluster.nodes.keys() {
-            let said = cluster.said(*id, Consistency::Linearizable).await;
-            assert_eq!(said, ["still here"]);
+            let output = cluster.messages(*id, Consistency::Linearizable).await;
+            assert_eq!(output, ["still here"]);
         }
         // And the next leader is as steady.
         cluster.isolate(before.0);
         let others = cluster.others(before.0);
         let next = cluster.leader_among(&others).await;
-        cluster.say(next, "next").await.unwrap();
+        cluster.send_message(next, "next").await.unwrap();
         cluster.hub.heal();
         spread(&cluster);
         let after = reign(&cluster).await;
@@ -80,7 +80,7 @@ async fn no_profile_elects_without_need_over_long_lines() {
     }
 }
 
-/// A read shares no question that left before the read began. But it need not wait for the answer to that one.
+/// A read shares no request that left before the read began. But it need not wait for the response to that one.
 #[tokio::test(start_paused = true)]
 async fn far_reads_do_not_wait_for_each_other() {
     let cluster = Cluster::raised(3).await;
@@ -110,26 +110,26 @@ async fn far_reads_do_not_wait_for_each_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn disks_that_stand_still_cost_neither_the_leader_nor_reads() {
+async fn disks_that_stall_cost_neither_the_leader_nor_reads() {
     let cluster = Cluster::of(3).await;
     let before = reign(&cluster).await;
     let (leader, others) = (before.0, cluster.others(before.0));
-    cluster.say(leader, "before").await.unwrap();
+    cluster.send_message(leader, "before").await.unwrap();
     for id in &others {
         cluster.node(*id).log.stall(true);
     }
-    let writing = cluster.say(leader, "late");
+    let writing = cluster.send_message(leader, "late");
     let reading = async {
         sleep(Duration::from_secs(8)).await;
-        let said = cluster.said(leader, Consistency::Linearizable).await;
+        let output = cluster.messages(leader, Consistency::Linearizable).await;
         for id in &others {
             cluster.node(*id).log.stall(false);
         }
-        said
+        output
     };
-    let (written, said) = tokio::join!(writing, reading);
+    let (written, output) = tokio::join!(writing, reading);
     written.unwrap();
-    assert_eq!(said, ["before"], "no majority had the write on its disks");
+    assert_eq!(output, ["before"], "no majority had the write on its disks");
     assert_eq!(reign(&cluster).await, before);
     assert_eq!(cluster.settled().await, ["before", "late"]);
 }
@@ -141,7 +141,7 @@ async fn a_learner_behind_a_slow_line_catches_up() {
     let before = reign(&cluster).await;
     cluster.isolate(4);
     let text = "x".repeat(400);
-    let writes = (0..300).map(|_| cluster.say(before.0, &text));
+    let writes = (0..300).map(|_| cluster.send_message(before.0, &text));
     for written in join_all(writes).await {
         written.unwrap();
     }

@@ -13,7 +13,7 @@ use transport::network::PeerId;
 
 use crate::interface::{Consistency, Error, Role};
 use crate::options::{Limits, Options};
-use crate::tests::support::cluster::{Cluster, WITHIN};
+use crate::tests::support::cluster::{Cluster, TIMEOUT};
 use crate::tests::support::wait::{eventually, until};
 use crate::tests::support::words;
 
@@ -21,11 +21,11 @@ use crate::tests::support::words;
 async fn another_node_leads_when_the_leader_is_cut_off() {
     let cluster = Cluster::of(3).await;
     let old = cluster.leader().await;
-    cluster.say(old, "before").await.unwrap();
+    cluster.send_message(old, "before").await.unwrap();
     cluster.isolate(old);
     let others = cluster.others(old);
     let follower = *others.first().unwrap();
-    cluster.say(follower, "meanwhile").await.unwrap();
+    cluster.send_message(follower, "meanwhile").await.unwrap();
     let new = cluster.leader_among(&others).await;
     assert_ne!(new, old);
     cluster.hub.heal();
@@ -42,7 +42,7 @@ async fn a_write_that_a_cut_off_leader_took_is_unknown_and_is_done_once() {
     // A repeat is recognised by its id and its time of issue.
     let proposal = crate::interface::Proposal {
         issued: Some(model::time::request_time(&reading.view).unwrap()),
-        ..words::proposal(words::say(cluster.bob, "in doubt"))
+        ..words::proposal(words::send_message(cluster.bob, "in doubt"))
     };
     // At once, while the leader still believes that it has a quorum.
     let lost = node
@@ -51,23 +51,23 @@ async fn a_write_that_a_cut_off_leader_took_is_unknown_and_is_done_once() {
         .await;
     assert!(matches!(lost, Err(Error::Unknown { .. })), "{lost:?}");
     // A later write is certainly not done: the leader knows by now that it has no quorum.
-    let refused = node
+    let rejected = node
         .replica
         .write(
-            words::proposal(words::say(cluster.bob, "no")),
+            words::proposal(words::send_message(cluster.bob, "no")),
             Duration::from_secs(1),
         )
         .await;
     assert!(
-        matches!(refused, Err(Error::Unavailable { .. })),
-        "{refused:?}"
+        matches!(rejected, Err(Error::Unavailable { .. })),
+        "{rejected:?}"
     );
     let others = cluster.others(old);
     let new = cluster.leader_among(&others).await;
-    cluster.say(new, "meanwhile").await.unwrap();
+    cluster.send_message(new, "meanwhile").await.unwrap();
     cluster.hub.heal();
-    let again = node.replica.write(proposal.clone(), WITHIN).await.unwrap();
-    let once_more = cluster.node(new).replica.write(proposal, WITHIN).await;
+    let again = node.replica.write(proposal.clone(), TIMEOUT).await.unwrap();
+    let once_more = cluster.node(new).replica.write(proposal, TIMEOUT).await;
     assert_eq!(again.reply, once_more.unwrap().reply);
     assert_eq!(cluster.settled().await, ["meanwhile", "in doubt"]);
 }
@@ -78,8 +78,8 @@ async fn a_write_outlives_the_leader_that_it_was_sent_to() {
     let old = cluster.leader().await;
     let follower = *cluster.others(old).first().unwrap();
     cluster.isolate(old);
-    // The old leader never answers. The time is long enough for an election.
-    cluster.say(follower, "patient").await.unwrap();
+    // The old leader never responds. The time is long enough for an election.
+    cluster.send_message(follower, "patient").await.unwrap();
     cluster.hub.heal();
     assert_eq!(cluster.settled().await, ["patient"]);
 }
@@ -98,11 +98,11 @@ async fn without_a_quorum_nothing_is_certainly_done() {
     .await;
     for id in [1, 2, 3] {
         let node = cluster.node(id);
-        let write = words::proposal(words::say(cluster.bob, "no"));
-        let refused = node.replica.write(write, Duration::from_secs(2)).await;
+        let write = words::proposal(words::send_message(cluster.bob, "no"));
+        let rejected = node.replica.write(write, Duration::from_secs(2)).await;
         assert!(
-            matches!(refused, Err(Error::Unavailable { .. })),
-            "{refused:?}"
+            matches!(rejected, Err(Error::Unavailable { .. })),
+            "{rejected:?}"
         );
     }
     cluster.hub.heal();
@@ -110,7 +110,7 @@ async fn without_a_quorum_nothing_is_certainly_done() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn lost_answers_never_double_a_write() {
+async fn lost_responses_never_double_a_write() {
     let cluster = Cluster::of(3).await;
     for node in cluster.nodes.values() {
         node.network.lose(60);
@@ -119,7 +119,7 @@ async fn lost_answers_never_double_a_write() {
     // Only a few at once, because waiting writes share a request.
     for some in texts.chunks(6) {
         let writes = some.iter().zip([1, 2, 3].iter().cycle());
-        let writes = writes.map(|(text, id)| cluster.say(*id, text));
+        let writes = writes.map(|(text, id)| cluster.send_message(*id, text));
         for written in join_all(writes).await {
             written.unwrap();
         }
@@ -129,10 +129,10 @@ async fn lost_answers_never_double_a_write() {
         .map(|it| it.network.lost.load(Ordering::Relaxed))
         .sum();
     assert!(lost > 100, "only {lost} answers were lost");
-    let said = cluster.settled().await;
-    assert_eq!(said.len(), texts.len());
-    let said: BTreeSet<_> = said.into_iter().collect();
-    assert_eq!(said, texts.into_iter().collect());
+    let output = cluster.settled().await;
+    assert_eq!(output.len(), texts.len());
+    let output: BTreeSet<_> = output.into_iter().collect();
+    assert_eq!(output, texts.into_iter().collect());
 }
 
 #[tokio::test(start_paused = true)]
@@ -146,9 +146,9 @@ async fn requests_that_vanished_do_not_hold_up_those_behind_them() {
     let way = (PeerId(follower), PeerId(leader));
     cluster.hub.set_link(way.0, way.1, silent);
     let node = cluster.node(follower);
-    let write = |text: &str, within| {
-        let proposal = words::proposal(words::say(cluster.bob, text));
-        node.replica.write(proposal, within)
+    let write = |text: &str, timeout| {
+        let proposal = words::proposal(words::send_message(cluster.bob, text));
+        node.replica.write(proposal, timeout)
     };
     let vanishing = ["one", "two", "three", "four"]
         .into_iter()
@@ -181,7 +181,7 @@ async fn leaders_that_come_and_go_never_double_or_lose_a_write() {
         for part in texts.chunks(20) {
             let writes = part.iter().enumerate().map(|(number, text)| {
                 let id = u64::try_from(number % 3).unwrap() + 1;
-                cluster.say(id, text)
+                cluster.send_message(id, text)
             });
             let written = join_all(writes).await;
             let failed = part.iter().zip(written).filter(|(_, it)| it.is_err());
@@ -203,9 +203,9 @@ async fn leaders_that_come_and_go_never_double_or_lose_a_write() {
         () = breaking => unreachable!(),
     };
     cluster.hub.heal();
-    let said = cluster.settled().await;
-    let once: BTreeSet<_> = said.iter().cloned().collect();
-    assert_eq!(once.len(), said.len(), "something was said twice");
+    let output = cluster.settled().await;
+    let once: BTreeSet<_> = output.iter().cloned().collect();
+    assert_eq!(once.len(), output.len(), "something was said twice");
     let missing = texts.iter().filter(|text| !once.contains(*text));
     for text in missing {
         assert!(
@@ -232,7 +232,7 @@ async fn a_full_queue_is_certainly_not_done() {
     let texts: Vec<String> = (0..20).map(|number| format!("number {number}")).collect();
     let node = cluster.node(leader);
     let writes = texts.iter().map(|text| {
-        let write = words::proposal(words::say(cluster.bob, text));
+        let write = words::proposal(words::send_message(cluster.bob, text));
         node.replica.write(write, Duration::from_millis(200))
     });
     let outcomes = join_all(writes).await;
@@ -257,13 +257,13 @@ async fn a_node_that_comes_back_does_not_unseat_the_leader() {
     cluster.isolate(away);
     tokio::time::sleep(Duration::from_secs(10)).await;
     cluster.hub.heal();
-    cluster.say(away, "back").await.unwrap();
+    cluster.send_message(away, "back").await.unwrap();
     let status = cluster.node(leader).replica.status();
     assert_eq!((status.role, status.term), (Role::Leader, term));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_reaches_only_a_bridge_gives_way() {
+async fn a_leader_that_reaches_only_a_bridge_yields() {
     let cluster = Cluster::of(3).await;
     let old = cluster.leader().await;
     let [bridge, far] = cluster.others(old).into_iter().collect::<Vec<_>>()[..] else {
@@ -271,9 +271,12 @@ async fn a_leader_that_reaches_only_a_bridge_gives_way() {
     };
     // The old leader still has a quorum with the bridge, so it may stay. Writes succeed on every node.
     cluster.hub.cut(PeerId(old), PeerId(far));
-    cluster.say(bridge, "over the bridge").await.unwrap();
+    cluster
+        .send_message(bridge, "over the bridge")
+        .await
+        .unwrap();
     assert_eq!(
-        cluster.said(old, Consistency::Session(None)).await,
+        cluster.messages(old, Consistency::Session(None)).await,
         ["over the bridge"]
     );
     cluster.hub.heal();
@@ -281,21 +284,24 @@ async fn a_leader_that_reaches_only_a_bridge_gives_way() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_whose_disk_fails_stays_stopped_and_says_why() {
+async fn a_replica_whose_disk_fails_stays_stopped_and_reports_why() {
     let cluster = Cluster::of(3).await;
     let broken = cluster.follower().await;
     cluster.node(broken).state.fail("the disk is gone");
     let leader = cluster.leader().await;
-    cluster.say(leader, "on").await.unwrap();
+    cluster.send_message(leader, "on").await.unwrap();
     let replica = &cluster.node(broken).replica;
     until("stopped", replica, |it| it.stopped.is_some()).await;
-    let why = replica.status().stopped.unwrap();
-    assert!(why.contains("the disk is gone"), "{why}");
-    let refused = cluster.say(broken, "no").await;
-    assert!(matches!(refused, Err(Error::Stopped { .. })), "{refused:?}");
-    let refused = cluster.node(broken).read(Consistency::Local).await;
-    assert!(matches!(refused, Err(Error::Stopped { .. })));
-    cluster.say(leader, "and on").await.unwrap();
+    let reason = replica.status().stopped.unwrap();
+    assert!(reason.contains("the disk is gone"), "{reason}");
+    let rejected = cluster.send_message(broken, "no").await;
+    assert!(
+        matches!(rejected, Err(Error::Stopped { .. })),
+        "{rejected:?}"
+    );
+    let rejected = cluster.node(broken).read(Consistency::Local).await;
+    assert!(matches!(rejected, Err(Error::Stopped { .. })));
+    cluster.send_message(leader, "and on").await.unwrap();
 }
 
 /// openraft repeats a vote that it finds in the log, without a new write.
@@ -318,14 +324,14 @@ async fn a_replica_outlives_a_bad_moment_of_its_disk() {
     for (id, failures) in [(follower, 1), (leader, 2)] {
         cluster.node(id).failures.store(failures, Ordering::Relaxed);
         // It is committed, so it is applied once in the end, whichever replica dies of it.
-        cluster.say(id, &format!("at {id}")).await.unwrap();
+        cluster.send_message(id, &format!("at {id}")).await.unwrap();
         eventually("it went well again", || async {
             (cluster.node(id).failures.load(Ordering::Relaxed) == 0).then_some(())
         })
         .await;
     }
-    let said = cluster.settled().await;
-    assert_eq!(said.len(), 2);
+    let output = cluster.settled().await;
+    assert_eq!(output.len(), 2);
     for node in cluster.nodes.values() {
         assert_eq!(node.replica.status().stopped, None);
     }

@@ -17,16 +17,16 @@ async fn a_leader_with_a_full_disk_hands_over() {
         (cluster.leader().await != full).then_some(())
     })
     .await;
-    // The other nodes go on.
+    // The other nodes continue.
     let others = cluster.others(full);
     let new = cluster.leader_among(&others).await;
-    cluster.say(new, "goes on").await.unwrap();
+    cluster.send_message(new, "goes on").await.unwrap();
     // It does not lead again while its disk is full.
     tokio::time::sleep(Duration::from_secs(20)).await;
     assert_ne!(cluster.leader().await, full);
     cluster.node(full).set_low(false);
     assert_eq!(
-        cluster.said(full, Consistency::Linearizable).await,
+        cluster.messages(full, Consistency::Linearizable).await,
         ["goes on"]
     );
 }
@@ -37,21 +37,24 @@ async fn a_sole_voter_spends_its_disk_reserve_on_essential_writes() {
     let node = cluster.node(cluster.leader().await);
     node.set_low(true);
     until("low", &node.replica, |it| it.is_disk_low).await;
-    let within = Duration::from_secs(2);
+    let timeout = Duration::from_secs(2);
     let message = node
         .replica
-        .write(words::proposal(words::say(cluster.bob, "no")), within)
+        .write(
+            words::proposal(words::send_message(cluster.bob, "no")),
+            timeout,
+        )
         .await;
     assert!(matches!(message, Err(Error::Unavailable { .. })));
     let sweep = model::sweep::Sweep { limit: 1 };
-    node.replica.propose(sweep.into(), within).await.unwrap();
+    node.replica.propose(sweep.into(), timeout).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn with_full_disks_everywhere_writes_are_refused_until_there_is_room() {
+async fn with_full_disks_everywhere_writes_are_rejected_until_there_is_space() {
     let cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
-    cluster.say(leader, "before").await.unwrap();
+    cluster.send_message(leader, "before").await.unwrap();
     for node in cluster.nodes.values() {
         node.set_low(true);
     }
@@ -61,15 +64,15 @@ async fn with_full_disks_everywhere_writes_are_refused_until_there_is_room() {
     let follower = cluster.follower().await;
     for id in [leader, follower] {
         let node = cluster.node(id);
-        let write = words::proposal(words::say(cluster.bob, "no"));
-        let refused = node.replica.write(write, Duration::from_secs(2)).await;
-        let Err(Error::Unavailable { why, .. }) = refused else {
-            panic!("{refused:?}");
+        let write = words::proposal(words::send_message(cluster.bob, "no"));
+        let rejected = node.replica.write(write, Duration::from_secs(2)).await;
+        let Err(Error::Unavailable { reason, .. }) = rejected else {
+            panic!("{rejected:?}");
         };
-        assert!(why.contains("nearly full"), "{why}");
-        // Reads go on.
+        assert!(reason.contains("nearly full"), "{reason}");
+        // Reads continue.
         assert_eq!(
-            cluster.said(id, Consistency::Linearizable).await,
+            cluster.messages(id, Consistency::Linearizable).await,
             ["before"]
         );
     }
@@ -80,7 +83,7 @@ async fn with_full_disks_everywhere_writes_are_refused_until_there_is_room() {
         until("with room", &node.replica, |it| !it.is_disk_low).await;
     }
     eventually("a write", || async {
-        cluster.say(follower, "after").await.ok()
+        cluster.send_message(follower, "after").await.ok()
     })
     .await;
     assert_eq!(cluster.settled().await, ["before", "after"]);
@@ -94,12 +97,12 @@ async fn full_followers_take_the_leaders_writes_with_them() {
         cluster.node(id).set_low(true);
         until("low", &cluster.node(id).replica, |it| it.is_disk_low).await;
     }
-    // Once the leader has asked the followers, it refuses writes that it could not commit.
+    // Once the leader has asked the followers, it rejects writes that it could not commit.
     eventually("refused", || async {
         let node = cluster.node(leader);
-        let write = words::proposal(words::say(cluster.bob, "no"));
-        let refused = node.replica.write(write, Duration::from_millis(500)).await;
-        matches!(refused, Err(Error::Unavailable { .. })).then_some(())
+        let write = words::proposal(words::send_message(cluster.bob, "no"));
+        let rejected = node.replica.write(write, Duration::from_millis(500)).await;
+        matches!(rejected, Err(Error::Unavailable { .. })).then_some(())
     })
     .await;
 }
@@ -108,7 +111,10 @@ async fn full_followers_take_the_leaders_writes_with_them() {
 async fn voters_that_restart_with_full_disks_serve_reads() {
     for count in [1, 3] {
         let mut cluster = Cluster::of(count).await;
-        cluster.say(cluster.leader().await, "before").await.unwrap();
+        cluster
+            .send_message(cluster.leader().await, "before")
+            .await
+            .unwrap();
         cluster.settled().await;
         for node in cluster.nodes.values() {
             node.set_low(true);
@@ -118,7 +124,7 @@ async fn voters_that_restart_with_full_disks_serve_reads() {
             cluster.restart(id).await;
         }
         let leader = cluster.leader().await;
-        let said = cluster.said(leader, Consistency::Linearizable).await;
-        assert_eq!(said, ["before"]);
+        let output = cluster.messages(leader, Consistency::Linearizable).await;
+        assert_eq!(output, ["before"]);
     }
 }

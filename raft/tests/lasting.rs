@@ -10,7 +10,7 @@ use crate::codec;
 use crate::interface::{Consistency, Error, Role};
 use crate::options::{Limits, Options};
 use crate::tests::support::cluster::Cluster;
-use crate::tests::support::shaky::SLOW_BUILD;
+use crate::tests::support::flaky::SLOW_BUILD;
 use crate::tests::support::wait::{eventually, until};
 use crate::tests::support::words;
 use crate::types::{Entry, Payload, log_id};
@@ -35,25 +35,28 @@ fn soon_stale(node: model::id::NodeId) -> Options {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_killed_node_goes_on_from_its_stores() {
+async fn a_killed_node_continues_from_its_stores() {
     let mut cluster = Cluster::of(3).await;
-    cluster.say(1, "before").await.unwrap();
+    cluster.send_message(1, "before").await.unwrap();
     for id in [1, 2, 3] {
         cluster.restart(id).await;
         let leader = cluster.leader().await;
-        cluster.say(leader, &format!("after {id}")).await.unwrap();
+        cluster
+            .send_message(leader, &format!("after {id}"))
+            .await
+            .unwrap();
     }
     let expected = ["before", "after 1", "after 2", "after 3"];
     assert_eq!(cluster.settled().await, expected);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_single_node_goes_on_from_its_stores() {
+async fn a_single_node_continues_from_its_stores() {
     let mut cluster = Cluster::of(1).await;
-    cluster.say(1, "before").await.unwrap();
+    cluster.send_message(1, "before").await.unwrap();
     cluster.restart(1).await;
-    assert_eq!(cluster.said(1, Consistency::Local).await, ["before"]);
-    cluster.say(1, "after").await.unwrap();
+    assert_eq!(cluster.messages(1, Consistency::Local).await, ["before"]);
+    cluster.send_message(1, "after").await.unwrap();
     assert_eq!(cluster.settled().await, ["before", "after"]);
 }
 
@@ -61,7 +64,10 @@ async fn a_single_node_goes_on_from_its_stores() {
 async fn after_a_power_cut_everywhere_nothing_acknowledged_is_gone() {
     let mut cluster = Cluster::of(3).await;
     for number in 0..20 {
-        cluster.say(1, &format!("number {number}")).await.unwrap();
+        cluster
+            .send_message(1, &format!("number {number}"))
+            .await
+            .unwrap();
     }
     let mut dead = Vec::new();
     for id in [1, 2, 3] {
@@ -74,7 +80,7 @@ async fn after_a_power_cut_everywhere_nothing_acknowledged_is_gone() {
     }
     // Local reads wait until the state has caught up.
     for id in [1, 2, 3] {
-        assert_eq!(cluster.said(id, Consistency::Local).await.len(), 20);
+        assert_eq!(cluster.messages(id, Consistency::Local).await.len(), 20);
     }
     assert_eq!(cluster.settled().await.len(), 20);
 }
@@ -83,17 +89,20 @@ async fn after_a_power_cut_everywhere_nothing_acknowledged_is_gone() {
 async fn the_log_goes_only_up_to_what_survives_a_power_cut() {
     let mut cluster = Cluster::with(1, short_log).await;
     for number in 0..30 {
-        cluster.say(1, &format!("number {number}")).await.unwrap();
+        cluster
+            .send_message(1, &format!("number {number}"))
+            .await
+            .unwrap();
     }
     cluster.node(1).replica.snapshot_now().await.unwrap();
     let purged = |it: &crate::interface::Status| it.purged_index > 20;
     until("purged", &cluster.node(1).replica, purged).await;
-    cluster.say(1, "after the snapshot").await.unwrap();
+    cluster.send_message(1, "after the snapshot").await.unwrap();
     let node = cluster.kill(1).await;
     let (log, state) = (node.log.power_cut(), node.state.crash());
     cluster.start_again(node, log, state).await;
-    let said = cluster.said(1, Consistency::Local).await;
-    assert_eq!(said.len(), 31);
+    let output = cluster.messages(1, Consistency::Local).await;
+    assert_eq!(output.len(), 31);
 }
 
 /// Its state has an entry that its log lost in a kill, and its snapshot is from before it. With
@@ -101,7 +110,10 @@ async fn the_log_goes_only_up_to_what_survives_a_power_cut() {
 async fn a_state_ahead_of_its_log(other: Option<u64>) {
     let mut cluster = Cluster::with(3, short_log).await;
     for number in 0..30 {
-        cluster.say(1, &format!("number {number}")).await.unwrap();
+        cluster
+            .send_message(1, &format!("number {number}"))
+            .await
+            .unwrap();
     }
     cluster.settled().await;
     let hit = cluster.follower().await;
@@ -109,7 +121,10 @@ async fn a_state_ahead_of_its_log(other: Option<u64>) {
     replica.snapshot_now().await.unwrap();
     until("purged", replica, |it| it.purged_index > 20).await;
     for number in 30..40 {
-        cluster.say(hit, &format!("number {number}")).await.unwrap();
+        cluster
+            .send_message(hit, &format!("number {number}"))
+            .await
+            .unwrap();
     }
     cluster.settled().await;
     let node = cluster.kill(hit).await;
@@ -130,7 +145,7 @@ async fn a_state_ahead_of_its_log(other: Option<u64>) {
         synced.await.unwrap().unwrap();
     }
     cluster.start_again(node, log, state).await;
-    cluster.say(hit, "after").await.unwrap();
+    cluster.send_message(hit, "after").await.unwrap();
     assert_eq!(cluster.settled().await.len(), 41);
 }
 
@@ -142,7 +157,7 @@ async fn a_state_ahead_of_its_log_starts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_entry_that_stands_where_the_state_has_another_is_cut_off() {
+async fn an_entry_that_conflicts_with_the_state_is_truncated() {
     a_state_ahead_of_its_log(Some(0)).await;
 }
 
@@ -154,7 +169,7 @@ async fn a_node_behind_a_purged_log_gets_a_snapshot() {
     let leader = cluster.leader_among(&cluster.others(behind)).await;
     for number in 0..60 {
         let text = format!("number {number}");
-        cluster.say(leader, &text).await.unwrap();
+        cluster.send_message(leader, &text).await.unwrap();
     }
     for id in cluster.others(behind) {
         let replica = &cluster.node(id).replica;
@@ -168,7 +183,7 @@ async fn a_node_behind_a_purged_log_gets_a_snapshot() {
     assert!(status.snapshot_index > before, "{status:?}");
     // The node works from then on.
     cluster.restart(behind).await;
-    cluster.say(behind, "back").await.unwrap();
+    cluster.send_message(behind, "back").await.unwrap();
     assert_eq!(cluster.settled().await.len(), 61);
 }
 
@@ -176,13 +191,19 @@ async fn a_node_behind_a_purged_log_gets_a_snapshot() {
 async fn a_new_node_starts_from_a_snapshot() {
     let mut cluster = Cluster::with(1, short_log).await;
     for number in 0..40 {
-        cluster.say(1, &format!("number {number}")).await.unwrap();
+        cluster
+            .send_message(1, &format!("number {number}"))
+            .await
+            .unwrap();
     }
     let first = &cluster.node(1).replica;
     first.snapshot_now().await.unwrap();
     until("purged", first, |it| it.purged_index > 20).await;
     cluster.join(2).await;
-    assert_eq!(cluster.said(2, Consistency::Linearizable).await.len(), 40);
+    assert_eq!(
+        cluster.messages(2, Consistency::Linearizable).await.len(),
+        40
+    );
     let second = &cluster.node(2).replica;
     until("a learner", second, |it| {
         it.role == Role::Learner && it.is_recovered
@@ -195,17 +216,26 @@ async fn a_new_node_starts_from_a_snapshot() {
 async fn joined_after(make: fn(model::id::NodeId) -> Options) -> [u64; 2] {
     let mut cluster = Cluster::with(1, make).await;
     for number in 0..30 {
-        cluster.say(1, &format!("number {number}")).await.unwrap();
+        cluster
+            .send_message(1, &format!("number {number}"))
+            .await
+            .unwrap();
     }
     let first = &cluster.node(1).replica;
     first.snapshot_now().await.unwrap();
     until("purged", first, |it| it.purged_index > 20).await;
     let old = first.status().snapshot_index;
     for number in 30..70 {
-        cluster.say(1, &format!("number {number}")).await.unwrap();
+        cluster
+            .send_message(1, &format!("number {number}"))
+            .await
+            .unwrap();
     }
     cluster.join(2).await;
-    assert_eq!(cluster.said(2, Consistency::Linearizable).await.len(), 70);
+    assert_eq!(
+        cluster.messages(2, Consistency::Linearizable).await.len(),
+        70
+    );
     [old, cluster.node(2).replica.status().snapshot_index]
 }
 
@@ -221,11 +251,17 @@ async fn who_would_apply_much_after_a_snapshot_gets_a_new_one() {
 async fn a_new_node_does_not_apply_a_long_log() {
     let mut cluster = Cluster::with(1, soon_stale).await;
     for number in 0..40 {
-        cluster.say(1, &format!("number {number}")).await.unwrap();
+        cluster
+            .send_message(1, &format!("number {number}"))
+            .await
+            .unwrap();
     }
     assert_eq!(cluster.node(1).replica.status().snapshot_index, 0);
     cluster.join(2).await;
-    assert_eq!(cluster.said(2, Consistency::Linearizable).await.len(), 40);
+    assert_eq!(
+        cluster.messages(2, Consistency::Linearizable).await.len(),
+        40
+    );
     assert!(cluster.node(2).replica.status().snapshot_index >= 40);
 }
 
@@ -243,7 +279,7 @@ async fn snapshots_are_taken_when_they_are_due() {
     for id in [1, 2, 3] {
         let replica = &cluster.node(id).replica;
         eventually("two snapshots", || async {
-            cluster.say(1, "again and again").await.unwrap();
+            cluster.send_message(1, "again and again").await.unwrap();
             let status = replica.status();
             (status.snapshot_index > 100 && status.purged_index > 50).then_some(())
         })
@@ -270,7 +306,7 @@ async fn a_snapshot_that_came_in_before_a_crash_is_installed_at_the_start() {
     // Only in the old leader's log, beyond the end of the snapshot.
     let node = cluster.node(old);
     let lost = (0..10).map(|_| {
-        let lost = words::proposal(words::say(cluster.bob, "never"));
+        let lost = words::proposal(words::send_message(cluster.bob, "never"));
         node.replica.write(lost, Duration::from_millis(300))
     });
     for lost in join_all(lost).await {
@@ -279,7 +315,7 @@ async fn a_snapshot_that_came_in_before_a_crash_is_installed_at_the_start() {
     let new = cluster.leader_among(&cluster.others(old)).await;
     for number in 0..3 {
         let text = format!("number {number}");
-        cluster.say(new, &text).await.unwrap();
+        cluster.send_message(new, &text).await.unwrap();
     }
     let ends = [old, new].map(|id| cluster.node(id).replica.status().last_log_index);
     assert!(ends[0] > ends[1], "{ends:?}");
@@ -295,7 +331,7 @@ async fn a_snapshot_that_came_in_before_a_crash_is_installed_at_the_start() {
     sink.finish().unwrap();
     cluster.start_again(node, log, state).await;
     assert_eq!(cluster.settled().await.len(), 3);
-    cluster.say(old, "and on").await.unwrap();
+    cluster.send_message(old, "and on").await.unwrap();
     assert_eq!(cluster.settled().await.len(), 4);
 }
 

@@ -161,8 +161,8 @@ fn nothing_moves_between_near_zones_even_under_load() {
 
 #[test]
 fn only_a_healthy_voter_gets_leadership() {
-    type Harm = fn(&mut Zones);
-    let harms: [(&str, Harm); 6] = [
+    type Fault = fn(&mut Zones);
+    let harms: [(&str, Fault); 6] = [
         ("drains", |it| {
             it.standing.unfit.insert(US, "it drains");
         }),
@@ -184,9 +184,9 @@ fn only_a_healthy_voter_gets_leadership() {
             report.off_ms = -6_000;
         }),
     ];
-    for (what, harm) in harms {
+    for (what, impair) in harms {
         let mut zones = Zones::apart([80, 180, 180]);
-        harm(&mut zones);
+        impair(&mut zones);
         zones.pass(120, &[(US_ENTRY, 100)]);
         assert!(zones.moves.is_empty(), "node {US} {what}");
     }
@@ -213,7 +213,7 @@ async fn a_leader_knows_where_the_writes_entered() {
     let replica = &cluster.node(leader).replica;
     replica.take_write_origins();
     for node in [leader, other, other] {
-        cluster.say(node, "hello").await.unwrap();
+        cluster.send_message(node, "hello").await.unwrap();
     }
     let counted = BTreeMap::from([(NodeId(leader), 1), (NodeId(other), 2)]);
     assert_eq!(replica.take_write_origins(), counted);
@@ -244,7 +244,7 @@ async fn no_write_fails_while_leadership_moves() {
     let writing = async |node: u64| {
         let mut count = 0_usize;
         while moves.get() < 3 {
-            cluster.say(node, "on we go").await.unwrap();
+            cluster.send_message(node, "on we go").await.unwrap();
             count += 1;
         }
         count

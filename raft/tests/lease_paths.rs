@@ -14,33 +14,33 @@ use crate::read::session_lease::table::{LeaseTable, ReceivedRequest, Revocations
 
 const SESSION: SessionKey = SessionKey(1);
 const TERM: u64 = 1;
-/// How long a node trusts an answer, and how long the leader waits, in steps of time.
+/// How long a node trusts a response, and how long the leader waits, in steps of time.
 const TRUST: u64 = 2;
 const WAIT: u64 = 3;
 /// Number of steps of time.
 const END: u64 = 6;
-/// How often a read asks the leader before its client gives up.
+/// How often a read queries the leader before its client gives up.
 const TRIES: u8 = 2;
 /// Small stories end earlier, with every order explored.
 const STATES_MAX: usize = 20_000;
 
 /// A request of a client, at node 0 or 1.
 #[derive(Clone, Copy, Debug, Hash)]
-enum Deed {
+enum Action {
     Read(usize),
     Write(usize),
 }
 
 /// A mistake that the explorer has to notice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Mistake {
+enum InjectedBug {
     None,
     /// A write is acknowledged while another node still holds the session.
     NotRevoked,
 }
 
 #[derive(Clone, Hash)]
-struct Town {
+struct ModelState {
     now: u64,
     committed: u64,
     /// What each node has applied at least.
@@ -53,13 +53,13 @@ struct Town {
     losses: u8,
     /// How many more entries other users write.
     others: u8,
-    clients: [Visitor; 2],
+    clients: [Client; 2],
 }
 
 #[derive(Clone, Hash)]
-struct Visitor {
+struct Client {
     /// The next one is the last.
-    deeds: Vec<Deed>,
+    actions: Vec<Action>,
     step: Step,
 }
 
@@ -76,16 +76,16 @@ struct ReadUnderWay {
 enum Step {
     Idle,
     Begun(ReadUnderWay),
-    Asked(ReadUnderWay, u64),
+    Requested(ReadUnderWay, u64),
     Taken {
         read: ReadUnderWay,
-        question: u64,
+        request: u64,
         taken: ReceivedRequest,
         index: u64,
-        /// `None`: the revocations are under way. Otherwise whether all were confirmed.
+        /// `None`: the revocations are in progress. Otherwise whether all were confirmed.
         is_confirmed: Option<bool>,
     },
-    Answered(ReadUnderWay, u64, SessionResponse),
+    Responded(ReadUnderWay, u64, SessionResponse),
     Permitted(ReadUnderWay, ReadPermission),
     Viewed(ReadUnderWay, ReadPermission, u64),
     Committed {
@@ -108,19 +108,19 @@ fn id(node: usize) -> u64 {
     node as u64 + 1
 }
 
-impl Town {
-    /// Node 0 holds the session. Nodes trust an answer for `trust` steps of time.
-    fn new(first: &[Deed], second: &[Deed], trust: u64) -> Self {
-        let visitor = |deeds: &[Deed]| Visitor {
-            deeds: deeds.iter().rev().copied().collect(),
+impl ModelState {
+    /// Node 0 holds the session. Nodes trust a response for `trust` steps of time.
+    fn new(first: &[Action], second: &[Action], trust: u64) -> Self {
+        let reader = |actions: &[Action]| Client {
+            actions: actions.iter().rev().copied().collect(),
             step: Step::Idle,
         };
         let mut table = LeaseTable::new(ms(WAIT));
         let mut held = [(); 2].map(|()| HeldSessions::new(ms(trust)));
-        let question = held[0].ask(vec![SESSION], ms(0));
-        let taken = table.ask(id(0), &[SESSION], true, ms(0));
-        let answer = answer(&mut table, id(0), &taken, 1, true, ms(0));
-        let permission = held[0].answered(question, Some(&answer), ms(0))[0];
+        let request = held[0].request(vec![SESSION], ms(0));
+        let taken = table.request(id(0), &[SESSION], true, ms(0));
+        let response = respond(&mut table, id(0), &taken, 1, true, ms(0));
+        let permission = held[0].on_response(request, Some(&response), ms(0))[0];
         assert!(permission.is_some());
         Self {
             now: 0,
@@ -131,12 +131,12 @@ impl Town {
             seen: 1,
             losses: 1,
             others: 1,
-            clients: [visitor(first), visitor(second)],
+            clients: [reader(first), reader(second)],
         }
     }
 
     /// Returns everything that can happen next, or `None` if a client was shown too old a state.
-    fn next(&self, mistake: Mistake) -> Option<Vec<Self>> {
+    fn next(&self, bug: InjectedBug) -> Option<Vec<Self>> {
         let mut next = Vec::new();
         if self.now < END {
             let mut later = self.clone();
@@ -144,27 +144,27 @@ impl Town {
             next.push(later);
         }
         if self.others > 0 {
-            let mut town = self.clone();
-            town.others -= 1;
-            town.committed += 1;
-            next.push(town);
+            let mut model = self.clone();
+            model.others -= 1;
+            model.committed += 1;
+            next.push(model);
         }
-        for (client, visitor) in self.clients.iter().enumerate() {
-            match visitor.step.clone() {
+        for (client, reader) in self.clients.iter().enumerate() {
+            match reader.step.clone() {
                 Step::Idle => self.begin(client, &mut next),
-                Step::Begun(read) => self.ask(client, read, &mut next),
-                Step::Asked(read, question) => self.take(client, read, question, &mut next),
-                step @ Step::Taken { .. } => self.answer(client, step, &mut next),
-                Step::Answered(read, question, answer) => {
-                    let mut town = self.clone();
-                    let now = ms(town.now);
-                    let held = &mut town.held[read.node];
-                    let permission = held.answered(question, Some(&answer), now)[0];
-                    town.clients[client].step = match permission {
+                Step::Begun(read) => self.request(client, read, &mut next),
+                Step::Requested(read, request) => self.take(client, read, request, &mut next),
+                step @ Step::Taken { .. } => self.respond(client, step, &mut next),
+                Step::Responded(read, request, respond) => {
+                    let mut model = self.clone();
+                    let now = ms(model.now);
+                    let held = &mut model.held[read.node];
+                    let permission = held.on_response(request, Some(&respond), now)[0];
+                    model.clients[client].step = match permission {
                         Some(permission) => Step::Permitted(read, permission),
                         None => again(read),
                     };
-                    next.push(town);
+                    next.push(model);
                 }
                 Step::Permitted(read, permission) => self.view(client, read, permission, &mut next),
                 Step::Viewed(read, permission, view) => {
@@ -173,25 +173,25 @@ impl Town {
                     if is_valid && view < read.seen {
                         return None;
                     }
-                    let mut town = self.clone();
+                    let mut model = self.clone();
                     if is_valid {
-                        town.end(client, view);
+                        model.end(client, view);
                     } else {
-                        town.clients[client].step = again(read);
+                        model.clients[client].step = again(read);
                     }
-                    next.push(town);
+                    next.push(model);
                 }
                 Step::Committed { node, index } => {
-                    next.push(self.acknowledge(client, node, index, mistake));
+                    next.push(self.acknowledge(client, node, index, bug));
                 }
                 Step::Revoking {
                     node,
                     index,
                     revocations,
                 } => {
-                    for (mut town, _, _) in self.revoke(&revocations) {
-                        town.clients[client].step = Step::Committed { node, index };
-                        next.push(town);
+                    for (mut model, _, _) in self.revoke(&revocations) {
+                        model.clients[client].step = Step::Committed { node, index };
+                        next.push(model);
                     }
                 }
             }
@@ -200,95 +200,95 @@ impl Town {
     }
 
     /// Acknowledges a write, unless another node has to give up the session first.
-    fn acknowledge(&self, client: usize, node: usize, index: u64, mistake: Mistake) -> Self {
-        let mut town = self.clone();
-        let revocations = match mistake {
-            Mistake::NotRevoked => Revocations::default(),
-            Mistake::None => town.table.write(id(node), &[SESSION], ms(town.now)),
+    fn acknowledge(&self, client: usize, node: usize, index: u64, bug: InjectedBug) -> Self {
+        let mut model = self.clone();
+        let revocations = match bug {
+            InjectedBug::NotRevoked => Revocations::default(),
+            InjectedBug::None => model.table.write(id(node), &[SESSION], ms(model.now)),
         };
         if revocations.is_empty() {
-            town.applied[node] = town.applied[node].max(index);
-            town.end(client, index);
+            model.applied[node] = model.applied[node].max(index);
+            model.end(client, index);
         } else {
-            town.clients[client].step = Step::Revoking {
+            model.clients[client].step = Step::Revoking {
                 node,
                 index,
                 revocations,
             };
         }
-        town
+        model
     }
 
     fn begin(&self, client: usize, next: &mut Vec<Self>) {
-        let mut town = self.clone();
-        town.clients[client].step = match town.clients[client].deeds.last() {
+        let mut model = self.clone();
+        model.clients[client].step = match model.clients[client].actions.last() {
             None => return,
-            Some(Deed::Read(node)) => Step::Begun(ReadUnderWay {
+            Some(Action::Read(node)) => Step::Begun(ReadUnderWay {
                 node: *node,
-                seen: town.seen,
+                seen: model.seen,
                 index: None,
                 tries: 0,
             }),
-            Some(Deed::Write(node)) => {
-                town.committed += 1;
+            Some(Action::Write(node)) => {
+                model.committed += 1;
                 Step::Committed {
                     node: *node,
-                    index: town.committed,
+                    index: model.committed,
                 }
             }
         };
-        next.push(town);
+        next.push(model);
     }
 
     fn end(&mut self, client: usize, seen: u64) {
         self.seen = self.seen.max(seen);
-        self.clients[client].deeds.pop();
+        self.clients[client].actions.pop();
         self.clients[client].step = Step::Idle;
     }
 
-    fn ask(&self, client: usize, read: ReadUnderWay, next: &mut Vec<Self>) {
-        let mut town = self.clone();
-        let now = ms(town.now);
-        let held = &mut town.held[read.node];
-        town.clients[client].step = if let Some(permission) = held.permission(SESSION, now) {
+    fn request(&self, client: usize, read: ReadUnderWay, next: &mut Vec<Self>) {
+        let mut model = self.clone();
+        let now = ms(model.now);
+        let held = &mut model.held[read.node];
+        model.clients[client].step = if let Some(permission) = held.permission(SESSION, now) {
             Step::Permitted(read, permission)
         } else if read.tries < TRIES {
-            let question = held.ask(vec![SESSION], now);
-            Step::Asked(read, question)
+            let request = held.request(vec![SESSION], now);
+            Step::Requested(read, request)
         } else {
-            town.clients[client].deeds.pop();
+            model.clients[client].actions.pop();
             Step::Idle
         };
-        next.push(town);
+        next.push(model);
     }
 
-    fn take(&self, client: usize, read: ReadUnderWay, question: u64, next: &mut Vec<Self>) {
-        let mut town = self.clone();
-        let now = ms(town.now);
-        let taken = town.table.ask(id(read.node), &[SESSION], true, now);
+    fn take(&self, client: usize, read: ReadUnderWay, request: u64, next: &mut Vec<Self>) {
+        let mut model = self.clone();
+        let now = ms(model.now);
+        let taken = model.table.request(id(read.node), &[SESSION], true, now);
         let is_confirmed = taken.revocations.is_empty().then_some(true);
-        town.clients[client].step = Step::Taken {
+        model.clients[client].step = Step::Taken {
             read: read.clone(),
-            question,
+            request,
             taken,
             // The read index is taken as early as possible.
-            index: town.committed,
+            index: model.committed,
             is_confirmed,
         };
-        next.push(town);
+        next.push(model);
         if self.losses > 0 {
-            let mut town = self.clone();
-            town.losses -= 1;
-            town.held[read.node].answered(question, None, now);
-            town.clients[client].step = again(read);
-            next.push(town);
+            let mut model = self.clone();
+            model.losses -= 1;
+            model.held[read.node].on_response(request, None, now);
+            model.clients[client].step = again(read);
+            next.push(model);
         }
     }
 
-    fn answer(&self, client: usize, step: Step, next: &mut Vec<Self>) {
+    fn respond(&self, client: usize, step: Step, next: &mut Vec<Self>) {
         let Step::Taken {
             read,
-            question,
+            request,
             taken,
             index,
             is_confirmed,
@@ -297,30 +297,30 @@ impl Town {
             return;
         };
         let Some(is_confirmed) = is_confirmed else {
-            for (mut town, applied, is_confirmed) in self.revoke(&taken.revocations) {
-                town.clients[client].step = Step::Taken {
+            for (mut model, applied, is_confirmed) in self.revoke(&taken.revocations) {
+                model.clients[client].step = Step::Taken {
                     read: read.clone(),
-                    question,
+                    request,
                     taken: taken.clone(),
                     index: index.max(applied),
                     is_confirmed: Some(is_confirmed),
                 };
-                next.push(town);
+                next.push(model);
             }
             return;
         };
-        let mut town = self.clone();
-        let now = ms(town.now);
+        let mut model = self.clone();
+        let now = ms(model.now);
         let node = id(read.node);
-        let answer = answer(&mut town.table, node, &taken, index, is_confirmed, now);
-        town.clients[client].step = Step::Answered(read, question, answer);
-        next.push(town);
+        let response = respond(&mut model.table, node, &taken, index, is_confirmed, now);
+        model.clients[client].step = Step::Responded(read, request, response);
+        next.push(model);
     }
 
     /// The nodes confirm the revocations, or a message gets lost. Returns each outcome with how much the
     /// nodes have applied, and whether they confirmed.
     fn revoke(&self, revocations: &Revocations) -> Vec<(Self, u64, bool)> {
-        let mut town = self.clone();
+        let mut model = self.clone();
         let mut applied = 0;
         let revocation = Revocation {
             term: TERM,
@@ -329,18 +329,18 @@ impl Town {
         };
         for node in revocations.nodes.keys() {
             let place = usize::from(*node == id(1));
-            town.held[place].revoke(&revocation);
-            applied = applied.max(town.applied[place]);
-            town.table.confirm(*node, revocations);
+            model.held[place].revoke(&revocation);
+            applied = applied.max(model.applied[place]);
+            model.table.confirm(*node, revocations);
         }
-        let mut outcomes = vec![(town, applied, true)];
+        let mut outcomes = vec![(model, applied, true)];
         if self.losses > 0 {
-            let mut town = self.clone();
-            town.losses -= 1;
+            let mut model = self.clone();
+            model.losses -= 1;
             for node in revocations.nodes.keys() {
-                town.table.end(*node);
+                model.table.end(*node);
             }
-            outcomes.push((town, 0, false));
+            outcomes.push((model, 0, false));
         }
         outcomes
     }
@@ -355,10 +355,10 @@ impl Town {
     ) {
         let index = *read.index.get_or_insert(permission.index);
         for view in self.applied[read.node].max(index)..=self.committed {
-            let mut town = self.clone();
-            town.applied[read.node] = view;
-            town.clients[client].step = Step::Viewed(read.clone(), permission, view);
-            next.push(town);
+            let mut model = self.clone();
+            model.applied[read.node] = view;
+            model.clients[client].step = Step::Viewed(read.clone(), permission, view);
+            next.push(model);
         }
     }
 
@@ -374,7 +374,7 @@ fn again(read: ReadUnderWay) -> Step {
     Step::Begun(ReadUnderWay { tries, ..read })
 }
 
-fn answer(
+fn respond(
     table: &mut LeaseTable,
     node: u64,
     taken: &ReceivedRequest,
@@ -382,7 +382,7 @@ fn answer(
     is_confirmed: bool,
     now: Duration,
 ) -> SessionResponse {
-    let mut sessions = table.answer(node, &[SESSION], taken, now);
+    let mut sessions = table.respond(node, &[SESSION], taken, now);
     if !is_confirmed {
         sessions = vec![SessionGrant::Later];
     }
@@ -395,46 +395,46 @@ fn answer(
 }
 
 /// Returns how many states were seen, or `None` if a client was shown too old a state.
-fn explore(start: Town, mistake: Mistake) -> Option<usize> {
+fn explore(start: ModelState, bug: InjectedBug) -> Option<usize> {
     let mut known = HashSet::new();
     let mut open = vec![start];
     let mut dice = 7_usize;
     while !open.is_empty() && known.len() < STATES_MAX {
         // In any order, so that a search which ends early has been everywhere.
         dice = dice.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(1);
-        let town = open.swap_remove((dice >> 33) % open.len());
-        if known.insert(town.digest()) {
-            open.extend(town.next(mistake)?);
+        let model = open.swap_remove((dice >> 33) % open.len());
+        if known.insert(model.digest()) {
+            open.extend(model.next(bug)?);
         }
     }
     Some(known.len())
 }
 
 /// What the two clients do.
-const STORIES: [(&[Deed], &[Deed]); 11] = [
-    (&[Deed::Read(0)], &[Deed::Read(1), Deed::Read(1)]),
-    (&[Deed::Write(1), Deed::Read(0)], &[]),
-    (&[Deed::Read(1), Deed::Read(0)], &[Deed::Write(1)]),
-    (&[Deed::Read(1), Deed::Read(0)], &[Deed::Write(0)]),
-    (&[Deed::Write(1), Deed::Read(0)], &[Deed::Read(0)]),
-    (&[Deed::Write(1), Deed::Read(0)], &[Deed::Read(1)]),
-    (&[Deed::Write(0), Deed::Read(1)], &[Deed::Read(0)]),
-    (&[Deed::Write(0), Deed::Read(1)], &[Deed::Read(1)]),
-    (&[Deed::Write(1), Deed::Read(1)], &[Deed::Read(0)]),
+const STORIES: [(&[Action], &[Action]); 11] = [
+    (&[Action::Read(0)], &[Action::Read(1), Action::Read(1)]),
+    (&[Action::Write(1), Action::Read(0)], &[]),
+    (&[Action::Read(1), Action::Read(0)], &[Action::Write(1)]),
+    (&[Action::Read(1), Action::Read(0)], &[Action::Write(0)]),
+    (&[Action::Write(1), Action::Read(0)], &[Action::Read(0)]),
+    (&[Action::Write(1), Action::Read(0)], &[Action::Read(1)]),
+    (&[Action::Write(0), Action::Read(1)], &[Action::Read(0)]),
+    (&[Action::Write(0), Action::Read(1)], &[Action::Read(1)]),
+    (&[Action::Write(1), Action::Read(1)], &[Action::Read(0)]),
     (
-        &[Deed::Write(1), Deed::Read(0)],
-        &[Deed::Write(0), Deed::Read(1)],
+        &[Action::Write(1), Action::Read(0)],
+        &[Action::Write(0), Action::Read(1)],
     ),
     (
-        &[Deed::Read(1), Deed::Write(0)],
-        &[Deed::Read(0), Deed::Read(1)],
+        &[Action::Read(1), Action::Write(0)],
+        &[Action::Read(0), Action::Read(1)],
     ),
 ];
 
 #[test]
 fn in_no_order_does_a_client_see_less_than_before() {
     for (first, second) in STORIES {
-        let seen = explore(Town::new(first, second, TRUST), Mistake::None);
+        let seen = explore(ModelState::new(first, second, TRUST), InjectedBug::None);
         let seen = seen.unwrap_or_else(|| panic!("{first:?} beside {second:?}"));
         println!("{first:?} beside {second:?}: {seen} states");
         assert!(seen > 100, "{seen} states are no search");
@@ -443,12 +443,12 @@ fn in_no_order_does_a_client_see_less_than_before() {
 
 #[test]
 fn the_explorer_notices_mistakes() {
-    let is_noticed = |mistake, trust| {
+    let is_noticed = |bug, trust| {
         let is_broken =
-            |(first, second)| explore(Town::new(first, second, trust), mistake).is_none();
+            |(first, second)| explore(ModelState::new(first, second, trust), bug).is_none();
         STORIES.into_iter().any(is_broken)
     };
-    assert!(is_noticed(Mistake::NotRevoked, TRUST));
-    // Nodes trust an answer for longer than the leader waits.
-    assert!(is_noticed(Mistake::None, WAIT + 2));
+    assert!(is_noticed(InjectedBug::NotRevoked, TRUST));
+    // Nodes trust a response for longer than the leader waits.
+    assert!(is_noticed(InjectedBug::None, WAIT + 2));
 }

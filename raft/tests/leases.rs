@@ -38,11 +38,11 @@ async fn roles(cluster: &Cluster) -> [u64; 3] {
 }
 
 #[tokio::test(start_paused = true)]
-async fn reads_of_a_client_that_stays_ask_no_other_node() {
+async fn reads_of_a_client_that_stays_contact_no_other_node() {
     let cluster = Cluster::raised(3).await;
     for id in 1..=3 {
         let node = cluster.node(id);
-        cluster.say(id, "hello").await.unwrap();
+        cluster.send_message(id, "hello").await.unwrap();
         stay(&cluster, id).await;
         // The node may be renewing its lease.
         sleep(Duration::from_millis(10)).await;
@@ -61,9 +61,9 @@ async fn what_is_written_here_is_read_there() {
         // Sometimes the client stays for a while, sometimes it changes its node for each request.
         let (writer, reader) = (number % 3 + 1, number / 7 % 3 + 1);
         let text = format!("number {number}");
-        cluster.say(writer, &text).await.unwrap();
-        let said = cluster.said(reader, SESSION).await;
-        assert_eq!(said.last(), Some(&text), "at node {reader}");
+        cluster.send_message(writer, &text).await.unwrap();
+        let output = cluster.messages(reader, SESSION).await;
+        assert_eq!(output.last(), Some(&text), "at node {reader}");
         sleep(Duration::from_millis(number * 37 % 900)).await;
     }
 }
@@ -109,7 +109,7 @@ async fn reads_with_one_token_never_go_back() {
     };
     let writer = async {
         for round in 0..100 {
-            let written = cluster.say(round % 3 + 1, "more").await.unwrap();
+            let written = cluster.send_message(round % 3 + 1, "more").await.unwrap();
             newest.fetch_max(written.position.index, Ordering::SeqCst);
             sleep(Duration::from_millis(round * 11 % 130)).await;
         }
@@ -124,7 +124,7 @@ async fn a_write_elsewhere_waits_for_a_holder_that_is_cut_off() {
     stay(&cluster, holder).await;
     cluster.isolate(holder);
     let began = Instant::now();
-    let writing = cluster.say(leader, "elsewhere");
+    let writing = cluster.send_message(leader, "elsewhere");
     tokio::pin!(writing);
     let early = timeout(Duration::from_millis(100), &mut writing).await;
     assert!(early.is_err(), "acknowledged at once");
@@ -135,7 +135,7 @@ async fn a_write_elsewhere_waits_for_a_holder_that_is_cut_off() {
     assert!(matches!(late, Err(Error::Unavailable { .. })));
     assert!(began.elapsed() < Duration::from_secs(2));
     cluster.hub.heal();
-    assert_eq!(cluster.said(holder, SESSION).await, ["elsewhere"]);
+    assert_eq!(cluster.messages(holder, SESSION).await, ["elsewhere"]);
 }
 
 /// The write does not carry the token: only its reply names the session.
@@ -172,7 +172,7 @@ async fn a_new_leader_waits_for_a_lease_of_the_last_one() {
     cluster.isolate(holder);
     let to = Some(NodeId(new));
     cluster.node(old).replica.transfer_leader(to).await.unwrap();
-    cluster.say(new, "newer").await.unwrap();
+    cluster.send_message(new, "newer").await.unwrap();
     let late = cluster.node(holder).replica.read(SESSION, SOON).await;
     assert!(matches!(late, Err(Error::Unavailable { .. })));
 }
@@ -193,7 +193,7 @@ async fn a_hand_over_delays_no_write_even_while_a_node_is_dead() {
         let to = Some(NodeId(new));
         cluster.node(old).replica.transfer_leader(to).await.unwrap();
         let began = Instant::now();
-        cluster.say(new, "at once").await.unwrap();
+        cluster.send_message(new, "at once").await.unwrap();
         assert!(began.elapsed() < SOON, "{:?}", began.elapsed());
         cluster.hub.heal();
     }
@@ -208,9 +208,9 @@ async fn after_a_crash_the_leases_are_over_when_the_next_leader_begins() {
     cluster.kill(old).await;
     let new = cluster.leader_among(&others).await;
     let began = Instant::now();
-    cluster.say(new, "after the crash").await.unwrap();
+    cluster.send_message(new, "after the crash").await.unwrap();
     assert!(began.elapsed() < SOON, "{:?}", began.elapsed());
-    assert_eq!(cluster.said(holder, SESSION).await, ["after the crash"]);
+    assert_eq!(cluster.messages(holder, SESSION).await, ["after the crash"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -221,7 +221,7 @@ async fn a_node_has_no_lease_when_it_is_removed() {
     let leader = cluster.leader().await;
     let removed = cluster.node(leader).replica.remove(NodeId(4)).await;
     removed.unwrap();
-    cluster.say(leader, "without it").await.unwrap();
+    cluster.send_message(leader, "without it").await.unwrap();
     let late = cluster.node(4).replica.read(SESSION, SOON).await;
     assert!(matches!(late, Err(Error::Unavailable { .. })));
 }
@@ -233,7 +233,7 @@ async fn a_node_that_is_cut_off_knows_how_old_it_is() {
     let node = cluster.node(id);
     let fresh = node.read(Consistency::Linearizable).await.unwrap();
     cluster.isolate(id);
-    cluster.say(leader, "meanwhile").await.unwrap();
+    cluster.send_message(leader, "meanwhile").await.unwrap();
     sleep(Duration::from_secs(2)).await;
     let old = node.read(Consistency::Bounded(Duration::from_secs(3)));
     let old = old.await.unwrap();
@@ -241,9 +241,9 @@ async fn a_node_that_is_cut_off_knows_how_old_it_is() {
     let age = node.replica.age(old.complete_until).unwrap();
     assert!(age >= Duration::from_secs(2), "{age:?}");
     let bound = Consistency::Bounded(Duration::from_secs(1));
-    let refused = node.replica.read(bound, SOON).await;
-    assert!(matches!(refused, Err(Error::Unavailable { .. })));
+    let rejected = node.replica.read(bound, SOON).await;
+    assert!(matches!(rejected, Err(Error::Unavailable { .. })));
     cluster.hub.heal();
     let newest = Consistency::Bounded(Duration::ZERO);
-    assert_eq!(cluster.said(id, newest).await, ["meanwhile"]);
+    assert_eq!(cluster.messages(id, newest).await, ["meanwhile"]);
 }

@@ -31,7 +31,7 @@ async fn a_level_begins_when_the_last_member_was_upgraded() {
     for (upgraded, waits_for) in [(1, vec![2, 3]), (2, vec![3]), (3, vec![])] {
         cluster.restart(upgraded).await;
         let leader = cluster.leader().await;
-        cluster.say(leader, "meanwhile").await.unwrap();
+        cluster.send_message(leader, "meanwhile").await.unwrap();
         let replica = &cluster.node(upgraded).replica;
         eventually("who is waited for", || async {
             let waits = replica.survey().waits_for();
@@ -86,13 +86,13 @@ async fn a_command_of_a_later_level_does_not_get_into_the_log() {
     };
     for id in [leader, cluster.follower().await] {
         let replica = &cluster.node(id).replica;
-        let refused = replica.write(
+        let rejected = replica.write(
             words::proposal(newer.clone().into()),
             Duration::from_secs(2),
         );
-        let Err(Error::Unavailable { why, .. }) = refused.await else {
+        let Err(Error::Unavailable { reason, .. }) = rejected.await else {
             panic!("it was taken");
         };
-        assert!(why.contains("feature level"), "{why}");
+        assert!(reason.contains("feature level"), "{reason}");
     }
 }

@@ -17,7 +17,7 @@ mod levels;
 mod members;
 mod on_disk;
 mod reading;
-mod refounding;
+mod rebootstrap;
 mod slow_leader;
 mod snapshots;
 mod subscriber;

@@ -16,20 +16,20 @@ async fn a_learner_catches_up_reads_and_becomes_a_voter() {
     let mut cluster = Cluster::of(3).await;
     for number in 0..50 {
         let text = format!("number {number}");
-        cluster.say(1, &text).await.unwrap();
+        cluster.send_message(1, &text).await.unwrap();
     }
     cluster.join(4).await;
-    let said = cluster.said(4, Consistency::Linearizable).await;
-    assert_eq!(said.len(), 50);
-    cluster.say(4, "from a learner").await.unwrap();
+    let output = cluster.messages(4, Consistency::Linearizable).await;
+    assert_eq!(output.len(), 50);
+    cluster.send_message(4, "from a learner").await.unwrap();
     let leader = cluster.leader().await;
     let caught_up =
         |it: &crate::interface::Status| it.replicated.get(&NodeId(4)) == Some(&it.last_log_index);
     until("caught up", &cluster.node(leader).replica, caught_up).await;
     // Asked of a node that does not lead.
     let voters: BTreeSet<NodeId> = [2, 3, 4].map(NodeId).into();
-    let asked = &cluster.node(4).replica;
-    asked.set_voters(voters.clone()).await.unwrap();
+    let requested = &cluster.node(4).replica;
+    requested.set_voters(voters.clone()).await.unwrap();
     for id in [2, 3, 4] {
         let replica = &cluster.node(id).replica;
         until("the new voters", replica, |it| {
@@ -37,7 +37,7 @@ async fn a_learner_catches_up_reads_and_becomes_a_voter() {
         })
         .await;
     }
-    cluster.say(4, "from a voter").await.unwrap();
+    cluster.send_message(4, "from a voter").await.unwrap();
     until("a learner", &cluster.node(1).replica, |it| {
         it.role == Role::Learner
     })
@@ -57,7 +57,7 @@ async fn a_removed_node_is_outside() {
     assert_eq!(status.voters.len(), 2);
     assert!(!status.addresses.contains_key(&NodeId(gone)));
     assert!(!status.learners.contains(&NodeId(gone)));
-    cluster.say(leader, "without it").await.unwrap();
+    cluster.send_message(leader, "without it").await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -65,19 +65,19 @@ async fn a_leader_may_be_removed() {
     let cluster = Cluster::of(3).await;
     let old = cluster.leader().await;
     let others = cluster.others(old);
-    let asked = &cluster.node(*others.first().unwrap()).replica;
-    asked.remove(NodeId(old)).await.unwrap();
+    let requested = &cluster.node(*others.first().unwrap()).replica;
+    requested.remove(NodeId(old)).await.unwrap();
     let new = cluster.leader_among(&others).await;
-    cluster.say(new, "without it").await.unwrap();
+    cluster.send_message(new, "without it").await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_changed_address_is_told_to_every_network() {
+async fn a_changed_address_is_reported_to_every_network() {
     let cluster = Cluster::of(3).await;
     let moved = cluster.follower().await;
     let address: SocketAddr = "[fd00::77]:7".parse().unwrap();
-    let asked = &cluster.node(moved).replica;
-    asked.set_address(NodeId(moved), address).await.unwrap();
+    let requested = &cluster.node(moved).replica;
+    requested.set_address(NodeId(moved), address).await.unwrap();
     for other in cluster.others(moved) {
         let node = cluster.node(other);
         eventually("the new address", || async {
@@ -85,7 +85,7 @@ async fn a_changed_address_is_told_to_every_network() {
         })
         .await;
     }
-    let unknown = asked.set_address(NodeId(9), address).await;
+    let unknown = requested.set_address(NodeId(9), address).await;
     assert!(matches!(unknown, Err(Error::Unavailable { .. })));
 }
 
@@ -102,14 +102,14 @@ async fn leadership_is_handed_over_from_any_node_and_fast() {
         .unwrap();
     let new = cluster.leader().await;
     assert_ne!(new, old);
-    cluster.say(old, "after").await.unwrap();
+    cluster.send_message(old, "after").await.unwrap();
     let took = began.elapsed();
     assert!(took < Duration::from_millis(400), "it took {took:?}");
     let to = *cluster.others(new).iter().find(|id| **id != old).unwrap();
-    let asked = &cluster.node(old).replica;
-    asked.transfer_leader(Some(NodeId(to))).await.unwrap();
+    let requested = &cluster.node(old).replica;
+    requested.transfer_leader(Some(NodeId(to))).await.unwrap();
     assert_eq!(cluster.leader().await, to);
-    let learner = asked.transfer_leader(Some(NodeId(9))).await;
+    let learner = requested.transfer_leader(Some(NodeId(9))).await;
     assert!(matches!(learner, Err(Error::Unavailable { .. })));
 }
 
@@ -122,11 +122,11 @@ async fn a_handover_to_a_dead_node_does_not_stop_writes_for_long() {
     let replica = &cluster.node(leader).replica;
     // Another node may win the election that follows, which is a hand-over too.
     let _ = replica.transfer_leader(Some(NodeId(dead))).await;
-    cluster.say(leader, "goes on").await.unwrap();
+    cluster.send_message(leader, "goes on").await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn leadership_goes_to_a_node_that_is_there_and_has_room() {
+async fn leadership_goes_to_a_node_that_is_there_and_has_space() {
     let cluster = Cluster::of(5).await;
     let old = cluster.leader().await;
     let [dead, full, ..] = cluster.others(old).into_iter().collect::<Vec<_>>()[..] else {
@@ -158,7 +158,7 @@ async fn a_change_of_voters_that_its_leader_did_not_live_to_end_is_ended() {
         })
         .await;
     }
-    cluster.say(new, "one majority").await.unwrap();
+    cluster.send_message(new, "one majority").await.unwrap();
 }
 
 /// Found by the simulator: a change that was requested while another was half way removed the nodes
@@ -174,13 +174,13 @@ async fn a_change_waits_for_the_end_of_another() {
     voters.remove(&stays);
     leave_half_way(&mut cluster, old, &voters).await;
     let leaves = *voters.first().unwrap();
-    let asked = &cluster.node(5).replica;
-    asked.remove(NodeId(leaves)).await.unwrap();
-    until("the members", asked, |it| {
+    let requested = &cluster.node(5).replica;
+    requested.remove(NodeId(leaves)).await.unwrap();
+    until("the members", requested, |it| {
         it.voters == [NodeId(4), NodeId(5)] && it.learners.contains(&NodeId(stays))
     })
     .await;
-    assert!(!asked.status().addresses.contains_key(&NodeId(leaves)));
+    assert!(!requested.status().addresses.contains_key(&NodeId(leaves)));
 }
 
 /// Kills the leader when its change to `voters` has reached others but is not finished.

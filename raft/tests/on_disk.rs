@@ -20,7 +20,7 @@ use crate::tests::support::wait::until;
 use crate::tests::support::words;
 use crate::time::clock::SystemClock;
 
-const WITHIN: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 struct Node {
     dir: TempDir,
@@ -66,7 +66,7 @@ async fn start(hub: &Hub, id: u64, dir: TempDir, is_new: bool) -> Node {
         log: Arc::new(log),
         state: Arc::new(state),
         clock: Arc::new(SystemClock),
-        room: None,
+        space: None,
         metadata: Arc::new(MemoryMetadata::default()),
         start: 1,
     };
@@ -75,13 +75,13 @@ async fn start(hub: &Hub, id: u64, dir: TempDir, is_new: bool) -> Node {
     Node { dir, replica }
 }
 
-async fn say(node: &Node, bob: UserId, text: &str) -> Result<Written, Error> {
-    let proposal = words::proposal(words::say(bob, text));
-    node.replica.write(proposal, WITHIN).await
+async fn send_message(node: &Node, bob: UserId, text: &str) -> Result<Written, Error> {
+    let proposal = words::proposal(words::send_message(bob, text));
+    node.replica.write(proposal, TIMEOUT).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_on_disk_writes_restarts_and_goes_on() {
+async fn a_cluster_on_disk_writes_restarts_and_continues() {
     let hub = Hub::new();
     let mut nodes = Vec::new();
     for id in 1..=3 {
@@ -104,14 +104,14 @@ async fn a_cluster_on_disk_writes_restarts_and_goes_on() {
         words::register("bob"),
     ] {
         let proposal = words::proposal(operation);
-        users.push(first.write(proposal, WITHIN).await.unwrap().reply);
+        users.push(first.write(proposal, TIMEOUT).await.unwrap().reply);
     }
     let (ann, bob) = (words::user_of(&users[1]), words::user_of(&users[2]));
 
     let texts: Vec<String> = (0..600).map(|number| format!("number {number}")).collect();
     let (before, after) = texts.split_at(500);
     let writes = before.iter().enumerate();
-    let writes = writes.map(|(number, text)| say(&nodes[number % 3], bob, text));
+    let writes = writes.map(|(number, text)| send_message(&nodes[number % 3], bob, text));
     for written in join_all(writes).await {
         written.unwrap();
     }
@@ -130,14 +130,14 @@ async fn a_cluster_on_disk_writes_restarts_and_goes_on() {
         .await;
     }
     for (number, text) in after.iter().enumerate() {
-        say(&again[number % 3], bob, text).await.unwrap();
+        send_message(&again[number % 3], bob, text).await.unwrap();
     }
     for node in &again {
-        let reading = node.replica.read(Consistency::Linearizable, WITHIN).await;
-        let said = words::said(&reading.unwrap(), ann, bob);
-        assert_eq!(said.len(), texts.len());
-        let said: BTreeSet<_> = said.into_iter().collect();
-        assert_eq!(said, texts.iter().cloned().collect());
+        let reading = node.replica.read(Consistency::Linearizable, TIMEOUT).await;
+        let output = words::messages(&reading.unwrap(), ann, bob);
+        assert_eq!(output.len(), texts.len());
+        let output: BTreeSet<_> = output.into_iter().collect();
+        assert_eq!(output, texts.iter().cloned().collect());
     }
     for node in again {
         node.replica.stop().await;

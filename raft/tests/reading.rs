@@ -20,15 +20,18 @@ async fn reads_at_once_share_a_read_index() {
     for reading in join_all(reads).await {
         reading.unwrap();
     }
-    let asked = node.network.sent().requests - before;
-    assert!((1..=3).contains(&asked), "1000 reads asked {asked} times");
+    let requested = node.network.sent().requests - before;
+    assert!(
+        (1..=3).contains(&requested),
+        "1000 reads asked {requested} times"
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_position_that_is_reached_asks_nobody() {
+async fn a_position_that_is_reached_needs_no_other_node() {
     let cluster = Cluster::of(3).await;
     let id = cluster.follower().await;
-    let written = cluster.say(id, "hello").await.unwrap();
+    let written = cluster.send_message(id, "hello").await.unwrap();
     let node = cluster.node(id);
     let before = node.network.sent();
     for _ in 0..100 {
@@ -45,9 +48,9 @@ async fn a_read_index_covers_what_was_written_elsewhere_before_it() {
     for number in 0..30_u64 {
         let (writer, reader) = (number % 3 + 1, (number + 1) % 3 + 1);
         let text = format!("number {number}");
-        cluster.say(writer, &text).await.unwrap();
-        let said = cluster.said(reader, Consistency::Linearizable).await;
-        assert_eq!(said.last(), Some(&text));
+        cluster.send_message(writer, &text).await.unwrap();
+        let output = cluster.messages(reader, Consistency::Linearizable).await;
+        assert_eq!(output.last(), Some(&text));
     }
 }
 
@@ -59,25 +62,25 @@ async fn a_cut_off_leader_gives_no_read_index() {
     let node = cluster.node(old);
     // At once, while it still believes that it leads.
     for consistency in [Consistency::Session(None), Consistency::Linearizable] {
-        let refused = node
+        let rejected = node
             .replica
             .read(consistency, Duration::from_millis(300))
             .await;
-        assert!(matches!(refused, Err(Error::Unavailable { .. })));
+        assert!(matches!(rejected, Err(Error::Unavailable { .. })));
     }
     let others = cluster.others(old);
     let new = cluster.leader_among(&others).await;
-    cluster.say(new, "meanwhile").await.unwrap();
+    cluster.send_message(new, "meanwhile").await.unwrap();
     let late = node
         .replica
         .read(Consistency::Linearizable, Duration::from_secs(2))
         .await;
     assert!(matches!(late, Err(Error::Unavailable { .. })));
     // A local read still shows what the node has applied.
-    assert_eq!(cluster.said(old, Consistency::Local).await, [""; 0]);
+    assert_eq!(cluster.messages(old, Consistency::Local).await, [""; 0]);
     cluster.hub.heal();
-    let said = cluster.said(old, Consistency::Linearizable).await;
-    assert_eq!(said, ["meanwhile"]);
+    let output = cluster.messages(old, Consistency::Linearizable).await;
+    assert_eq!(output, ["meanwhile"]);
 }
 
 /// A leader cannot rely on its lease: a follower that restarts has forgotten that it gave one.
@@ -95,7 +98,7 @@ async fn a_follower_that_restarts_fast_makes_no_stale_read() {
     cluster.restart(forgetful).await;
     cluster.hub.heal();
     cluster.isolate(old);
-    let written = cluster.say(far, "newer").await.unwrap();
+    let written = cluster.send_message(far, "newer").await.unwrap();
     let stale = cluster
         .node(old)
         .replica
@@ -104,11 +107,11 @@ async fn a_follower_that_restarts_fast_makes_no_stale_read() {
     assert!(matches!(stale, Err(Error::Unavailable { .. })));
     cluster.hub.heal();
     let session = Consistency::Session(Some(written.position));
-    assert_eq!(cluster.said(old, session).await, ["newer"]);
+    assert_eq!(cluster.messages(old, session).await, ["newer"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_position_from_the_future_is_told_apart_from_a_node_that_lags() {
+async fn a_position_from_the_future_is_reported_apart_from_a_node_that_lags() {
     let cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
     let behind = cluster.follower().await;
@@ -119,11 +122,11 @@ async fn a_position_from_the_future_is_told_apart_from_a_node_that_lags() {
     };
     let future = Consistency::Session(Some(position));
     for id in [leader, behind] {
-        let refused = cluster.node(id).read(future).await;
-        assert!(matches!(refused, Err(Error::FuturePosition)));
+        let rejected = cluster.node(id).read(future).await;
+        assert!(matches!(rejected, Err(Error::FuturePosition)));
     }
     cluster.isolate(behind);
-    let written = cluster.say(leader, "unheard").await.unwrap();
+    let written = cluster.send_message(leader, "unheard").await.unwrap();
     let session = Consistency::Session(Some(written.position));
     let lagging = cluster
         .node(behind)
@@ -132,7 +135,7 @@ async fn a_position_from_the_future_is_told_apart_from_a_node_that_lags() {
         .await;
     assert!(matches!(lagging, Err(Error::Unavailable { .. })));
     cluster.hub.heal();
-    assert_eq!(cluster.said(behind, session).await, ["unheard"]);
+    assert_eq!(cluster.messages(behind, session).await, ["unheard"]);
 }
 
 #[tokio::test(start_paused = true)]

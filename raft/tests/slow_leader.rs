@@ -11,36 +11,36 @@ use transport::network::PeerId;
 use crate::interface::{Consistency, Error};
 use crate::options::BREAKER_RULES;
 use crate::replica::Replica;
-use crate::tests::support::cluster::{Cluster, WITHIN};
+use crate::tests::support::cluster::{Cluster, TIMEOUT};
 use crate::tests::support::wait::eventually;
 use crate::tests::support::words;
 
-/// Reads as many clients do that open the breaker if all are slow. Returns how many were answered.
-async fn crowd(clients: &Replica, within: Duration) -> usize {
+/// Reads as many clients do that open the breaker if all are slow. Returns how many were served.
+async fn crowd(clients: &Replica, timeout: Duration) -> usize {
     let reads =
-        (0..BREAKER_RULES.calls_min).map(|_| clients.read(Consistency::Linearizable, within));
-    let answers = join_all(reads).await;
-    answers.iter().filter(|answer| answer.is_ok()).count()
+        (0..BREAKER_RULES.calls_min).map(|_| clients.read(Consistency::Linearizable, timeout));
+    let responses = join_all(reads).await;
+    responses.iter().filter(|response| response.is_ok()).count()
 }
 
 /// Reads and writes for clients fail without waiting, but they can read what this node has.
 async fn fails_at_once(cluster: &Cluster, clients: &Replica) {
     assert_eq!(clients.breaker().status(), BreakerStatus::Open);
     let began = Instant::now();
-    let read = clients.read(Consistency::Linearizable, WITHIN).await;
+    let read = clients.read(Consistency::Linearizable, TIMEOUT).await;
     assert!(matches!(read, Err(Error::Unavailable { .. })));
-    let proposal = words::proposal(words::say(cluster.bob, "too late"));
-    let written = clients.write(proposal, WITHIN).await;
+    let proposal = words::proposal(words::send_message(cluster.bob, "too late"));
+    let written = clients.write(proposal, TIMEOUT).await;
     assert!(matches!(written, Err(Error::Unavailable { .. })));
-    let local = clients.read(Consistency::Local, WITHIN).await;
+    let local = clients.read(Consistency::Local, TIMEOUT).await;
     assert!(local.is_ok());
     assert_eq!(began.elapsed(), Duration::ZERO);
 }
 
 async fn recovers(clients: &Replica) {
     eventually("an answer for clients", || async {
-        let answer = clients.read(Consistency::Linearizable, WITHIN).await;
-        answer.ok().map(drop)
+        let response = clients.read(Consistency::Linearizable, TIMEOUT).await;
+        response.ok().map(drop)
     })
     .await;
     assert_eq!(clients.breaker().status(), BreakerStatus::Closed);
@@ -52,21 +52,21 @@ async fn clients_do_not_wait_for_a_leader_that_is_too_slow() {
     let (leader, id) = (cluster.leader().await, cluster.follower().await);
     let node = cluster.node(id);
     let clients = node.replica.for_clients();
-    // A question to the leader has one byte, so it takes a bit more than a second. Heartbeats and their
-    // answers are urgent, and hardly take longer than before.
+    // A request to the leader has one byte, so it takes a bit more than a second. Heartbeats and their
+    // responses are urgent, and hardly take longer than before.
     let slow = Link {
         delay: Duration::from_millis(50),
         bytes_per_second: Some(1),
         ..Link::default()
     };
     cluster.hub.set_link(PeerId(id), PeerId(leader), slow);
-    let answered = crowd(&clients, WITHIN).await;
-    assert_eq!(answered, 20, "slow answers are answers");
+    let responded = crowd(&clients, TIMEOUT).await;
+    assert_eq!(responded, 20, "slow answers are answers");
     fails_at_once(&cluster, &clients).await;
     // Those of operators and health checks wait.
     node.read(Consistency::Linearizable).await.unwrap();
     let check = clients.for_node();
-    let checked = check.read(Consistency::Linearizable, WITHIN).await;
+    let checked = check.read(Consistency::Linearizable, TIMEOUT).await;
     checked.unwrap();
     cluster.hub.heal();
     recovers(&clients).await;

@@ -59,7 +59,7 @@ async fn come_from(peer: &dyn StateStore, to: &Arc<Durability>) -> SnapshotInfo 
     let received = snapshot_transfer::receive(to, nothing, (sent.marker, sent.bytes), chunks);
     received
         .await
-        .unwrap_or_else(|broken| panic!("{}", broken.why))
+        .unwrap_or_else(|broken| panic!("{}", broken.reason))
 }
 
 async fn build(durability: &Arc<Durability>) {
@@ -78,7 +78,7 @@ async fn current(durability: &Arc<Durability>) -> Option<LogId> {
 /// The log behind the newer one is gone. With the older one, openraft would not start again, and a
 /// leader would send it for ever to a follower that lacks entries after it.
 #[tokio::test]
-async fn a_snapshot_that_was_long_under_way_does_not_take_the_place_of_a_newer_one() {
+async fn a_snapshot_that_was_long_in_progress_does_not_replace_a_newer_one() {
     let state: Arc<dyn StateStore> = Arc::new(MemoryState::new());
     let disk = durability(&state);
     apply(&*state, log_id(5, 98));
@@ -106,7 +106,7 @@ async fn a_snapshot_that_is_coming_in_outlives_one_that_is_built_behind_it() {
     assert_eq!(state.read().unwrap().marker, marker(log_id(2, 90)));
 }
 
-/// For example, the first sender's vote was refused. The second snapshot does not reach as far, and
+/// For example, the first sender's vote was rejected. The second snapshot does not reach as far, and
 /// is about to be installed.
 #[tokio::test]
 async fn what_is_about_to_be_installed_stays_beside_what_reaches_further() {
@@ -114,10 +114,10 @@ async fn what_is_about_to_be_installed_stays_beside_what_reaches_further() {
     let disk = durability(&state);
     apply(&*state, log_id(1, 10));
     let further = come(&disk, log_id(2, 90)).await;
-    let refused = come(&disk, log_id(2, 70)).await;
+    let rejected = come(&disk, log_id(2, 70)).await;
     let second = come(&disk, log_id(2, 80)).await;
     assert_eq!(state.snapshots().unwrap(), [further.clone(), second]);
-    assert_ne!(refused, further);
+    assert_ne!(rejected, further);
     assert_eq!(current(&disk).await, Some(log_id(2, 90)));
     apply(&*state, log_id(2, 100));
     build(&disk).await;
@@ -127,7 +127,7 @@ async fn what_is_about_to_be_installed_stays_beside_what_reaches_further() {
 
 /// A kill came when the newer one was complete and the older one not yet removed.
 #[tokio::test]
-async fn a_start_lets_go_of_what_a_kill_left() {
+async fn a_start_releases_what_a_kill_left() {
     let dir = tempfile::tempdir().unwrap();
     let [owner, other] = [1, 2].map(|node| DirectoryOwner {
         cluster_id: "0123456789abcdef0123456789abcdef".to_owned(),
@@ -162,7 +162,7 @@ async fn a_start_lets_go_of_what_a_kill_left() {
 }
 
 #[tokio::test]
-async fn a_transfer_that_broke_off_goes_on_where_it_ended() {
+async fn a_transfer_that_was_interrupted_continues_where_it_ended() {
     let (peer, state) = (MemoryState::new(), MemoryState::new());
     let large = (vec![1], Some(vec![7; 3 << 20]));
     peer.commit(Changes::from([large]), marker(log_id(2, 90)))
@@ -178,13 +178,20 @@ async fn a_transfer_that_broke_off_goes_on_where_it_ended() {
     let first = peer.state.snapshot_chunks(&sent.id).unwrap().next();
     let first = first.unwrap().unwrap();
     sender.send(Ok(first.slice(..700_000))).await.unwrap();
-    let (peer_id, why) = (PeerId(1), "the line broke".to_owned());
-    let lost = network::Error::NoAnswer { peer: peer_id, why };
+    let (peer_id, reason) = (PeerId(1), "the line broke".to_owned());
+    let lost = network::Error::NoResponse {
+        peer: peer_id,
+        reason,
+    };
     sender.send(Err(lost)).await.unwrap();
     let nothing = ArrivedPart::nothing(&disk).await.unwrap();
     let broken = snapshot_transfer::receive(&disk, nothing, announced(), chunks).await;
     let broken = broken.err().unwrap();
-    assert!(broken.why.contains("the line broke"), "{}", broken.why);
+    assert!(
+        broken.reason.contains("the line broke"),
+        "{}",
+        broken.reason
+    );
     incoming.keep(sent.id.clone(), broken.arrived.unwrap());
     assert_eq!(incoming.kept_bytes("another"), 0);
     let kept = incoming.kept_bytes(&sent.id);
@@ -207,7 +214,7 @@ async fn a_transfer_that_broke_off_goes_on_where_it_ended() {
 }
 
 /// Nothing is kept for a peer that makes no progress for so long.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_is_kept_for_a_peer_until_it_has_caught_up() {
@@ -217,21 +224,21 @@ async fn a_snapshot_is_kept_for_a_peer_until_it_has_caught_up() {
     let is_needed = |has: u64| outgoing.is_needed(&BTreeMap::from([(NodeId(4), has)]), 100);
     assert!(!is_needed(0), "nothing is under way");
     let transfer = outgoing.begin(four);
-    sleep(2 * PATIENCE).await;
+    sleep(2 * TIMEOUT).await;
     assert!(is_needed(0), "it takes long");
     drop(transfer);
-    sleep(PATIENCE / 2).await;
+    sleep(TIMEOUT / 2).await;
     assert!(is_needed(0), "the rest may follow");
     // The rest came. Now it gets the log.
     for has in [60, 80, 99] {
         assert!(is_needed(has));
-        sleep(PATIENCE * 3 / 4).await;
+        sleep(TIMEOUT * 3 / 4).await;
     }
     assert!(!is_needed(100));
 
     drop(outgoing.begin(four));
     assert!(is_needed(0));
-    sleep(PATIENCE).await;
+    sleep(TIMEOUT).await;
     assert!(!is_needed(0), "it did not come back");
     let _transfer = outgoing.begin(five);
     assert!(!is_needed(0), "node 5 is no member any more");
@@ -254,12 +261,12 @@ async fn snapshots_over_a_slow_line(count: usize) -> (usize, u64) {
     let leader = cluster.leader().await;
     cluster.isolate(4);
     let text = "x".repeat(400);
-    let large = (0..300).map(|_| cluster.say(leader, &text));
+    let large = (0..300).map(|_| cluster.send_message(leader, &text));
     for written in join_all(large).await {
         written.unwrap();
     }
     for _ in 0..20 {
-        cluster.say(leader, "short").await.unwrap();
+        cluster.send_message(leader, "short").await.unwrap();
     }
     let first = cluster.node(leader);
     first.replica.snapshot_now().await.unwrap();
@@ -281,7 +288,7 @@ async fn snapshots_over_a_slow_line(count: usize) -> (usize, u64) {
     })
     .await;
     for _ in 0..count {
-        cluster.say(leader, "short").await.unwrap();
+        cluster.send_message(leader, "short").await.unwrap();
     }
     let written = first.replica.status().committed_index;
     let learner = &cluster.node(4).replica;
@@ -307,17 +314,17 @@ async fn the_log_that_is_kept_for_a_slow_peer_has_a_limit() {
 }
 
 /// More failures than a replica survives deaths.
-const REFUSALS: u64 = 7;
+const REJECTIONS: u64 = 7;
 
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_that_cannot_be_taken_is_tried_again() {
     let cluster = Cluster::of(1).await;
-    cluster.say(1, "before").await.unwrap();
+    cluster.send_message(1, "before").await.unwrap();
     let node = cluster.node(1);
-    node.builds.failures.store(REFUSALS, Ordering::Relaxed);
+    node.builds.failures.store(REJECTIONS, Ordering::Relaxed);
     node.replica.snapshot_now().await.unwrap();
     assert_eq!(node.builds.failures.load(Ordering::Relaxed), 0);
-    cluster.say(1, "after").await.unwrap();
+    cluster.send_message(1, "after").await.unwrap();
     assert_eq!(cluster.settled().await, ["before", "after"]);
 }
 
@@ -338,7 +345,7 @@ async fn a_snapshot_that_cannot_be_sent_or_installed_is_tried_again() {
         let leader = cluster.leader_among(&cluster.others(behind)).await;
         for number in 0..40 {
             cluster
-                .say(leader, &format!("number {number}"))
+                .send_message(leader, &format!("number {number}"))
                 .await
                 .unwrap();
         }
@@ -347,9 +354,9 @@ async fn a_snapshot_that_cannot_be_sent_or_installed_is_tried_again() {
             replica.snapshot_now().await.unwrap();
             until("purged", replica, |it| it.purged_index > 20).await;
         }
-        let shaky = if is_sender { leader } else { behind };
-        let failures = &cluster.node(shaky).builds.failures;
-        failures.store(REFUSALS - 2, Ordering::Relaxed);
+        let flaky = if is_sender { leader } else { behind };
+        let failures = &cluster.node(flaky).builds.failures;
+        failures.store(REJECTIONS - 2, Ordering::Relaxed);
         cluster.hub.heal();
         // openraft waits half a minute before it calls an unreachable peer again.
         let replica = &cluster.node(behind).replica;
@@ -361,20 +368,20 @@ async fn a_snapshot_that_cannot_be_sent_or_installed_is_tried_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_on_damaged_data_stops_at_once() {
+async fn a_replica_on_corrupt_data_stops_at_once() {
     let cluster = Cluster::of(3).await;
     let hit = cluster.leader().await;
     let node = cluster.node(hit);
-    *node.builds.damage.lock() = Some("a wrong checksum".to_owned());
+    *node.builds.corruption.lock() = Some("a wrong checksum".to_owned());
     until("stopped", &node.replica, |it| {
         it.stopped
             .as_ref()
-            .is_some_and(|why| why.contains("a wrong checksum"))
+            .is_some_and(|reason| reason.contains("a wrong checksum"))
     })
     .await;
-    let refused = node.read(Consistency::Local).await;
-    assert!(matches!(refused, Err(Error::Stopped { .. })));
+    let rejected = node.read(Consistency::Local).await;
+    assert!(matches!(rejected, Err(Error::Stopped { .. })));
     let others = cluster.others(hit);
     let new = cluster.leader_among(&others).await;
-    cluster.say(new, "without it").await.unwrap();
+    cluster.send_message(new, "without it").await.unwrap();
 }

@@ -46,7 +46,7 @@ impl Counter {
 
 async fn send(cluster: &Cluster, node: u64, count: usize) {
     for _ in 0..count {
-        cluster.say(node, "hello").await.unwrap();
+        cluster.send_message(node, "hello").await.unwrap();
     }
 }
 
@@ -66,7 +66,7 @@ async fn a_lagging_subscriber_rebuilds_once() {
     assert_eq!(counter.catch_up(), (5, 0));
     send(&cluster, 1, 10).await;
     assert_eq!(counter.catch_up(), (15, 1));
-    let written = cluster.say(1, "last").await.unwrap();
+    let written = cluster.send_message(1, "last").await.unwrap();
     assert_eq!(counter.catch_up(), (16, 0));
     assert_eq!(counter.subscriber.index(), Some(written.position.index));
 }

@@ -27,7 +27,7 @@ fn adapters(log: Arc<dyn LogStore>, state: Arc<dyn StateStore>) -> (Log, StateMa
         state,
         progress: Default::default(),
         events: broadcast::Sender::new(1),
-        room: None,
+        space: None,
         applied_bytes: Default::default(),
         times: Arc::default(),
     });

@@ -189,9 +189,9 @@ fn each_role_has_its_reason() {
     standing.replicated.insert(NodeId(7), 8_000);
     standing.unfit.insert(NodeId(8), "it drains");
     standing.alive.remove(&NodeId(9));
-    let told = |standing: &Standing| explain(standing).into_values().collect::<Vec<_>>();
+    let reported = |standing: &Standing| explain(standing).into_values().collect::<Vec<_>>();
     assert_eq!(
-        told(&standing),
+        reported(&standing),
         [
             "votes: the only voter of zone eu",
             "votes: one of 2 voters of zone us",
@@ -205,7 +205,7 @@ fn each_role_has_its_reason() {
         ]
     );
     assert_eq!(
-        told(&cluster("eu us asia | us")),
+        reported(&cluster("eu us asia | us")),
         [
             "votes: the only node of zone eu",
             "votes: the only voter of zone us",
@@ -214,7 +214,7 @@ fn each_role_has_its_reason() {
         ]
     );
     assert_eq!(
-        told(&cluster("- - - | -"))[2..],
+        reported(&cluster("- - - | -"))[2..],
         ["votes: one of 3 voters", "learner: 3 other nodes vote"]
     );
 }

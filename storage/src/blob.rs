@@ -45,11 +45,11 @@ pub enum Error {
     #[error("blob {key} does not exist")]
     NotFound { key: String },
     /// The store is down, slow or overloaded. A retry may succeed.
-    #[error("the blob store is unavailable: {why}")]
-    Unavailable { why: String },
+    #[error("the blob store is unavailable: {reason}")]
+    Unavailable { reason: String },
     /// The store rejects the request. Credentials, bucket or configuration are probably wrong.
-    #[error("the blob store rejected the request: {why}")]
-    Refused { why: String },
+    #[error("the blob store rejected the request: {reason}")]
+    Rejected { reason: String },
 }
 
 /// A blob, or a part of it, that is being read.
@@ -61,7 +61,7 @@ pub struct Download {
     pub stream: BoxStream<'static, Result<Bytes, Error>>,
 }
 
-/// The bytes of a blob that a reader asks for.
+/// The bytes of a blob that a reader requests.
 ///
 /// If the blob has none of these bytes, the result is an empty range at the end of the blob. Examples:
 /// the range begins at or after the end, it ends before it begins, or the blob is empty.
@@ -123,8 +123,10 @@ impl ByteRange {
 }
 
 impl Error {
-    pub(crate) fn unavailable(why: impl Into<String>) -> Self {
-        Error::Unavailable { why: why.into() }
+    pub(crate) fn unavailable(reason: impl Into<String>) -> Self {
+        Error::Unavailable {
+            reason: reason.into(),
+        }
     }
 }
 

@@ -67,7 +67,7 @@ struct SharedBreaker {
 pub struct BreakerCall {
     breaker: CircuitBreaker,
     phase: u64,
-    is_told: bool,
+    is_reported: bool,
 }
 
 /// The rules as a state machine without a clock: `now` is the time since the breaker was made.
@@ -153,7 +153,7 @@ impl CircuitBreaker {
         Ok(BreakerCall {
             breaker: self.clone(),
             phase,
-            is_told: false,
+            is_reported: false,
         })
     }
 
@@ -232,34 +232,34 @@ impl CircuitBreaker {
 }
 
 impl BreakerCall {
-    /// Waits for `answer`. If `late` completes first, the call counts as slow immediately, because
+    /// Waits for `response`. If `late` completes first, the call counts as slow immediately, because
     /// the response may never arrive.
     pub async fn watch<T>(
         &mut self,
         late: impl Future<Output = ()>,
-        answer: impl Future<Output = T>,
+        response: impl Future<Output = T>,
     ) -> T {
-        tokio::pin!(answer);
+        tokio::pin!(response);
         tokio::select! {
             biased;
-            in_time = &mut answer => return in_time,
+            in_time = &mut response => return in_time,
             () = late => self.failed(),
         }
-        answer.await
+        response.await
     }
 
     /// Records that the service responded. Has no effect after [`Self::failed`].
-    pub fn answered(&mut self) {
-        self.tell(false);
+    pub fn on_response(&mut self) {
+        self.record_outcome(false);
     }
 
     /// Records that the service was too slow, or failed.
     pub fn failed(&mut self) {
-        self.tell(true);
+        self.record_outcome(true);
     }
 
-    fn tell(&mut self, is_slow: bool) {
-        if !std::mem::replace(&mut self.is_told, true) {
+    fn record_outcome(&mut self, is_slow: bool) {
+        if !std::mem::replace(&mut self.is_reported, true) {
             let now = self.breaker.now();
             self.breaker.lock().ended(self.phase, is_slow, now);
         }
@@ -268,7 +268,7 @@ impl BreakerCall {
 
 impl Drop for BreakerCall {
     fn drop(&mut self) {
-        if !self.is_told {
+        if !self.is_reported {
             let now = self.breaker.now();
             self.breaker.lock().gave_up(self.phase, now);
         }
@@ -317,7 +317,7 @@ impl BreakerState {
     fn reset(&mut self) {
         let closed = Gate::Closed(CallCounts::default());
         if matches!(self.gate, Gate::Closed(_)) {
-            // Calls that are under way belong to what was before, too.
+            // Calls that are in progress belong to what was before, too.
             self.phase += 1;
             self.gate = closed;
         } else {
@@ -440,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_from_before_says_nothing_about_now() {
+    fn a_call_of_an_earlier_phase_is_ignored() {
         let mut breaker = breaker(RULES);
         let old = breaker.admit(ms(0)).unwrap();
         call(&mut breaker, 0, &[true; 4]);
@@ -453,7 +453,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_call_without_an_answer_counts_when_it_is_late() {
+    async fn a_call_without_a_response_counts_when_it_is_late() {
         let rules = BreakerRules {
             calls_min: 1,
             ..RULES
@@ -470,7 +470,7 @@ mod tests {
         assert_eq!(breaker.status(), BreakerStatus::HalfOpen);
         let late = tokio::time::sleep(breaker.slow_after());
         assert_eq!(trial.watch(late, async { 7 }).await, 7);
-        trial.answered();
+        trial.on_response();
         assert_eq!(breaker.status(), BreakerStatus::Closed);
     }
 
@@ -499,7 +499,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
-        /// Checks these rules for any order of calls: at most one request tries. Requests are refused no
+        /// Checks these rules for any order of calls: at most one request tries. Requests are rejected no
         /// longer than `recovery_ms` without a trial, and never without enough slow calls.
         #[test]
         fn laws(calls_min in 0..4_u64, steps in prop::collection::vec(step(), 0..200)) {

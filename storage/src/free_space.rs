@@ -49,10 +49,10 @@ impl Reserve {
     /// # Errors
     /// When the file system cannot be queried.
     pub fn check(&self) -> io::Result<FreeSpace> {
-        Ok(self.judge(free_bytes(&self.path)?))
+        Ok(self.evaluate(free_bytes(&self.path)?))
     }
 
-    fn judge(&self, free_bytes: u64) -> FreeSpace {
+    fn evaluate(&self, free_bytes: u64) -> FreeSpace {
         let needed = if self.was_low.load(Ordering::Relaxed) {
             self.reserve_bytes.saturating_mul(RETURN_PERCENT) / 100
         } else {
@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn low_space_ends_only_with_a_margin() {
         let reserve = Reserve::new(Path::new("/"), 1000);
-        let is_low = |free| reserve.judge(free).is_low;
+        let is_low = |free| reserve.evaluate(free).is_low;
         assert!(!is_low(1000));
         assert!(is_low(999));
         assert!(is_low(1050), "not yet clearly more");
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn the_disk_answers() {
+    fn the_disk_responds() {
         let dir = tempfile::tempdir().unwrap();
         assert!(free_bytes(dir.path()).unwrap() > 0);
         assert!(Reserve::new(dir.path(), u64::MAX).check().unwrap().is_low);

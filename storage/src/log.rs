@@ -41,7 +41,7 @@ pub struct LogStatus {
 pub enum LogOpenError {
     /// Synced bytes are missing or changed. The node must not vote with the rest.
     #[error("the log is corrupt: {what}")]
-    Damaged { what: String },
+    Corrupt { what: String },
     /// The directory belongs to another node.
     #[error(
         "the log in {dir} belongs to {found}, not to {expected}: point this node at its own data directory"
@@ -62,7 +62,7 @@ pub enum LogOpenError {
 #[async_trait]
 pub trait LogStore: Send + Sync + 'static {
     /// Describes the corruption, if a read has found any since the log was opened.
-    fn damage(&self) -> Option<String> {
+    fn corruption(&self) -> Option<String> {
         None
     }
 

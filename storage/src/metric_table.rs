@@ -23,7 +23,7 @@ pub fn describe() {
     describe_counter!(
         "yin_blob_requests_total",
         Unit::Count,
-        "Requests to the S3 bucket, by operation and outcome: failed and not_asked (circuit \
+        "Requests to the S3 bucket, by operation and outcome: failed and not_sent (circuit \
          breaker open) mean that it is unavailable; many refused requests mean that its address, \
          name or keys are wrong"
     );
@@ -41,7 +41,7 @@ pub fn describe() {
 /// Prometheus does not see the first events of a counter that appears with them.
 fn begin() {
     for operation in ["get", "put", "delete", "list"] {
-        for outcome in ["answered", "refused", "failed", "not_asked"] {
+        for outcome in ["responded", "refused", "failed", "not_sent"] {
             counter!(
                 "yin_blob_requests_total", "operation" => operation, "outcome" => outcome
             )

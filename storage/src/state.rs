@@ -46,7 +46,7 @@ pub enum StateOpenError {
     },
     /// Files of the state are corrupt.
     #[error("the state is corrupt: {what}")]
-    Damaged { what: String },
+    Corrupt { what: String },
     /// The directory belongs to another node.
     #[error(
         "the state in {dir} belongs to {found}, not to {expected}: point this node at its own data directory"
@@ -103,19 +103,19 @@ pub trait SnapshotSink: Send {
 pub trait StateStore: Send + Sync + 'static {
     /// Describes the corruption, if any was found since the state was opened. The node must then
     /// stop serving from this state, which can never be opened again.
-    fn damage(&self) -> Option<String> {
+    fn corruption(&self) -> Option<String> {
         None
     }
 
     /// Describes a read that failed in the last minute, if any. Further reads may fail, although
     /// the state may be intact.
-    fn refused(&self) -> Option<String> {
+    fn rejected(&self) -> Option<String> {
         None
     }
 
     /// Records corruption that the caller found, for example entries that neither the state nor the
     /// log has.
-    fn note_damage(&self, _what: &str) {}
+    fn note_corruption(&self, _what: &str) {}
 
     /// Returns a view of the last commit.
     fn read(&self) -> Result<MarkedView, Fault>;

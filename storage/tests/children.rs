@@ -16,7 +16,7 @@ use crate::{state_crash, state_snapshot};
 const ROLE: &str = "YIN_STORAGE_TEST_CHILD";
 const DIR: &str = "YIN_STORAGE_TEST_DIR";
 /// Marks the lines of a child, since the test harness prints to the same output.
-const SAYS: &str = "child: ";
+const REPORTS: &str = "child: ";
 
 /// Killed when dropped.
 pub(crate) struct Running {
@@ -37,8 +37,8 @@ impl Running {
     pub(crate) fn hear(&mut self) -> Option<String> {
         let mut line = String::new();
         while self.lines.read_line(&mut line).unwrap() > 0 {
-            if let Some((_, said)) = line.split_once(SAYS) {
-                return Some(said.trim_end().to_owned());
+            if let Some((_, output)) = line.split_once(REPORTS) {
+                return Some(output.trim_end().to_owned());
             }
             line.clear();
         }
@@ -84,9 +84,9 @@ fn start_as(mut command: Command, role: &str, dir: &Path) -> Running {
     Running { child, lines }
 }
 
-pub(crate) fn say(what: impl std::fmt::Display) {
+pub(crate) fn report(what: impl std::fmt::Display) {
     let mut out = std::io::stdout().lock();
-    writeln!(out, "{SAYS}{what}").unwrap();
+    writeln!(out, "{REPORTS}{what}").unwrap();
     out.flush().unwrap();
 }
 
@@ -125,7 +125,7 @@ fn append_for_ever(dir: &Path) {
         let (sender, synced) = mpsc::channel();
         let done: SyncCallback = Box::new(move |result| {
             result.unwrap();
-            say(format_args!("entry {index}"));
+            report(format_args!("entry {index}"));
             // Only every tenth entry is waited for.
             let _unheard = sender.send(());
         });
@@ -134,7 +134,7 @@ fn append_for_ever(dir: &Path) {
             synced.recv().unwrap();
             let vote = Bytes::from(format!("vote {index}"));
             run(log.save_vote(vote)).unwrap();
-            say(format_args!("vote {index}"));
+            report(format_args!("vote {index}"));
         }
         if index % 100 == 0 {
             let marker = Bytes::from(format!("purged {}", index - 50));
@@ -152,18 +152,18 @@ fn append_until_it_fails(dir: &Path) {
     let log = SegmentLog::create(dir, &owner(1), small(16 << 10)).unwrap();
     for index in 1..=20 {
         append(&log, vec![(index, entry(index, 500))]).unwrap();
-        say(format_args!("entry {index}"));
+        report(format_args!("entry {index}"));
     }
     // This entry needs a larger segment than the file size limit allows.
     let failed = append(&log, vec![(21, entry(21, 200 << 10))]).unwrap_err();
-    say(format_args!("failed {:?}", failed.kind()));
+    report(format_args!("failed {:?}", failed.kind()));
     let vote = run(log.save_vote(Bytes::from_static(b"late"))).unwrap_err();
-    say(format_args!("vote {:?} {vote}", vote.kind()));
+    report(format_args!("vote {:?} {vote}", vote.kind()));
     let (done, synced) = crate::tools::waiter();
     let late = run(log.append(vec![(22, entry(22, 1))], done)).unwrap_err();
-    let told = synced.recv().unwrap().unwrap_err();
-    say(format_args!("late {:?} {:?}", late.kind(), told.kind()));
-    say(format_args!("close {}", log.close().is_err()));
+    let reported = synced.recv().unwrap().unwrap_err();
+    report(format_args!("late {:?} {:?}", late.kind(), reported.kind()));
+    report(format_args!("close {}", log.close().is_err()));
 }
 
 fn commit_for_ever(dir: &Path) {
@@ -174,7 +174,7 @@ fn commit_for_ever(dir: &Path) {
         state.commit(changes, marker).unwrap();
         if number % 50 == 0 {
             state.make_durable().unwrap();
-            say(number);
+            report(number);
         }
     }
 }

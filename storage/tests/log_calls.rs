@@ -8,7 +8,7 @@ use storage::log::segment::SegmentLog;
 use storage::log::{LogOpenError, LogStatus, LogStore as _, SyncCallback};
 
 use crate::tools::{
-    PATIENCE, append, create, entry, fill, flip, open, owner, read_all, run, small, waiter,
+    TIMEOUT, append, create, entry, fill, flip, open, owner, read_all, run, small, waiter,
 };
 
 #[test]
@@ -32,8 +32,8 @@ fn entries_are_readable_at_once_and_synced_soon() {
     assert_eq!(log.status().last, Some(3));
     assert!(synced.try_recv().is_err(), "the writer is held up");
     release.send(()).unwrap();
-    done.recv_timeout(PATIENCE).unwrap();
-    synced.recv_timeout(PATIENCE).unwrap().unwrap();
+    done.recv_timeout(TIMEOUT).unwrap();
+    synced.recv_timeout(TIMEOUT).unwrap().unwrap();
 }
 
 /// Appends `index` and blocks the writer in its callback, until the returned sender is used.
@@ -48,12 +48,12 @@ fn blocked(log: &SegmentLog, index: u64) -> (mpsc::Sender<()>, mpsc::Receiver<()
         sender.send(()).unwrap();
     });
     run(log.append(vec![(index, entry(index, 10))], block)).unwrap();
-    begun.recv_timeout(PATIENCE).unwrap();
+    begun.recv_timeout(TIMEOUT).unwrap();
     (release, done)
 }
 
 #[test]
-fn all_that_waits_is_one_sync_and_answers_come_in_order() {
+fn all_that_waits_is_one_sync_and_responses_come_in_order() {
     let dir = tempfile::tempdir().unwrap();
     let log = create(dir.path(), 1 << 20);
     let (release, _done) = blocked(&log, 1);
@@ -70,7 +70,7 @@ fn all_that_waits_is_one_sync_and_answers_come_in_order() {
     run(log.save_committed(Bytes::from_static(b"c"))).unwrap();
     release.send(()).unwrap();
     let order: Vec<u64> = (2..=501)
-        .map(|_| order.recv_timeout(PATIENCE).unwrap())
+        .map(|_| order.recv_timeout(TIMEOUT).unwrap())
         .collect();
     assert!(order.is_sorted(), "{order:?}");
     assert_eq!(log.syncs() - before, 1, "500 appends in one sync");
@@ -131,10 +131,10 @@ fn only_what_follows_is_appended() {
         vec![(14, entry(14, 1))],
         vec![(13, entry(13, 1)), (15, entry(15, 1))],
     ] {
-        let (done, told) = waiter();
+        let (done, reported) = waiter();
         let error = run(log.append(entries, done)).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidInput);
-        assert!(told.recv_timeout(PATIENCE).unwrap().is_err());
+        assert!(reported.recv_timeout(TIMEOUT).unwrap().is_err());
     }
     run(log.purge_to(11, Bytes::from_static(b"p"))).unwrap();
     assert!(run(log.truncate_from(11)).is_err(), "it is purged");
@@ -248,13 +248,13 @@ fn appends_wait_while_too_much_is_unsynced() {
         assert!(waited.is_err(), "there is no room");
         assert_eq!(log.status().last, Some(2));
         release.send(()).unwrap();
-        tokio::time::timeout(PATIENCE, append)
+        tokio::time::timeout(TIMEOUT, append)
             .await
             .unwrap()
             .unwrap();
     });
-    synced.recv_timeout(PATIENCE).unwrap().unwrap();
-    later.recv_timeout(PATIENCE).unwrap().unwrap();
+    synced.recv_timeout(TIMEOUT).unwrap().unwrap();
+    later.recv_timeout(TIMEOUT).unwrap().unwrap();
 }
 
 #[test]
@@ -270,8 +270,11 @@ fn the_directory_has_one_owner_and_one_user() {
     assert!(matches!(created.err(), Some(LogOpenError::Io(error))
         if error.kind() == io::ErrorKind::AlreadyExists));
     let foreign = SegmentLog::open(dir.path(), &owner(2), small(16 << 10));
-    let told = foreign.err().unwrap().to_string();
-    assert!(told.contains("node 1") && told.contains("node 2"), "{told}");
+    let reported = foreign.err().unwrap().to_string();
+    assert!(
+        reported.contains("node 1") && reported.contains("node 2"),
+        "{reported}"
+    );
 }
 
 #[test]
@@ -285,7 +288,7 @@ fn a_log_that_is_not_there_is_missing() {
 }
 
 #[test]
-fn damage_that_is_read_is_told() {
+fn corruption_that_is_read_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let log = create(dir.path(), 64 << 10);
     fill(&log, 1..=20, 500);
@@ -298,7 +301,7 @@ fn damage_that_is_read_is_told() {
 }
 
 #[test]
-fn a_closed_log_takes_nothing() {
+fn a_closed_log_accepts_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let log = create(dir.path(), 16 << 10);
     let clone = log.clone();
@@ -335,7 +338,7 @@ fn a_panic_of_the_writer_fails_later_calls() {
         panic!("on purpose");
     });
     run(log.append(vec![(1, entry(1, 10))], done)).unwrap();
-    begun.recv_timeout(PATIENCE).unwrap();
+    begun.recv_timeout(TIMEOUT).unwrap();
     let error = append(&log, vec![(2, entry(2, 10))]).unwrap_err();
     assert!(
         error.to_string().contains("writer thread terminated"),
@@ -358,8 +361,8 @@ fn the_last_handle_may_go_in_a_callback() {
         sender.send(()).unwrap();
     });
     run(log.append(vec![(1, entry(1, 10))], done)).unwrap();
-    begun.recv_timeout(PATIENCE).unwrap();
+    begun.recv_timeout(TIMEOUT).unwrap();
     drop(log);
     go.send(()).unwrap();
-    gone.recv_timeout(PATIENCE).unwrap();
+    gone.recv_timeout(TIMEOUT).unwrap();
 }

@@ -161,7 +161,7 @@ fn what_was_synced_is_never_a_torn_tail() {
         let dir = batch.with(&zeros, false);
         let opened = SegmentLog::open(dir.path(), &owner(1), small(SEGMENT));
         assert!(
-            matches!(opened.err(), Some(LogOpenError::Damaged { .. })),
+            matches!(opened.err(), Some(LogOpenError::Corrupt { .. })),
             "cut at {cut}"
         );
     }
@@ -212,7 +212,7 @@ fn a_roll_that_was_cut_short_is_undone() {
 }
 
 #[test]
-fn a_lost_segment_is_damage_when_there_is_a_proof() {
+fn a_lost_segment_is_corruption_when_there_is_a_proof() {
     let dir = tempfile::tempdir().unwrap();
     let segments = rolled(dir.path());
     assert!(segments.len() >= 3);
@@ -224,7 +224,7 @@ fn a_lost_segment_is_damage_when_there_is_a_proof() {
         match opened {
             // `synced` is so old that nothing proves the existence of the last segment.
             Ok(last) => assert!(is_last && last < 40),
-            Err(LogOpenError::Damaged { .. }) => assert!(!is_last),
+            Err(LogOpenError::Corrupt { .. }) => assert!(!is_last),
             Err(other) => panic!("{other}"),
         }
         fs::write(lost, bytes).unwrap();
@@ -235,7 +235,7 @@ fn a_lost_segment_is_damage_when_there_is_a_proof() {
     fs::remove_file(last).unwrap();
     assert!(matches!(
         opens_with(dir.path()),
-        Err(LogOpenError::Damaged { .. })
+        Err(LogOpenError::Corrupt { .. })
     ));
 }
 
@@ -275,10 +275,10 @@ fn an_interrupted_creation_can_be_repeated() {
     // No new log can be created where one existed.
     fs::remove_file(dir.path().join("00000000000000000001.segment")).unwrap();
     let created = SegmentLog::create(dir.path(), &owner(1), small(8 << 10));
-    assert!(matches!(created.err(), Some(LogOpenError::Damaged { .. })));
+    assert!(matches!(created.err(), Some(LogOpenError::Corrupt { .. })));
     assert!(matches!(
         opens_with(dir.path()),
-        Err(LogOpenError::Damaged { .. })
+        Err(LogOpenError::Corrupt { .. })
     ));
 }
 
@@ -286,9 +286,9 @@ fn an_interrupted_creation_can_be_repeated() {
 fn a_full_disk_ends_the_log_clearly_and_loses_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mut child = children::start_limited("append until it fails", dir.path(), 128);
-    let said: Vec<String> = std::iter::from_fn(|| child.hear()).collect();
-    let (entries, rest) = said.split_at(said.len().min(20));
-    assert_eq!(entries.last().unwrap(), "entry 20", "{said:?}");
+    let output: Vec<String> = std::iter::from_fn(|| child.hear()).collect();
+    let (entries, rest) = output.split_at(output.len().min(20));
+    assert_eq!(entries.last().unwrap(), "entry 20", "{output:?}");
     assert_eq!(rest[0], "failed FileTooLarge");
     assert!(
         rest[1].starts_with("vote FileTooLarge the log cannot be written"),

@@ -7,12 +7,12 @@
 mod children;
 mod erasure;
 mod log_calls;
+mod log_corruption;
 mod log_crash;
-mod log_damage;
-mod log_twin;
+mod log_differential;
 mod state_cache;
+mod state_corruption;
 mod state_crash;
-mod state_damage;
+mod state_differential;
 mod state_snapshot;
-mod state_twin;
 mod tools;

@@ -11,7 +11,7 @@ use storage::state::options::Options;
 use storage::state::rocks::RocksState;
 use storage::state::{MarkedView, StateStore};
 
-use crate::state_twin::options;
+use crate::state_differential::options;
 use crate::tools::owner;
 
 /// Only a few keys, so that commits and reads often use the same ones.
@@ -127,8 +127,8 @@ impl Both {
         (self.disk.read().unwrap(), self.memory.read().unwrap())
     }
 
-    fn view(&self, place: usize) -> (MarkedView, MarkedView) {
-        self.views.get(place).cloned().unwrap_or_else(|| self.now())
+    fn view(&self, index: usize) -> (MarkedView, MarkedView) {
+        self.views.get(index).cloned().unwrap_or_else(|| self.now())
     }
 }
 

@@ -11,7 +11,7 @@ use storage::state::{StateOpenError, StateStore};
 use crate::children;
 use crate::tools::{copy_dir, flip, owner};
 
-pub(crate) use crate::state_twin::options;
+pub(crate) use crate::state_differential::options;
 
 /// Returns the changes of commit `number`. Its marker is the number.
 pub(crate) fn nth_commit(number: u64) -> (Changes, Bytes) {
@@ -60,7 +60,7 @@ pub(crate) fn commit_and_leave(dir: &Path) {
         state.commit(changes, marker).unwrap();
         if number == 100 || number == 150 {
             state.make_durable().unwrap();
-            children::say(newest(dir, "MANIFEST").metadata().unwrap().len());
+            children::report(newest(dir, "MANIFEST").metadata().unwrap().len());
         }
     }
     std::process::abort();
@@ -85,7 +85,7 @@ pub(crate) fn newest(dir: &Path, name: &str) -> PathBuf {
 }
 
 #[test]
-fn a_state_that_lost_something_durable_is_told_from_one_that_was_killed() {
+fn a_state_that_lost_something_durable_is_reported_from_one_that_was_killed() {
     let dir = tempfile::tempdir().unwrap();
     let source = dir.path().join("source");
     let mut child = children::start("commit and leave", &source);
@@ -98,7 +98,7 @@ fn a_state_that_lost_something_durable_is_told_from_one_that_was_killed() {
         let copy = dir.path().join(format!("case {case}"));
         copy_dir(&source, &copy);
         harm(&copy);
-        // If the first opening is refused, the second one must be refused, too.
+        // If the first opening is rejected, the second one must be rejected, too.
         let opened = [(); 2].map(|()| {
             let opened = RocksState::open(&copy, &owner(1), options_of_one_memtable());
             opened.map(|state| commits_in(&state))
@@ -127,14 +127,14 @@ fn a_state_that_lost_something_durable_is_told_from_one_that_was_killed() {
     }
     // RocksDB ignores some unknown records that change nothing.
     let places: Vec<_> = (0..second).step_by(7).collect();
-    let mut refused = 0;
+    let mut rejected = 0;
     for &at in &places {
         match open_after(&|copy: &Path| flip(&newest(copy, "MANIFEST"), at, 1)) {
             Ok(found) => assert_eq!(found, 150, "{at}"),
-            Err(_) => refused += 1,
+            Err(_) => rejected += 1,
         }
     }
-    assert!(refused > places.len() * 9 / 10, "{refused} of {places:?}");
+    assert!(rejected > places.len() * 9 / 10, "{rejected} of {places:?}");
     let opened = open_after(&|copy: &Path| fs::remove_file(largest_table(copy)).unwrap());
     assert!(opened.is_err(), "{opened:?}");
 }
@@ -151,7 +151,7 @@ fn largest_table(dir: &Path) -> PathBuf {
 }
 
 #[test]
-fn damage_is_told() {
+fn corruption_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let state = RocksState::create(dir.path(), &owner(1), options()).unwrap();
     for number in 1..=2000 {
@@ -167,18 +167,18 @@ fn damage_is_told() {
     let after = fs::read(&durable).unwrap();
     fs::write(&durable, before).unwrap();
     let opened = RocksState::open(dir.path(), &owner(1), options());
-    assert!(matches!(opened.err(), Some(StateOpenError::Damaged { .. })));
+    assert!(matches!(opened.err(), Some(StateOpenError::Corrupt { .. })));
     fs::write(&durable, after).unwrap();
     let whole = fs::read(&durable).unwrap();
     for at in 0..whole.len() {
         flip(&durable, at, 4);
         let opened = RocksState::open(dir.path(), &owner(1), options());
-        assert!(matches!(opened.err(), Some(StateOpenError::Damaged { .. })));
+        assert!(matches!(opened.err(), Some(StateOpenError::Corrupt { .. })));
         fs::write(&durable, &whole).unwrap();
     }
     fs::remove_file(&durable).unwrap();
     let opened = RocksState::open(dir.path(), &owner(1), options());
-    assert!(matches!(opened.err(), Some(StateOpenError::Damaged { .. })));
+    assert!(matches!(opened.err(), Some(StateOpenError::Corrupt { .. })));
     fs::write(&durable, &whole).unwrap();
     // A flipped bit in a table causes an error, never a wrong value.
     for file in fs::read_dir(dir.path().join("db")).unwrap() {
@@ -205,7 +205,7 @@ fn an_interrupted_creation_can_be_repeated() {
     assert_eq!(commits_in(&state), 0);
 }
 
-/// Shows what the bundled RocksDB does with a damaged log in each mode. This is why the log is our own.
+/// Shows what the bundled RocksDB does with a corrupt log in each mode. This is why the log is our own.
 #[test]
 fn recovery_modes_of_rocksdb_are_as_we_think() {
     let dir = tempfile::tempdir().unwrap();

@@ -12,7 +12,7 @@ use storage::state::memory::MemoryState;
 use storage::state::rocks::RocksState;
 
 use crate::children;
-use crate::state_twin::{all, options};
+use crate::state_differential::{all, options};
 use crate::tools::{flip, owner};
 
 /// Writes pairs. All their values begin with this generation.
@@ -131,9 +131,9 @@ fn an_empty_state_has_a_snapshot_too() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Checks that a damaged stream is refused and that no part of it is left.
+    /// Checks that a corrupt stream is rejected and that no part of it is left.
     #[test]
-    fn a_damaged_stream_is_refused(
+    fn a_corrupt_stream_is_rejected(
         cut in prop::option::of(any::<prop::sample::Index>()),
         flipped in any::<prop::sample::Index>(),
         bit in 0..8_u8,
@@ -145,14 +145,14 @@ proptest! {
         let disk_dir = tempfile::tempdir().unwrap();
         let disk = RocksState::create(disk_dir.path(), &owner(1), options()).unwrap();
         fill(&disk, 1, 300);
-        refuses(&memory, cut, flipped, bit, added, piece);
-        refuses(&disk, cut, flipped, bit, added, piece);
+        rejects(&memory, cut, flipped, bit, added, piece);
+        rejects(&disk, cut, flipped, bit, added, piece);
         let left = std::fs::read_dir(disk_dir.path().join("snapshots")).unwrap().count();
         prop_assert_eq!(left, 1, "the one that was built");
     }
 }
 
-fn refuses(
+fn rejects(
     state: &impl StateStore,
     cut: Option<prop::sample::Index>,
     flipped: prop::sample::Index,
@@ -189,10 +189,14 @@ fn a_snapshot_that_nobody_wants_any_more_is_broken_off_and_leaves_nothing() {
         assert!(error.to_string().contains("no longer needed"), "{error}");
     }
     // Now the build is cancelled after it began to write.
-    let asked = AtomicU64::new(0);
-    let is_wanted = || asked.fetch_add(1, Ordering::Relaxed) < 3;
+    let requested = AtomicU64::new(0);
+    let is_wanted = || requested.fetch_add(1, Ordering::Relaxed) < 3;
     disk.build_snapshot_while(&is_wanted).unwrap_err();
-    assert_eq!(asked.load(Ordering::Relaxed), 4, "it goes on after a no");
+    assert_eq!(
+        requested.load(Ordering::Relaxed),
+        4,
+        "it goes on after a no"
+    );
     for state in states {
         assert_eq!(state.snapshots().unwrap(), []);
     }
@@ -235,11 +239,11 @@ fn a_received_snapshot_that_went_bad_on_the_disk_is_not_installed() {
     let kept = snapshots.map(|entry| entry.unwrap().path()).next().unwrap();
     flip(&kept.join("000001.sst"), 500, 1);
     let target = RocksState::open(&path, &owner(2), options()).unwrap();
-    let refused = || {
+    let rejected = || {
         let error = target.install_snapshot(&built.id).unwrap_err().to_string();
         assert!(error.contains("is corrupt"), "{error}");
     };
-    refused();
+    rejected();
     assert!(all(&target.read().unwrap()).1.is_empty());
     // A snapshot that was good at its first installation is checked again at the next one.
     receive(&target, &stream_of(&source, &built.id), 4096).unwrap();
@@ -247,7 +251,7 @@ fn a_received_snapshot_that_went_bad_on_the_disk_is_not_installed() {
     let snapshots = std::fs::read_dir(path.join("snapshots")).unwrap();
     let kept = snapshots.map(|entry| entry.unwrap().path()).next().unwrap();
     flip(&kept.join("000001.sst"), 500, 1);
-    refused();
+    rejected();
 }
 
 #[test]
@@ -416,7 +420,7 @@ pub(crate) fn install_for_ever(dir: &Path) {
             if marker == "generation 2" {
                 target.make_durable().unwrap();
             }
-            children::say(String::from_utf8(marker.to_vec()).unwrap());
+            children::report(String::from_utf8(marker.to_vec()).unwrap());
         }
     }
 }
@@ -436,7 +440,7 @@ fn a_kill_during_installation_leaves_the_old_or_the_new_state() {
         let mut took = Duration::ZERO;
         for _ in 0..2 + round % 2 {
             let begin = Instant::now();
-            child.hear().expect("it goes on");
+            child.hear().expect("it continues");
             took = begin.elapsed();
         }
         // Kills at a different moment of the next installation each time. The moment depends on the

@@ -13,7 +13,7 @@ use storage::log::segment::{Options, SegmentLog};
 use storage::log::{LogStore, SyncCallback};
 
 /// Longer than any step of these tests takes.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) fn owner(node: u64) -> DirectoryOwner {
     DirectoryOwner {
@@ -51,7 +51,7 @@ pub(crate) fn append(log: &impl LogStore, entries: Vec<(u64, Bytes)>) -> io::Res
     let (done, synced) = waiter();
     run(log.append(entries, done))?;
     synced
-        .recv_timeout(PATIENCE)
+        .recv_timeout(TIMEOUT)
         .expect("the callback is called")
 }
 

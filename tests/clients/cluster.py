@@ -14,7 +14,7 @@ import urllib.parse
 import urllib.request
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-PATIENCE_S = 60
+TIMEOUT_S = 60
 KEYS = {"YIN_S3_ACCESS_KEY": "test", "YIN_S3_SECRET_KEY": "test-secret-key"}
 
 
@@ -28,8 +28,8 @@ def free_port():
 
 
 def until(what, found):
-    """Waits until `found()` returns something true, and returns it. Fails after PATIENCE_S seconds."""
-    end = time.monotonic() + PATIENCE_S
+    """Waits until `found()` returns something true, and returns it. Fails after TIMEOUT_S seconds."""
+    end = time.monotonic() + TIMEOUT_S
     while True:
         last = None
         try:
@@ -38,23 +38,23 @@ def until(what, found):
         except (OSError, ValueError) as error:
             last = error
         if time.monotonic() > end:
-            raise SystemExit(f"timed out after {PATIENCE_S} s waiting for {what}: {last}")
+            raise SystemExit(f"timed out after {TIMEOUT_S} s waiting for {what}: {last}")
         time.sleep(0.05)
 
 
 def call(url, method="GET", headers=None, **parameters):
-    """Sends a request with parameters in its query, as the app does. Returns the JSON of the answer."""
+    """Sends a request with parameters in its query, as the app does. Returns the JSON of the response."""
     query = urllib.parse.urlencode(parameters)
     request = urllib.request.Request(f"{url}?{query}", method=method, headers=headers or {})
-    with urllib.request.urlopen(request, timeout=PATIENCE_S) as answer:
-        return json.load(answer)
+    with urllib.request.urlopen(request, timeout=TIMEOUT_S) as response:
+        return json.load(response)
 
 
 def v1(url, login, method, path, body=None, headers=None):
     """Sends a request to `/v1`, anonymously if `login` is None. Returns the JSON of the response, if it has any."""
     headers = (headers or {}) | ({"Authorization": f"Bearer {login['token']}"} if login else {})
     request = urllib.request.Request(f"{url}/v1{path}", body and json.dumps(body).encode(), headers, method=method)
-    with urllib.request.urlopen(request, timeout=PATIENCE_S) as response:
+    with urllib.request.urlopen(request, timeout=TIMEOUT_S) as response:
         return json.loads(response.read() or "null")
 
 
@@ -83,7 +83,7 @@ class Cluster:
         try:
             self.start("s3", "dev", "s3", "--listen", f"127.0.0.1:{self.s3}", "--dir", self.work / "s3")
             until("the S3 server", lambda: socket.create_connection(("127.0.0.1", self.s3), 1).close() or True)
-            self.ask("init", 0)
+            self.admin("init", 0)
             for node in range(len(self.urls)):
                 joins = ["--join", f"127.0.0.1:{self.cluster[0]}", "--token", self.token()] if node else []
                 self.start_node(node, *joins)
@@ -96,21 +96,21 @@ class Cluster:
     def __exit__(self, *_):
         self.stop()
 
-    def ask(self, command, node, *flags):
+    def admin(self, command, node, *flags):
         """Runs a command of `yin` with the data of a node. Returns what it prints."""
         command = [self.yin, *command.split(), "--data", self.work / f"node{node}", *flags]
         done = subprocess.run(command, env=self.environment, capture_output=True, text=True, check=False)
-        # 3: it was answered, with a warning.
+        # 3: it was served, with a warning.
         assert done.returncode in [0, 3], f"{command}: {done.stdout}{done.stderr}"
         return done.stdout
 
     def status(self, node):
         """What `yin status` knows of a node."""
-        return json.loads(self.ask("status", node, "--output", "json"))
+        return json.loads(self.admin("status", node, "--output", "json"))
 
     def token(self):
         """A join token for one more node."""
-        return re.search(r"YINJOIN-\S+", self.ask("token", 0)).group()
+        return re.search(r"YINJOIN-\S+", self.admin("token", 0)).group()
 
     def start_node(self, node, *flags):
         """Starts a node and waits until it is ready."""

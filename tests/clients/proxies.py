@@ -28,7 +28,7 @@ EXAMPLES = ROOT / "deploy/proxies"
 # The addresses of the nodes in the examples.
 NODES = ["192.0.2.11:8080", "192.0.2.12:8080", "192.0.2.13:8080"]
 # How long the examples may need to notice a node that comes or goes.
-CLIENT_PATIENCE_S = 5
+CLIENT_TIMEOUT_S = 5
 
 
 def replaced(text, pairs):
@@ -125,22 +125,22 @@ class Phone:
         return http.client.HTTPSConnection("localhost", self.port, context=self.trust, timeout=timeout)
 
     def send(self, method, path, body=None, headers=None, timeout=30, **parameters):
-        """Returns status, headers and body of the answer."""
+        """Returns status, headers and body of the response."""
         connection = self.connect(timeout)
         try:
             target = f"{path}?{urllib.parse.urlencode(parameters)}" if parameters else path
             connection.request(method, target, body, headers or {})
-            answer = connection.getresponse()
-            return answer.status, answer.headers, answer.read()
+            response = connection.getresponse()
+            return response.status, response.headers, response.read()
         finally:
             connection.close()
 
     def call(self, method, path, headers=None, **parameters):
-        """Returns the JSON of an answer that has to be a success."""
+        """Returns the JSON of a response that has to be a success."""
         status, _, body = self.send(method, path, headers=headers, **parameters)
-        answer = json.loads(body) if status == 200 else {"status_code": None}
-        assert answer["status_code"] == 0, f"{method} {path}: {status} {body[:300]}"
-        return answer
+        response = json.loads(body) if status == 200 else {"status_code": None}
+        assert response["status_code"] == 0, f"{method} {path}: {status} {body[:300]}"
+        return response
 
 
 def form(token, title, video):
@@ -165,8 +165,8 @@ def publishes(phone, login, video):
     """Publishes a large video. Its links lead through the proxy, also for a player that seeks."""
     assert len(video) > 1 << 20, "nginx would accept this video by default"
     body, kind = form(login["token"], "large", video)
-    status, _, answer = phone.send("POST", "/douyin/publish/action/", body, {"Content-Type": kind})
-    assert status == 200 and json.loads(answer)["status_code"] == 0, f"{status} {answer[:300]}"
+    status, _, response = phone.send("POST", "/douyin/publish/action/", body, {"Content-Type": kind})
+    assert status == 200 and json.loads(response)["status_code"] == 0, f"{status} {response[:300]}"
     newest = phone.call("GET", "/douyin/feed/", token=login["token"])["video_list"][0]
     assert newest["title"] == "large", newest
     base = f"https://localhost:{phone.port}"
@@ -180,42 +180,42 @@ def publishes(phone, login, video):
     return newest["id"]
 
 
-def refuses_early(phone):
+def rejects_early(phone):
     """An upload with an old token is refused before the phone has sent the video, since the proxy does not
     collect it first."""
     body, kind = form("yin1.1.old", "refused", b"")
     size, piece = 100 << 20, bytes(64 << 10)
     connection = phone.connect()
-    # This reads the session tickets of TLS. Otherwise they would look like the answer below.
+    # This reads the session tickets of TLS. Otherwise they would look like the response below.
     connection.request("GET", "/douyin/feed/")
     connection.getresponse().read()
     connection.putrequest("POST", "/douyin/publish/action/")
     connection.putheader("Content-Type", kind)
     connection.putheader("Content-Length", str(size))
     connection.endheaders(body[:body.rindex(b"\r\n--")])
-    # Phones send on while they wait. Caddy needs that: it answers only when the next piece arrives.
+    # Phones send on while they wait. Caddy needs that: it responds to only when the next piece arrives.
     sent = 0
     while not select.select([connection.sock], [], [], 0.02)[0]:
         sent += len(piece)
-        assert sent < size / 4, "no answer yet"
+        assert sent < size / 4, "no response yet"
         connection.send(piece)
-    answer = connection.getresponse()
-    text = answer.read()
+    response = connection.getresponse()
+    text = response.read()
     connection.close()
-    assert answer.status == 200 and json.loads(text)["status_code"] == 2002, f"{answer.status} {text[:300]}"
+    assert response.status == 200 and json.loads(text)["status_code"] == 2002, f"{response.status} {text[:300]}"
 
 
 def polls(phone, ann, bob):
     """A chat poll that waits sends something before clients give up, and ends when the message is there."""
-    connection = phone.connect(CLIENT_PATIENCE_S)
+    connection = phone.connect(CLIENT_TIMEOUT_S)
     parameters = {"token": bob["token"], "to_user_id": ann["user_id"], "pre_msg_time": 1, "wait_ms": 20_000}
     began = time.monotonic()
     connection.request("GET", f"/douyin/message/chat/?{urllib.parse.urlencode(parameters)}")
-    answer = connection.getresponse()
-    assert answer.read(1) == b" ", "the answer begins with a space"
+    response = connection.getresponse()
+    assert response.read(1) == b" ", "the response begins with a space"
     phone.call("POST", "/douyin/message/action/", token=ann["token"], to_user_id=bob["user_id"],
                action_type=1, content="hello")
-    messages = json.loads(answer.read())["message_list"]
+    messages = json.loads(response.read())["message_list"]
     connection.close()
     assert [message["content"] for message in messages] == ["hello"], messages
     assert time.monotonic() - began < 15, "the message came late"
@@ -224,7 +224,7 @@ def polls(phone, ann, bob):
 def streams(phone, ann, bob):
     """An event stream delivers each event at once, and resumes with the message that it has missed."""
     def connect(last_id):
-        connection = phone.connect(CLIENT_PATIENCE_S)
+        connection = phone.connect(CLIENT_TIMEOUT_S)
         headers = {"Authorization": f"Bearer {bob['token']}", "Accept-Encoding": "gzip", "Last-Event-ID": last_id}
         connection.request("GET", "/v1/events", headers=headers)
         return connection.getresponse()
@@ -342,7 +342,7 @@ def check(kind, cluster, work, video):
         until(f"{kind} to find the nodes", lambda: phone.send("GET", "/readyz")[0] == 200)
         ann, bob = (until("a user", lambda name=name: registered(phone, f"{name}-{kind}")) for name in ["ann", "bob"])
         published = publishes(phone, ann, video)
-        refuses_early(phone)
+        rejects_early(phone)
         polls(phone, ann, bob)
         streams(phone, ann, bob)
         if kind == "nginx":

@@ -76,8 +76,8 @@ def story(cluster, origin, device_key):
     until("its push", lambda: len(received["/ok"]) == len(received["/moved"]) == 2)
     assert len(received["/gone"]) == 1, "the dead subscription was kept"
     # The queue keeps an entry until /slow has been retried.
-    until("an empty queue", lambda: "no such record" in cluster.ask("show key", new, "QueuedPush"))
-    assert json.loads(cluster.ask("verify", new, "--output", "json"))["difference_count"] == 0
+    until("an empty queue", lambda: "no such record" in cluster.admin("show key", new, "QueuedPush"))
+    assert json.loads(cluster.admin("verify", new, "--output", "json"))["difference_count"] == 0
     print(f"push: the next leader pushed after {received['/ok'][0].time - began:.1f} s; requests by path: {counts}")
     return ann["user_id"]
 

@@ -161,7 +161,7 @@ def memory(yin, work):
 def expiry(yin, work):
     with Cluster(yin, work, 1, "[api.upload]\nresumable_lifetime_s = 15\n") as cluster:
         pieces = lambda: [it for it in (work / "s3/yin").glob("*/u/**/*") if it.is_file()]
-        verify = lambda: json.loads(cluster.ask("verify", 0, "--blobs", "--output", "json"))
+        verify = lambda: json.loads(cluster.admin("verify", 0, "--blobs", "--output", "json"))
         user, video = User(cluster.urls[0]), make_video(work, 5 << 20).read_bytes()
         user.upload(cluster.urls[0], video, 2 * len(video))
         count = len(pieces())

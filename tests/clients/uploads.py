@@ -117,8 +117,8 @@ def duration(path):
 def stored(url, login, folder):
     """What the newest video of this user is: title, digest and duration."""
     videos = call(f"{url}/douyin/publish/list/", user_id=login["user_id"], token=login["token"])["video_list"]
-    with urllib.request.urlopen(videos[0]["play_url"], timeout=30) as answer:
-        video = answer.read()
+    with urllib.request.urlopen(videos[0]["play_url"], timeout=30) as response:
+        video = response.read()
     copy = folder / "stored.mp4"
     copy.write_bytes(video)
     return len(videos), videos[0]["title"], hashlib.sha256(video).hexdigest(), duration(copy)
@@ -133,12 +133,12 @@ def compare(url, folder):
     login = register(url, f"uploads-{uuid.uuid4().hex[:8]}")
     failed, digests, expected = 0, set(), (TITLE, duration(CLIP))
     for count, (library, upload) in enumerate(clients.items(), 1):
-        answer = json.loads(upload(f"{url}/douyin/publish/action/", login["token"], TITLE, str(CLIP)))
-        found, title, digest, seconds = stored(url, login, folder) if answer["status_code"] == 0 else [None] * 4
+        response = json.loads(upload(f"{url}/douyin/publish/action/", login["token"], TITLE, str(CLIP)))
+        found, title, digest, seconds = stored(url, login, folder) if response["status_code"] == 0 else [None] * 4
         digests.add(digest)
         is_right = (found, title, seconds) == (count - failed, *expected) and len(digests) == 1
         failed += not is_right
-        print(f"uploads: {library}: {'well' if is_right else f'FAILED: {answer} {title} {seconds} {digest}'}", flush=True)
+        print(f"uploads: {library}: {'well' if is_right else f'FAILED: {response} {title} {seconds} {digest}'}", flush=True)
     print(f"uploads: {len(clients)} libraries, {failed} failed")
     return failed
 

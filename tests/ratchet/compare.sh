@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Compares what a feed and a like cost in this tree and at an older commit. It counts the instructions and the
-# allocations of the thread that answers a request. If there are over 3 % more here, it exits with 1.
+# allocations of the thread that responds to a request. If there are over 3 % more here, it exits with 1.
 #
 #   tests/ratchet/compare.sh [COMMIT]    default: release 0.9.0
 #

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tries common bucket misconfigurations against a third-party S3 server (versitygw). Each must produce one line that
-# says what to change. Also checks that the permissions in docs/guides/buckets.md are sufficient. Go compiles the
+# reports what to change. Also checks that the permissions in docs/guides/buckets.md are sufficient. Go compiles the
 # pinned server into $YIN_CACHE/tools; without Go, this test is skipped.
 #
 #   tests/scripts/foreign-s3.sh [PATH_OF_YIN]

@@ -33,7 +33,7 @@ else
         exit 1
     fi
     if ! apt-get -q download prometheus >&2; then
-        # The package lists are old or missing. New ones in this folder need no root, so sudo never asks for a
+        # The package lists are old or missing. New ones in this folder need no root, so sudo never requests a
         # password while this script runs in the background.
         mkdir -p lists/partial cache
         apt=(apt-get -q -o "Dir::State::Lists=$work/lists" -o "Dir::Cache=$work/cache")

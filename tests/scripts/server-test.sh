@@ -153,7 +153,7 @@ renew_certificate() {
     '
 }
 # Only accepts the newest certificate.
-asks_over_https() {
+requests_over_https() {
     inside curl --silent --fail --cacert /etc/yin/https/fullchain.pem --noproxy '*' \
         --resolve yin.example:8080:127.0.0.1 https://yin.example:8080/readyz
 }
@@ -166,10 +166,10 @@ key_file = "/etc/yin/https/privkey.pem"
 EOF
 systemctl restart yin
 '
-until_true "it serves HTTPS" asks_over_https
+until_true "it serves HTTPS" requests_over_https
 before=$(process)
 renew_certificate
-until_true "clients get a renewed certificate" asks_over_https
+until_true "clients get a renewed certificate" requests_over_https
 [ "$(process)" = "$before" ] || {
     echo "server-test: the node was restarted for its certificate" >&2
     exit 1

@@ -5,7 +5,7 @@ use std::process::Command;
 use harness::client::{Client, provide_tls};
 use harness::cluster::{Node, S3, command};
 use harness::process::{path, words, yin};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use tempfile::TempDir;
 
 use crate::process::{run, run_program};
@@ -123,7 +123,7 @@ impl Cluster {
         self.nodes.len() - 1
     }
 
-    /// Founds another cluster of one node, with more flags. It has the configuration and the bucket of this one.
+    /// Bootstraps another cluster of one node, with more flags. It has the configuration and the bucket of this one.
     ///
     /// # Panics
     /// When the node does not get ready.
@@ -140,7 +140,7 @@ impl Cluster {
         node
     }
 
-    /// Starts S3 and waits until it answers.
+    /// Starts S3 and waits until it responds.
     ///
     /// # Panics
     /// When it does not.
@@ -174,7 +174,7 @@ impl Cluster {
     /// When it does not run, or exits with an error.
     pub async fn stop(&mut self, n: usize) {
         let process = self.nodes[n].process.take().expect("it is running");
-        let status = process.terminate(PATIENCE).await.expect("it stops");
+        let status = process.terminate(TIMEOUT).await.expect("it stops");
         assert!(status.success(), "{status}: {}", self.nodes[n].log());
     }
 
@@ -198,14 +198,14 @@ impl Cluster {
 
     /// Waits until a running node reports that it leads. Returns its number, counted from 0.
     pub async fn leader(&self) -> usize {
-        wait::until("a leader", PATIENCE, || async {
+        wait::until("a leader", TIMEOUT, || async {
             let running = self
                 .nodes
                 .iter()
                 .enumerate()
                 .filter(|(_, node)| node.process.is_some());
             running
-                .filter_map(|(n, node)| Some((n, node.ask("status").ok()?)))
+                .filter_map(|(n, node)| Some((n, node.admin("status").ok()?)))
                 .find(|(_, status)| status["role"] == "leader")
                 .map(|(n, _)| n)
         })
@@ -214,9 +214,9 @@ impl Cluster {
 
     /// Waits until the first running node reports exactly `count` voters.
     pub async fn voters(&self, count: usize) {
-        wait::until(&format!("{count} voters"), PATIENCE, || async {
+        wait::until(&format!("{count} voters"), TIMEOUT, || async {
             let node = self.nodes.iter().find(|node| node.process.is_some())?;
-            let status = node.ask("status").ok()?;
+            let status = node.admin("status").ok()?;
             (status["voters"].as_array()?.len() == count).then_some(())
         })
         .await;
@@ -231,10 +231,10 @@ impl Cluster {
         let indexes = || {
             let running = self.nodes.iter().filter(|node| node.process.is_some());
             running
-                .map(|node| node.ask("status").ok()?["applied_index"].as_u64())
+                .map(|node| node.admin("status").ok()?["applied_index"].as_u64())
                 .collect::<Option<Vec<_>>>()
         };
-        wait::until("all nodes to have applied the same", PATIENCE, || async {
+        wait::until("all nodes to have applied the same", TIMEOUT, || async {
             let indexes = indexes()?;
             indexes
                 .windows(2)
@@ -243,7 +243,7 @@ impl Cluster {
         })
         .await;
         for node in self.nodes.iter().filter(|node| node.process.is_some()) {
-            let report = node.ask("verify").expect("verify answers");
+            let report = node.admin("verify").expect("verify responses");
             assert_eq!(report["difference_count"], 0, "{report:#}");
         }
     }

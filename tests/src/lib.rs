@@ -6,7 +6,7 @@
 //! Two modules need no processes: [`model_runs`] tests the state machine alone, and [`disk_runs`] the
 //! storage engines below it. The package `sim` simulates a whole cluster.
 pub mod cluster;
-pub mod damage;
+pub mod corruption;
 pub mod disk_runs;
 pub mod hostile;
 pub mod model_runs;

@@ -54,6 +54,6 @@ pub fn log_lines(log: &str) -> Vec<Value> {
 pub fn fatal(log: &str) -> Option<String> {
     let lines = log_lines(log);
     let last = lines.last()?;
-    let why = last["message"].as_str()?.to_owned();
-    (last["target"] == "fatal" && last["level"] == "ERROR").then_some(why)
+    let reason = last["message"].as_str()?.to_owned();
+    (last["target"] == "fatal" && last["level"] == "ERROR").then_some(reason)
 }

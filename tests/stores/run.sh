@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Uses S3 servers of other projects as the bucket of a node: a video and its cover, one that is sent in parts,
-# ranges, refused and interrupted uploads, the sweep of a file that no video names, and a restart of the server
+# ranges, rejected and interrupted uploads, the sweep of a file that no video names, and a restart of the server
 # during an upload and while a video plays.
 #
 #   tests/stores/run.sh [SERVER...]     (default: all in servers.sh)
@@ -46,7 +46,7 @@ within_60_s() {
     done
 }
 
-# field JSON PATH...: prints a field of an answer.
+# field JSON PATH...: prints a field of a response.
 field() {
     python3 -c 'import json, sys
 value = json.loads(sys.argv[1])
@@ -64,8 +64,8 @@ s3() {
 start_server() {
     "start_$name" "$tool" >>"$run/server.log" 2>&1 &
     server=$!
-    # Any answer will do.
-    within_60_s "the server" curl --silent --output "$run/answer" "$YIN_S3_ENDPOINT/"
+    # Any response will do.
+    within_60_s "the server" curl --silent --output "$run/response" "$YIN_S3_ENDPOINT/"
 }
 
 start_node() {
@@ -121,13 +121,13 @@ is_old() {
 }
 
 is_gone() {
-    [ "$(s3 GET "$1" --output "$run/answer" --write-out '%{http_code}')" = 404 ]
+    [ "$(s3 GET "$1" --output "$run/response" --write-out '%{http_code}')" = 404 ]
 }
 
 try() {
     run=$work/$name data=$work/$name/buckets port=$("$YIN_ROOT/tests/scripts/free-port.py")
     mkdir -p "$data"
-    local path=path_of_$name answer before cluster orphan size
+    local path=path_of_$name response before cluster orphan size
     export YIN_S3_ENDPOINT=http://127.0.0.1:$port${!path:-} YIN_S3_BUCKET=yin YIN_S3_PATH_STYLE=true
     export YIN_S3_ACCESS_KEY=$access_key YIN_S3_SECRET_KEY=$secret_key
     url=http://127.0.0.1:$("$YIN_ROOT/tests/scripts/free-port.py")
@@ -135,14 +135,14 @@ try() {
     # Without the media cache, every play reaches the server.
     printf '[storage]\nmedia_cache_bytes = 0\n[api.upload]\norphan_age_s = 1\nbucket_wait_ms = 40_000\n' >"$run/yin.toml"
     start_server
-    s3 PUT /yin --output "$run/answer"
+    s3 PUT /yin --output "$run/response"
     "$yin" init >"$run/token" 2>"$run/init.log"
     start_node
 
-    answer=$(curl --silent --request POST "$url/douyin/user/register/?username=anna&password=secret-1")
-    token=$(field "$answer" token)
-    answer=$(publish first "$clip")
-    [ "$(field "$answer" status_code)" = 0 ] || fail "a video was not taken: $answer"
+    response=$(curl --silent --request POST "$url/douyin/user/register/?username=anna&password=secret-1")
+    token=$(field "$response" token)
+    response=$(publish first "$clip")
+    [ "$(field "$response" status_code)" = 0 ] || fail "a video was not taken: $response"
     play_url=$(newest play_url)
     curl --silent --fail --output "$run/whole" "$play_url" || fail "the video is not played"
     curl --silent --fail --output "$run/cover" "$(newest cover_url)" || fail "no cover"
@@ -153,24 +153,24 @@ try() {
     part -7 $((size - 7)) 7
     part "0-$((size * 2))" 0 "$size"
 
-    answer=$(publish large "$large")
-    [ "$(field "$answer" status_code)" = 0 ] || fail "a large video was not taken: $answer"
+    response=$(publish large "$large")
+    [ "$(field "$response" status_code)" = 0 ] || fail "a large video was not taken: $response"
     plays "$large" || fail "a large video has other bytes"
 
-    # Neither a refused file, an interrupted one, nor a swept one may stay in the bucket.
+    # Neither a rejected file, an interrupted one, nor a swept one may stay in the bucket.
     before=$(objects)
-    answer=$(publish refused "$here/run.sh")
-    [ "$(field "$answer" status_code)" != 0 ] || fail "a text was taken for a video"
-    answer=$(publish broken "$work/broken.mp4")
-    [ "$(field "$answer" status_code)" != 0 ] || fail "a broken video was taken"
+    response=$(publish refused "$here/run.sh")
+    [ "$(field "$response" status_code)" != 0 ] || fail "a text was taken for a video"
+    response=$(publish broken "$work/broken.mp4")
+    [ "$(field "$response" status_code)" != 0 ] || fail "a broken video was taken"
     if publish interrupted "$large" --limit-rate 10M --max-time 1.5 2>/dev/null; then
         fail "an upload was not interrupted"
     fi
     within_60_s "refused files to leave the bucket" has_only "$before"
     cluster=$(field "$("$yin" status --output json || true)" cluster_id)
     orphan=/yin/$cluster/v/20200101/orphan.mp4
-    # Without a type, curl calls the bytes a form, which S3Proxy refuses.
-    s3 PUT "$orphan" --header "Content-Type: video/mp4" --data-binary "@$clip" --output "$run/answer"
+    # Without a type, curl calls the bytes a form, which S3Proxy rejects.
+    s3 PUT "$orphan" --header "Content-Type: video/mp4" --data-binary "@$clip" --output "$run/response"
     planted=$(date +%s)
     within_60_s "the file's age" is_old
     # A node sweeps when it becomes the leader.

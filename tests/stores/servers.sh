@@ -18,7 +18,7 @@ start_versitygw() {
         --access "$access_key" --secret "$secret_key" posix "$data"
 }
 
-# rclone 1.75.2, Go. It answers a range with status 200.
+# rclone 1.75.2, Go. It responds to a range with status 200.
 install_rclone() {
     GOBIN=$1 go install github.com/rclone/rclone@v1.75.2
 }
@@ -26,7 +26,7 @@ start_rclone() {
     exec "$1/rclone" serve s3 --addr "127.0.0.1:$port" --auth-key "$access_key,$secret_key" "$data"
 }
 
-# s3rver 3.7.1, npm. It answers some ranges with the whole object, and cannot abort an upload.
+# s3rver 3.7.1, npm. It responds some ranges with the whole object, and cannot abort an upload.
 install_s3rver() {
     npm install --prefix "$1" --no-audit --no-fund --ignore-scripts --silent s3rver@3.7.1
 }

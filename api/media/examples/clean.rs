@@ -7,8 +7,8 @@ fn main() -> Result<(), String> {
     let [input, output] = paths.as_slice() else {
         return Err("usage: clean INPUT OUTPUT".to_owned());
     };
-    let cleaned = media::clean_file(input, output).map_err(|why| why.to_string())?;
-    media::compare_samples(input, output).map_err(|why| why.to_string())?;
+    let cleaned = media::clean_file(input, output).map_err(|reason| reason.to_string())?;
+    media::compare_samples(input, output).map_err(|reason| reason.to_string())?;
     println!("{cleaned:?}");
     Ok(())
 }

@@ -160,7 +160,7 @@ impl Write for TrackDigest {
 pub(crate) fn flac_without_tags(config: &[u8]) -> Result<Vec<u8>, InvalidVideo> {
     const IS_LAST_BLOCK: u8 = 0x80;
     let info = config.get(..4 + 4 + 34);
-    let info = info.ok_or_else(|| InvalidVideo::damaged("its FLAC header is too short"))?;
+    let info = info.ok_or_else(|| InvalidVideo::corrupt("its FLAC header is too short"))?;
     let mut info = info.to_vec();
     info[4] |= IS_LAST_BLOCK;
     Ok(info)

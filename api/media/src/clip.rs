@@ -29,7 +29,7 @@ pub struct Clip {
     pub plays_everywhere: bool,
 }
 
-/// Limits for the numbers in a file. A file beyond them is refused.
+/// Limits for the numbers in a file. A file beyond them is rejected.
 #[derive(Clone, Copy, Debug)]
 pub struct VideoLimits {
     /// Size of the index (`moov`, all `moof`, WebM's `Tracks`), which is read into memory.
@@ -88,7 +88,7 @@ pub(crate) fn container_of(file: &mut File) -> Result<Container, InvalidVideo> {
 /// Checks the limits that hold for every container.
 pub(crate) fn check(clip: &Clip, limits: &VideoLimits) -> Result<(), InvalidVideo> {
     if clip.width == 0 || clip.height == 0 {
-        return Err(InvalidVideo::damaged("its frames have no size"));
+        return Err(InvalidVideo::corrupt("its frames have no size"));
     }
     InvalidVideo::at_most("the width", clip.width.into(), limits.side_px_max.into())?;
     InvalidVideo::at_most("the height", clip.height.into(), limits.side_px_max.into())?;

@@ -39,7 +39,7 @@ impl ColorSpace {
             is_full_range: false,
             primaries: SCREEN,
         };
-        let said = match stream {
+        let output = match stream {
             Some(VideoSignal {
                 is_full_range,
                 codes: Some(codes),
@@ -62,7 +62,7 @@ impl ColorSpace {
                 false => color,
             }),
         };
-        match said {
+        match output {
             // Some encoders write this for ordinary pictures.
             Some(Self { matrix: RGB, .. }) => limited(BT709),
             Some(color) if color.weights().is_some() => color,

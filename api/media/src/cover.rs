@@ -34,8 +34,8 @@ pub enum CoverError {
     Invalid(InvalidVideo),
     #[error("no cover: there is no built-in decoder for {codec}")]
     Codec { codec: String },
-    #[error("no cover: the first frame cannot be decoded: {why}")]
-    Undecodable { why: String },
+    #[error("no cover: the first frame cannot be decoded: {reason}")]
+    Undecodable { reason: String },
 }
 
 impl From<InvalidVideo> for CoverError {
@@ -45,9 +45,9 @@ impl From<InvalidVideo> for CoverError {
 }
 
 impl CoverError {
-    pub(crate) fn undecodable(why: impl ToString) -> Self {
+    pub(crate) fn undecodable(reason: impl ToString) -> Self {
         CoverError::Undecodable {
-            why: why.to_string(),
+            reason: reason.to_string(),
         }
     }
 }
@@ -105,7 +105,7 @@ fn find_cover(movie: &Movie, file: &mut File) -> Result<FoundCover, CoverError> 
         search.run_later_keyframes(file);
     }
     match search.best {
-        // Damage behind it does not matter.
+        // Corruption behind it does not matter.
         Some(best) => Ok(FoundCover {
             is_dark_so_far: best.lightness < DARK && !is_complete,
             picture: jpeg(&turned(best.picture, movie.orientation))?,
@@ -173,7 +173,7 @@ const LIGHT: u8 = 128;
 /// A picture has to be lighter by so much to take the place of another: each costs some milliseconds.
 const LIGHTER: u8 = 8;
 
-/// After that time the search goes on with keyframes only: the process that decodes may take 8 s of processor
+/// After that time the search continues with keyframes only: the process that decodes may take 8 s of processor
 /// time, and the server waits 10 s for it.
 const DECODING_MAX: Duration = Duration::from_secs(4);
 
@@ -204,7 +204,7 @@ impl<'m> CoverSearch<'m> {
             if self.is_found() || self.started.elapsed() > KEYFRAMES_MAX {
                 break;
             }
-            // If this keyframe is damaged, the next one may still be good.
+            // If this keyframe is corrupt, the next one may still be good.
             let _ = self.run(file, number..number + 1);
         }
     }
@@ -224,7 +224,7 @@ impl<'m> CoverSearch<'m> {
             if may_skip && !is_needed_later(avc, &sample)? {
                 continue;
             }
-            // Pictures behind an error are often damaged, and the decoder returns them without another one.
+            // Pictures behind an error are often corrupt, and the decoder returns them without another one.
             decoder.decode(avc, &sample, &mut |frame| {
                 self.consider(number, frame, is_last);
             })?;

@@ -34,7 +34,7 @@ impl RustH264 {
     }
 
     fn send_parameters(&mut self, unit: &NalUnit<'_>) {
-        // Some files have parameter sets that no picture uses. If one is missing, a picture is refused.
+        // Some files have parameter sets that no picture uses. If one is missing, a picture is rejected.
         let _ = self.send(unit);
     }
 }
@@ -50,7 +50,7 @@ fn is_slice(unit: &NalUnit<'_>) -> bool {
     kind == NalUnitType::Slice || kind == NalUnitType::SliceIdr
 }
 
-/// Refuses the slices of a sample if `rust_h264` would take too long for them, or return a part of the picture.
+/// Rejects the slices of a sample if `rust_h264` would take too long for them, or return a part of the picture.
 fn check_slices(avc: &Avc, units: &[NalUnit<'_>]) -> Result<(), CoverError> {
     let slices = || units.iter().filter(|unit| is_slice(unit));
     if (slices().count() as u64).saturating_mul(avc.pixels()) > COPIED_PIXELS_MAX {

@@ -137,7 +137,7 @@ async fn inspect_in_background(path: &Path) -> Result<Clip, TranscodeError> {
     let inspected = tokio::task::spawn_blocking(move || inspect(&path)).await;
     let inspected = inspected.map_err(TranscodeError::retry)?;
     inspected.map_err(|invalid| match invalid {
-        InvalidVideo::Unreadable { why } => TranscodeError::retry(why),
+        InvalidVideo::Unreadable { reason: cause } => TranscodeError::retry(cause),
         invalid => TranscodeError::Unsupported {
             reason: invalid.to_string(),
         },

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 
 use serde::{Deserialize, Serialize};
 
-/// Why a file is refused. Each text says what the sender can do.
+/// Why a file is rejected. Each text reports what the sender can do.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum InvalidVideo {
@@ -41,25 +41,29 @@ pub enum InvalidVideo {
         found: u64,
         limit: u64,
     },
-    #[error("the file is corrupt: {why}; export it again")]
-    Damaged { why: String },
+    #[error("the file is corrupt: {reason}; export it again")]
+    Corrupt { reason: String },
     /// A valid video whose structure [`crate::clean_file`] cannot rewrite.
     #[error(
-        "private metadata cannot be removed from this file, because {why}: export it again as MP4 with H.264 and AAC"
+        "private metadata cannot be removed from this file, because {reason}: export it again as MP4 with H.264 and AAC"
     )]
-    Uncleanable { why: String },
+    Uncleanable { reason: String },
     /// A fault of our disk, not of the file.
-    #[error("the file cannot be read: {why}")]
-    Unreadable { why: String },
+    #[error("the file cannot be read: {reason}")]
+    Unreadable { reason: String },
 }
 
 impl InvalidVideo {
-    pub(crate) fn damaged(why: impl Into<String>) -> Self {
-        InvalidVideo::Damaged { why: why.into() }
+    pub(crate) fn corrupt(reason: impl Into<String>) -> Self {
+        InvalidVideo::Corrupt {
+            reason: reason.into(),
+        }
     }
 
-    pub(crate) fn uncleanable(why: impl Into<String>) -> Self {
-        InvalidVideo::Uncleanable { why: why.into() }
+    pub(crate) fn uncleanable(reason: impl Into<String>) -> Self {
+        InvalidVideo::Uncleanable {
+            reason: reason.into(),
+        }
     }
 
     /// For a codec that no player shows. The name comes from the file and may be very long, so it is cut.
@@ -71,7 +75,7 @@ impl InvalidVideo {
         }
     }
 
-    /// Refuses a number above its limit.
+    /// Rejects a number above its limit.
     pub(crate) fn at_most(what: &str, found: u64, limit: u64) -> Result<(), InvalidVideo> {
         if found > limit {
             return Err(InvalidVideo::TooMuch {
@@ -88,9 +92,9 @@ impl From<std::io::Error> for InvalidVideo {
     fn from(error: std::io::Error) -> Self {
         match error.kind() {
             // Lengths are checked before reads, so the file became shorter since.
-            ErrorKind::UnexpectedEof => InvalidVideo::damaged("it ends in the middle of a header"),
+            ErrorKind::UnexpectedEof => InvalidVideo::corrupt("it ends in the middle of a header"),
             _ => InvalidVideo::Unreadable {
-                why: error.to_string(),
+                reason: error.to_string(),
             },
         }
     }
@@ -174,7 +178,7 @@ mod tests {
     use super::{CODECS, InvalidVideo};
 
     #[test]
-    fn a_refusal_says_what_to_do() {
+    fn a_rejection_reports_what_to_do() {
         for (codec, words) in [
             (
                 "mjpa",

@@ -61,12 +61,12 @@ pub(crate) fn read(
     }
     Fragments::new(&moov)?.walk(file, &outline, &mut scan)?;
     if scan.pictures == 0 {
-        return Err(InvalidVideo::damaged("its video track is empty"));
+        return Err(InvalidVideo::corrupt("its video track is empty"));
     }
     let duration_ms = scan.duration_ms(&tracks);
     let opening = scan.opening.pictures();
     let Some(first) = opening.first() else {
-        return Err(InvalidVideo::damaged("its video track has no keyframe"));
+        return Err(InvalidVideo::corrupt("its video track has no keyframe"));
     };
 
     let avc = avc(track, file, first)?;
@@ -139,7 +139,7 @@ fn tracks(moov: &[u8]) -> Result<Vec<Track<'_>>, InvalidVideo> {
 fn kept_tracks<'t, 'a>(tracks: &'t [Track<'a>]) -> Result<Vec<&'t Track<'a>>, InvalidVideo> {
     let (video, audio) = (video(tracks)?, audio::select(tracks)?);
     if audio.is_some_and(|audio| audio.id == video.id) {
-        return Err(InvalidVideo::damaged(
+        return Err(InvalidVideo::corrupt(
             "two of its tracks have the same number",
         ));
     }

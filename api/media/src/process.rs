@@ -60,7 +60,7 @@ pub(crate) async fn run(
 ) -> Result<ChildOutput, CoverWorkerError> {
     let start = |error: std::io::Error| CoverWorkerError::Start {
         program: program.display().to_string(),
-        why: error.to_string(),
+        reason: error.to_string(),
     };
     let mut child = Command::new(program)
         .args(args)
@@ -102,8 +102,8 @@ async fn drain(stream: Option<impl AsyncRead + Unpin>, mut on_line: impl FnMut(&
     let mut buffer = vec![0; 4096];
     // A broken pipe counts as the end of the stream.
     while let Ok(bytes @ 1..) = stream.read(&mut buffer).await {
-        let room = OUTPUT_BYTES_MAX - beginning.len();
-        beginning.extend_from_slice(&buffer[..bytes.min(room)]);
+        let space = OUTPUT_BYTES_MAX - beginning.len();
+        beginning.extend_from_slice(&buffer[..bytes.min(space)]);
         for part in buffer[..bytes].split_inclusive(|byte| *byte == b'\n') {
             line.extend_from_slice(&part[..part.len().min(LINE_BYTES_MAX - line.len())]);
             if part.ends_with(b"\n") {

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 pub struct ResourceLimits {
     /// Address space.
     pub memory_bytes: u64,
-    /// Processor time. At its end the kernel kills the process.
+    /// CPU time. At its end the kernel kills the process.
     pub cpu_s: u64,
     /// Size of the largest file that it may write.
     pub file_bytes: u64,
@@ -34,7 +34,7 @@ impl Default for ResourceLimits {
     }
 }
 
-/// Limits this process's memory, processor time, file size and priority, and forbids core dumps,
+/// Limits this process's memory, CPU time, file size and priority, and forbids core dumps,
 /// debuggers and new privileges. This can't be undone. Linux only.
 pub fn limit_process(limits: &ResourceLimits) -> std::io::Result<()> {
     limit(Resource::As, limits.memory_bytes)?;
@@ -50,7 +50,7 @@ pub fn limit_process(limits: &ResourceLimits) -> std::io::Result<()> {
 /// Restricts this thread, and those that it starts, to what a decoder with open files needs: read,
 /// write, allocate memory and exit. It can't reach any other file, the network or another process.
 ///
-/// If the system refuses a part of that, the rest still holds. Returns what is missing, and why.
+/// If the system rejects a part of that, the rest still holds. Returns what is missing, and why.
 pub(crate) fn sandbox_decoder() -> std::io::Result<Vec<String>> {
     // The order matters: Landlock needs a descriptor for a moment, and the filter forbids to set
     // limits.

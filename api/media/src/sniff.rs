@@ -29,7 +29,7 @@ impl Container {
         content_type: "video/webm",
         extension: "webm",
     };
-    /// Chromium records this when it is asked for H.264 in WebM.
+    /// Chromium records this when it is requested H.264 in WebM.
     pub const MATROSKA: Container = Container {
         content_type: "video/x-matroska",
         extension: "mkv",
@@ -153,7 +153,7 @@ const OTHERS: &[(&str, MagicBytes)] = &[
 
 /// Detects the kind of a file by its first [`SNIFF_BYTES`].
 ///
-/// It refuses quickly, but does not prove that a file is a video: only [`crate::inspect`] reads enough for
+/// It rejects quickly, but does not prove that a file is a video: only [`crate::inspect`] reads enough for
 /// that. [`InvalidVideo::Other`] and [`InvalidVideo::Container`] name other kinds that it recognises.
 pub fn sniff(first: &[u8]) -> Result<Container, InvalidVideo> {
     match webm::doc_type(first) {
@@ -257,7 +257,7 @@ mod tests {
         .concat()
     }
 
-    fn refusal(first: &[u8]) -> String {
+    fn rejection(first: &[u8]) -> String {
         sniff(first).unwrap_err().to_string()
     }
 
@@ -297,8 +297,8 @@ mod tests {
             (b"M4B ", &[], "a sound file"),
         ] {
             let what = what.to_owned();
-            let refused = Err(InvalidVideo::Other { what });
-            assert_eq!(sniff(&ftyp(major, compatible)), refused, "{major:?}");
+            let rejected = Err(InvalidVideo::Other { what });
+            assert_eq!(sniff(&ftyp(major, compatible)), rejected, "{major:?}");
         }
     }
 
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn matroska_says_what_it_is_for_somewhere_in_its_header() {
+    fn matroska_reports_what_it_is_for_somewhere_in_its_header() {
         let doc_type = |name: &[u8]| {
             let size = 0x80 | u8::try_from(name.len()).unwrap();
             // A Void element, which may have any length, and a version come first.
@@ -389,7 +389,7 @@ mod tests {
             ),
             (b"what is it", "this is not a video: send MP4, MOV or WebM"),
         ] {
-            assert_eq!(refusal(first), words);
+            assert_eq!(rejection(first), words);
         }
     }
 }

@@ -5,7 +5,7 @@ mod bit_reader;
 
 use self::bit_reader::{BitReader, unescaped};
 
-/// A damaged one is none: its video may still be a video.
+/// A corrupt one is none: its video may still be a video.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Sps {
     /// Width and height of the coded pictures, in whole blocks.
@@ -388,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_no_parameter_set_and_no_panic() {
+    fn corruption_is_no_parameter_set_and_no_panic() {
         assert_eq!(Sps::parse(&[]), None);
         assert_eq!(Sps::parse(&[0x68, 1, 2, 3]), None, "another kind");
         for end in 0..11 {

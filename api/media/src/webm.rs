@@ -63,13 +63,13 @@ pub(crate) fn read(
     let scan = SegmentScan::read(file, limits)?;
     let duration_ms = scan.duration_ms();
     let opening = scan.opening();
-    let track = match (scan.track, scan.refusal) {
+    let track = match (scan.track, scan.rejection) {
         (Some(track), _) => track,
-        (None, Some(refusal)) => return Err(refusal),
+        (None, Some(rejection)) => return Err(rejection),
         (None, None) => return Err(InvalidVideo::NoVideoTrack),
     };
     if scan.pictures == 0 {
-        return Err(InvalidVideo::damaged("its video track is empty"));
+        return Err(InvalidVideo::corrupt("its video track is empty"));
     }
     let (mut codec, mut avc) = (track.codec.to_owned(), None);
     if codec == "avc1"
@@ -109,7 +109,7 @@ struct SegmentScan {
     /// The body of the `Tracks` element that contains `track`.
     tracks_body: Vec<u8>,
     /// Why a video track was skipped.
-    refusal: Option<InvalidVideo>,
+    rejection: Option<InvalidVideo>,
     /// Time of the open cluster, in ticks.
     cluster: u64,
     /// Times of the earliest and the latest picture, in ticks.
@@ -205,7 +205,7 @@ impl SegmentScan {
             match VideoTrack::parse(entry) {
                 Ok(track) => self.track = track,
                 Err(codec @ InvalidVideo::Codec { .. }) => {
-                    self.refusal.get_or_insert(codec);
+                    self.rejection.get_or_insert(codec);
                 }
                 Err(other) => return Err(other),
             }

@@ -35,7 +35,7 @@ pub enum CoverReport {
     /// The file is a video.
     Clip { clip: Clip, cover: CoverOutcome },
     /// It is not.
-    Refused(InvalidVideo),
+    Rejected(InvalidVideo),
 }
 
 /// What the output file contains. Except after `Made`, [`Transcoder::cover`] may produce a better cover.
@@ -57,14 +57,14 @@ pub enum CoverOutcome {
 /// [`crate::inspect`] can still read that, without a cover.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CoverWorkerError {
-    #[error("the decoder {program} cannot be started: {why}")]
-    Start { program: String, why: String },
+    #[error("the decoder {program} cannot be started: {reason}")]
+    Start { program: String, reason: String },
     #[error("the decoder took longer than {after_ms} ms and was killed")]
     TimedOut { after_ms: u128 },
     #[error("the decoder ended with {status}: {stderr}")]
     Crashed { status: String, stderr: String },
-    #[error("the decoder's output is invalid: {why}")]
-    InvalidReport { why: String },
+    #[error("the decoder's output is invalid: {reason}")]
+    InvalidReport { reason: String },
 }
 
 /// Which programs decode, and for how long.
@@ -132,19 +132,20 @@ impl CoverWorker {
                 }
                 None => return Err(failure),
             },
-            made_or_refused_or_failed => return made_or_refused_or_failed,
+            made_or_rejected_or_failed => return made_or_rejected_or_failed,
         };
         let ffmpeg = Transcoder::new(self, ffmpeg);
         let made = ffmpeg.cover_within(&clip, None, [input, output], self.timeout);
         let cover = match (made.await, dark) {
             (Ok(outcome), _) => Ok(outcome),
-            (Err(why), Some(dark)) => {
-                tracing::debug!(%why, "ffmpeg produced no cover, so the dark frame is used");
+            (Err(reason), Some(dark)) => {
+                tracing::debug!(%reason, "ffmpeg produced no cover, so the dark frame is used");
                 restore(output, dark).await.map(|()| CoverOutcome::Dark)
             }
-            (Err(why), None) => Err(why.to_string()),
+            (Err(reason), None) => Err(reason.to_string()),
         };
-        let cover = cover.unwrap_or_else(|why| CoverOutcome::None(CoverError::Undecodable { why }));
+        let cover =
+            cover.unwrap_or_else(|reason| CoverOutcome::None(CoverError::Undecodable { reason }));
         Ok(CoverReport::Clip { clip, cover })
     }
 
@@ -166,7 +167,7 @@ async fn restore(output: &Path, picture: Vec<u8>) -> Result<(), String> {
     kept.map_err(|error| format!("the picture was lost: {error}"))
 }
 
-/// Returns the facts of a video; `None` if it is refused.
+/// Returns the facts of a video; `None` if it is rejected.
 async fn clip_of(path: &Path) -> Option<Clip> {
     let path = path.to_owned();
     let inspected = tokio::task::spawn_blocking(move || inspect(&path)).await;
@@ -201,13 +202,13 @@ async fn run<T: DeserializeOwned>(
     }
     child.warn_once();
     serde_json::from_slice(&child.stdout).map_err(|error| CoverWorkerError::InvalidReport {
-        why: error.to_string(),
+        reason: error.to_string(),
     })
 }
 
 /// The `main` of the child. Arguments: `[--avatar | --ffmpeg <invocation>] <in> <out>`.
 ///
-/// Prints a [`CoverReport`] on standard output and succeeds, even if the report refuses the file. Fails with
+/// Prints a [`CoverReport`] on standard output and succeeds, even if the report rejects the file. Fails with
 /// a line on standard error if it could not read the file.
 pub fn child_main(args: impl Iterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.collect();
@@ -260,7 +261,7 @@ fn decode(input: &Path, output: &Path) -> std::io::Result<()> {
             clip,
             cover: CoverOutcome::None(reason),
         },
-        Err(invalid) => CoverReport::Refused(invalid),
+        Err(invalid) => CoverReport::Rejected(invalid),
     };
     print_report(&report)
 }

@@ -118,7 +118,7 @@ impl MediaCache {
         Ok(cache)
     }
 
-    /// Returns the current figures.
+    /// Returns the current results.
     #[must_use]
     pub fn stats(&self) -> CacheStats {
         CacheStats {
@@ -176,7 +176,7 @@ impl MediaCache {
                 (file, Plan::Sendfile)
             } else if let Some(bytes) = state.hot.get((file.serial, block)) {
                 return Some(part(bytes, block));
-            } else if state.hot.make_room() {
+            } else if state.hot.make_space() {
                 (file, Plan::Read(first(&(block..file.bytes), BLOCK_BYTES)))
             } else {
                 (file, Plan::Read(first(&wanted, COPY_BYTES)))
@@ -363,8 +363,8 @@ impl Shared {
         }
         let key = of.key(0);
         self.retain(key.video, |content| content != key.content);
-        let why = format!("the copy of blob {} does not match its hash", of.blob.key);
-        Err(io::Error::new(ErrorKind::InvalidData, why))
+        let reason = format!("the copy of blob {} does not match its hash", of.blob.key);
+        Err(io::Error::new(ErrorKind::InvalidData, reason))
     }
 
     fn retain(&self, video: u64, is_current: impl Fn(u128) -> bool) {

@@ -36,7 +36,7 @@ pub(super) const PAUSE: Duration = Duration::from_secs(3);
 const WARM_BURST: Duration = Duration::from_secs(4);
 /// At most this many slices of an upload are kept: 64 MiB.
 const UPLOAD_SLICES_MAX: u64 = 128;
-const KEEP_UPLOAD_WITHIN: Duration = Duration::from_secs(5);
+const KEEP_UPLOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The source of all files that a node sends. Clones share it.
 #[derive(Clone)]
@@ -109,18 +109,18 @@ impl Fetcher {
         self.0.fetches.lock().is_empty()
     }
 
-    /// Joins or starts the fetch of a slice. Waits for memory for at most `patience`.
+    /// Joins or starts the fetch of a slice. Waits for memory for at most `timeout`.
     pub(super) async fn fetch(
         &self,
         client: Option<IpAddr>,
         file: &MediaFile,
         index: u64,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Fetch, Error> {
         if let Some(running) = self.0.fetches.lock().get(&file.key(index)) {
             return Ok(Fetch::joining(running));
         }
-        let share = self.0.buffers.slot_within(client, patience).await;
+        let share = self.0.buffers.slot_within(client, timeout).await;
         let share = share.ok_or_else(|| unavailable("too many videos are being sent"))?;
         self.start(file, index, share)
     }
@@ -223,7 +223,7 @@ impl Fetcher {
             keep(cache, &cover, &stored.cover_bytes[..]).await
         };
         // The uploader is waiting for the response. What is not cached by then is fetched when it is played.
-        if let Ok(Err(error)) = time::timeout(KEEP_UPLOAD_WITHIN, kept).await {
+        if let Ok(Err(error)) = time::timeout(KEEP_UPLOAD_TIMEOUT, kept).await {
             report(&error);
         }
     }
@@ -329,10 +329,10 @@ impl RunningFetch {
             let fits = self.buffer.send_if_modified(|buffer| {
                 let end = buffer.filled + chunk.len();
                 let data = buffer.data.as_mut();
-                let Some(room) = data.and_then(|data| data.get_mut(buffer.filled..end)) else {
+                let Some(space) = data.and_then(|data| data.get_mut(buffer.filled..end)) else {
                     return false;
                 };
-                room.copy_from_slice(&chunk);
+                space.copy_from_slice(&chunk);
                 buffer.filled = end;
                 true
             });
@@ -352,7 +352,7 @@ impl Drop for RunningFetch {
     }
 }
 
-pub(super) fn unavailable(why: impl ToString) -> Error {
-    let why = why.to_string();
-    Error::Unavailable { why }
+pub(super) fn unavailable(reason: impl ToString) -> Error {
+    let reason = reason.to_string();
+    Error::Unavailable { reason }
 }

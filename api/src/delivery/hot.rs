@@ -32,7 +32,7 @@ impl HotBlocks {
     }
 
     /// Returns whether another block fits, after an eviction if necessary.
-    pub(super) fn make_room(&mut self) -> bool {
+    pub(super) fn make_space(&mut self) -> bool {
         for _ in 0..SEARCH_MAX {
             if self.order.len() >= BLOCKS_MAX
                 && let Some(key) = self.order.pop_front()
@@ -49,10 +49,10 @@ impl HotBlocks {
         false
     }
 
-    /// Returns the shared block, or `None` if there is no room.
+    /// Returns the shared block, or `None` if there is no space.
     pub(super) fn insert(&mut self, key: BlockKey, block: &Bytes) -> Option<Bytes> {
         self.get(key).or_else(|| {
-            self.make_room().then(|| {
+            self.make_space().then(|| {
                 self.order.push_back(key);
                 self.blocks.insert(key, (block.clone(), false));
                 block.clone()

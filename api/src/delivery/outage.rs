@@ -59,8 +59,8 @@ impl BucketWatch {
         if silence < silence_max || time::timeout(LAST_TRY, self.probe()).await == Ok(true) {
             return Ok(());
         }
-        let why = format!("it has been down for {} s", silence.as_secs());
-        Err(Error::Unavailable { why })
+        let reason = format!("it has been down for {} s", silence.as_secs());
+        Err(Error::Unavailable { reason })
     }
 
     /// Returns whether the bucket responds.

@@ -15,9 +15,9 @@ use crate::http::sendfile::FileSlot;
 
 /// The response begins after this time even if its first bytes are missing: some players time out when they
 /// see no response for eight seconds.
-const BEGIN_WITHIN: Duration = Duration::from_secs(5);
+const BEGIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a player waits for memory, or for a bucket that is down, before its response is aborted.
-pub(super) const PATIENCE: Duration = Duration::from_secs(20);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 /// The number of bytes sent after which read-ahead grows by a slice. It begins small, because most viewers swipe
 /// away early.
@@ -80,7 +80,7 @@ impl Player {
     pub(crate) async fn play(
         mut self,
     ) -> Result<impl Stream<Item = Result<Bytes, Error>> + Send + 'static, Error> {
-        let first = match time::timeout(BEGIN_WITHIN, self.next()).await {
+        let first = match time::timeout(BEGIN_TIMEOUT, self.next()).await {
             Err(_) | Ok(Err(Error::Unavailable { .. })) => None,
             Ok(frame) => Some(Ok(frame?)),
         };
@@ -97,7 +97,7 @@ impl Player {
         let begun = Instant::now();
         loop {
             match self.next().await {
-                Err(Error::Unavailable { .. }) if begun.elapsed() < PATIENCE => {
+                Err(Error::Unavailable { .. }) if begun.elapsed() < TIMEOUT => {
                     time::sleep(RETRY_EVERY).await;
                 }
                 result => return result,
@@ -149,7 +149,7 @@ impl Player {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => {
                 let client = self.viewer.client;
-                entry.insert(fetcher.fetch(client, file, index, PATIENCE).await?)
+                entry.insert(fetcher.fetch(client, file, index, TIMEOUT).await?)
             }
         };
         let frame = fetch.read(wanted).await;

@@ -49,7 +49,7 @@ fn has_already(headers: &HeaderMap, etag: &str) -> bool {
         .any(|tag| tag == "*" || tag.strip_prefix("W/").unwrap_or(tag) == etag)
 }
 
-/// Is this the version that the client has a part of? A date never says so: files here have none.
+/// Is this the version that the client has a part of? A date never reports it: files here have none.
 fn is_same(headers: &HeaderMap, etag: &str) -> bool {
     headers.get(IF_RANGE).is_none_or(|value| value == etag)
 }
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_outside_of_the_file_are_said_so() {
+    fn ranges_outside_of_the_file_are_reported() {
         for outside in [
             "bytes=100-",
             "bytes=100-200",

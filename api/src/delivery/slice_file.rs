@@ -115,8 +115,8 @@ impl SliceFile {
     pub(super) fn read_verified(self, path: &Path) -> io::Result<Bytes> {
         let data = read_at(path, 0..self.bytes)?;
         if crc32c::crc32c(&data) != self.crc {
-            let why = format!("{} is corrupt: checksum mismatch", path.display());
-            return Err(io::Error::new(ErrorKind::InvalidData, why));
+            let reason = format!("{} is corrupt: checksum mismatch", path.display());
+            return Err(io::Error::new(ErrorKind::InvalidData, reason));
         }
         Ok(data)
     }

@@ -21,7 +21,7 @@ use tokio::time;
 
 use super::cache::{CacheOptions, MediaCache};
 use super::fetch::{Fetcher, PAUSE};
-use super::player::{PATIENCE, Player, Viewer};
+use super::player::{Player, TIMEOUT, Viewer};
 use super::slice::{MediaFile, SLICE_BYTES};
 use crate::http::sendfile::FileSlot;
 
@@ -159,7 +159,7 @@ impl Node {
     /// Waits until all fetches have ended, and returns the bytes that they requested since the last call.
     async fn requested(&self) -> u64 {
         let is_idle = || async { self.fetcher.is_idle().then_some(()) };
-        wait::until("the fetches to end", wait::PATIENCE, is_idle).await;
+        wait::until("the fetches to end", wait::TIMEOUT, is_idle).await;
         self.bucket.requested.swap(0, Relaxed)
     }
 }
@@ -180,7 +180,7 @@ async fn a_crowd_causes_one_fetch_and_the_cache_outlasts_the_node_and_the_bucket
     let stats = cache.stats();
     assert_eq!(stats.miss_bytes, 4_000_000);
     assert_eq!(stats.hit_bytes, 199 * 4_000_000);
-    node.bucket.blobs.set_refusing(true);
+    node.bucket.blobs.set_rejecting(true);
     node.check_all(&video).await;
     node.restart(directory.path(), 1 << 30, 0);
     node.check_all(&video).await;
@@ -246,7 +246,7 @@ async fn a_blob_that_does_not_match_its_hash_is_not_kept() {
 }
 
 #[tokio::test]
-async fn the_cache_stays_within_its_limit_and_gives_way_to_the_reserve() {
+async fn the_cache_stays_within_its_limit_and_yields_to_the_reserve() {
     let (mut node, directory) = (Node::new(), tempfile::tempdir().unwrap());
     let video = node.publish(1, 12 * SLICE).await;
     for (bytes_max, reserve_bytes, kept) in [(4 * SLICE, 0, 4), (1 << 30, u64::MAX, 0)] {
@@ -269,7 +269,7 @@ async fn warming_fetches_beginnings_within_its_budget() {
     node.fetcher.warm_files(page);
     // A burst of four seconds, at half a slice per second.
     assert_eq!(node.requested().await, 2 * SLICE);
-    node.bucket.blobs.set_refusing(true);
+    node.bucket.blobs.set_rejecting(true);
     node.check(&videos[1], 0..SLICE, None).await;
 }
 
@@ -301,13 +301,13 @@ async fn a_paused_player_holds_no_buffer_and_survives_a_restart_of_the_bucket() 
     let broken = abandoned.try_collect::<Vec<_>>().await;
     assert!(matches!(broken, Err(Error::Unavailable { .. })));
     let restart = async {
-        time::sleep(PATIENCE / 2).await;
+        time::sleep(TIMEOUT / 2).await;
         node.bucket.blobs.set_down(false);
     };
     let (rest, ()) = tokio::join!(frames.try_collect::<Vec<_>>(), restart);
     assert!([first, second, rest.unwrap().concat().into()].concat() == video.body);
     node.requested().await;
-    node.bucket.blobs.set_refusing(true);
+    node.bucket.blobs.set_rejecting(true);
     let rejected = node.play(&video, 0..1, None).await.map(drop);
-    assert!(matches!(rejected, Err(Error::Refused { .. })));
+    assert!(matches!(rejected, Err(Error::Rejected { .. })));
 }

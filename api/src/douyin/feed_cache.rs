@@ -111,12 +111,12 @@ mod tests {
 
     /// A state and the number of its last change.
     #[derive(Default)]
-    struct Town {
+    struct Fixture {
         state: Memory,
         changes: u64,
     }
 
-    impl Town {
+    impl Fixture {
         fn change(&mut self, actor: Option<TokenHash>, operation: Operation) -> Reply {
             self.changes += 1;
             let number = self.changes;
@@ -188,25 +188,29 @@ mod tests {
 
     #[test]
     fn everybody_is_shown_what_would_be_written_for_them() {
-        let mut town = Town::default();
+        let mut fixture = Fixture::default();
         let bases = ["http://a", "https://b/prefix"].map(|url| BaseUrl::parse(url).unwrap());
-        let (anna, hers) = town.register("anna");
-        let (berta, of_berta) = town.register("berta");
-        let stranger = UserId(77);
+        let (anna, hers) = fixture.register("anna");
+        let (berta, of_berta) = fixture.register("berta");
+        let outsider = UserId(77);
         for number in 0..40_u64 {
             let author = if number % 3 == 0 { of_berta } else { hers };
             let title = format!("\"is_follow\":false {number}");
-            let video = town.publish(author, &title);
+            let video = fixture.publish(author, &title);
             if number % 4 == 0 {
-                town.change(Some(of_berta), Operation::Like(Like { video }));
+                fixture.change(Some(of_berta), Operation::Like(Like { video }));
             }
             if number == 20 {
-                town.change(Some(of_berta), Operation::Follow(Follow { user: anna }));
+                fixture.change(Some(of_berta), Operation::Follow(Follow { user: anna }));
             }
             for base in &bases {
-                for viewer in [None, Some(anna), Some(berta), Some(stranger)] {
-                    let prepared = town.prepared(base, viewer);
-                    assert_eq!(prepared, town.written(base, viewer), "{number} {viewer:?}");
+                for viewer in [None, Some(anna), Some(berta), Some(outsider)] {
+                    let prepared = fixture.prepared(base, viewer);
+                    assert_eq!(
+                        prepared,
+                        fixture.written(base, viewer),
+                        "{number} {viewer:?}"
+                    );
                 }
             }
         }

@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_late_answer_begins_with_spaces() {
+    async fn a_late_response_begins_with_spaces() {
         let body = || Ok(Bytes::from("{}"));
         assert_eq!(text(body(), 1).await, "{}");
         assert_eq!(text(body(), 10).await, "   {}");

@@ -28,7 +28,7 @@ use crate::http::response::json;
 use crate::limits::fair_share::Share;
 use crate::limits::queue::{LISTS, QueueTimer};
 use crate::limits::scheduler::Permit;
-use crate::seam;
+use crate::runtime;
 use crate::service::app::App;
 use crate::service::media_access::MediaUrls;
 
@@ -53,11 +53,11 @@ pub(crate) async fn permit(call: &DouyinCall) -> Result<(Share<IpAddr>, Permit),
         .slot(call.origin.client)
         .ok_or_else(full)?;
     let _waiting = QueueTimer::start(LISTS);
-    let within = call.app.options().read_timeout();
+    let timeout = call.app.options().read_timeout();
     let permit = call
         .app
         .list_scheduler
-        .next(call.origin.address, within)
+        .next(call.origin.address, timeout)
         .await;
     Ok((slot, permit.ok_or_else(full)?))
 }
@@ -90,7 +90,7 @@ pub(crate) trait Listing: Send + Sync + 'static {
     }
 }
 
-/// The `limit` that the client asks for, at most `most`.
+/// The `limit` that the client requests, at most `most`.
 pub(crate) fn limit(call: &DouyinCall, most: usize) -> Result<usize, ApiError> {
     match call.params.number("limit")? {
         None => Ok(most),
@@ -109,8 +109,8 @@ pub(crate) fn cursor(call: &DouyinCall) -> Result<Option<u64>, ApiError> {
 
 /// The error for a cursor without a position. Otherwise the client would get the first page again and again.
 pub(crate) fn unknown_cursor() -> ApiError {
-    let why = "cursor was never in this list: start again without it";
-    ApiError::new(Code::NumberInvalid, why)
+    let reason = "cursor was never in this list: start again without it";
+    ApiError::new(Code::NumberInvalid, reason)
 }
 
 /// Responds with a list.
@@ -218,7 +218,7 @@ impl<L: Listing> Rest<L> {
             drop(permit);
             Ok((text, items.len(), next))
         };
-        let (mut text, count, next) = seam::run(&self.app.parts.hashing, read)
+        let (mut text, count, next) = runtime::run(&self.app.parts.hashing, read)
             .await
             .map_err(|error| BrokenOff(error.to_string()))?
             .map_err(|error| BrokenOff(error.message))?;

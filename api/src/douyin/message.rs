@@ -12,7 +12,7 @@ use crate::douyin::number::Moment;
 use crate::douyin::seconds::{MESSAGES_PER_SECOND, WholeSeconds};
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::response::json;
-use crate::seam;
+use crate::runtime;
 use crate::service;
 use crate::service::session::{Caller, Reader};
 
@@ -40,9 +40,9 @@ pub(crate) async fn chat(mut call: DouyinCall) -> HandlerResult {
         (None, None) => Part::Latest,
         (None, Some(message)) => Part::Before(message),
         (Some(_), Some(_)) => {
-            let why =
+            let reason =
                 "cursor selects older messages and pre_msg_time newer ones: send only one of them";
-            return Err(ApiError::new(Code::NumberInvalid, why));
+            return Err(ApiError::new(Code::NumberInvalid, reason));
         }
         (Some(moment), None) => Part::After {
             time: moment.last,
@@ -65,11 +65,11 @@ pub(crate) async fn chat(mut call: DouyinCall) -> HandlerResult {
             // Long polls have a separate concurrency limit.
             call.shared.release_slot();
             let trace = call.trace.clone();
-            let answer = async move {
+            let response = async move {
                 let messages = query.wait(&call, caller, wait).await?;
                 Ok::<_, ApiError>(call.list_body(MESSAGES, &messages))
             };
-            with_keepalive(answer, &trace).await
+            with_keepalive(response, &trace).await
         }
         _ => Ok(json(call.list_body(MESSAGES, &found.messages))),
     }
@@ -78,7 +78,7 @@ pub(crate) async fn chat(mut call: DouyinCall) -> HandlerResult {
 /// The field of the response.
 const MESSAGES: &str = "message_list";
 
-/// The messages that a client asks for.
+/// The messages that a client requests.
 #[derive(Clone, Copy)]
 struct ChatQuery {
     user: UserId,
@@ -117,7 +117,7 @@ impl ChatQuery {
         let few = limit.min(INLINE_MAX);
         let mut found = message::between(&reader.view, user, peer, part, few)?;
         if limit > few && found.as_ref().is_some_and(|messages| messages.len() == few) {
-            found = seam::run(&call.app.parts.blocking, move || {
+            found = runtime::run(&call.app.parts.blocking, move || {
                 message::between(&reader.view, user, peer, part, limit)
             })
             .await??;

@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_whole_number_is_refused() {
+    fn what_is_no_whole_number_is_rejected() {
         for text in [
             "", " ", ".", "-", "e5", "1e", "1e+", "1.5", "1e-1", "0x10", "1_000", "1,000", "NaN",
             "inf", "--1", "+-1", "1e5.0", "1 2", "٣", "1e1e1", "null", "1e٣",
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_with_seconds_are_told_apart() {
+    fn clients_with_seconds_are_described_apart() {
         let second = |text| Moment::parse(Some(text)).and_then(Moment::second);
         assert_eq!(second("1700000000"), Some(Timestamp(1_700_000_000_000)));
         assert_eq!(second("1000000000"), Some(Timestamp(1_000_000_000_000)));

@@ -62,7 +62,7 @@ impl Params {
                 self.note_charset(encoding.charset);
             }
             Ok(Some(boundary)) => self.add_multipart(bytes, &boundary).await,
-            Err(why) => self.broken = Some(why),
+            Err(reason) => self.broken = Some(reason),
         }
         Ok(())
     }
@@ -82,7 +82,7 @@ impl Params {
         };
         match all.await {
             Ok(()) => {}
-            Err(multipart::Error::Broken(why)) => self.broken = Some(why),
+            Err(multipart::Error::Broken(reason)) => self.broken = Some(reason),
             Err(multipart::Error::Stream(never)) => match never {},
         }
     }
@@ -130,7 +130,7 @@ impl Params {
             (Some((_, value)), _) => std::str::from_utf8(value)
                 .map(Some)
                 .map_err(|_| self.not_utf8(name)),
-            (None, Some(why)) => Err(ApiError::new(Code::BodyMalformed, why)),
+            (None, Some(reason)) => Err(ApiError::new(Code::BodyMalformed, reason)),
             (None, None) => Ok(None),
         }
     }
@@ -146,14 +146,14 @@ impl Params {
     }
 
     fn not_utf8(&self, name: &str) -> ApiError {
-        let why = match &self.charset {
+        let reason = match &self.charset {
             Some(charset) => {
                 let charset: String = charset.chars().take(REPEATED_CHARACTERS_MAX).collect();
                 format!("the parameter {name} is sent as {charset}: send it as UTF-8")
             }
             None => format!("the parameter {name} is not UTF-8"),
         };
-        ApiError::new(Code::ParameterNotUtf8, why)
+        ApiError::new(Code::ParameterNotUtf8, reason)
     }
 
     /// An id or a count.
@@ -313,23 +313,23 @@ mod tests {
         let quoted = params("", MULTIPART, quoted).await;
         assert_eq!(quoted.unwrap().text("a"), Ok(Some("hi")));
         let chinese = params("", &form("GBK"), b"a=%C4%E3").await.unwrap();
-        let refused = chinese.text("a").unwrap_err();
-        assert_eq!(refused.code, Code::ParameterNotUtf8);
-        assert!(refused.message.contains("GBK"), "{refused:?}");
+        let rejected = chinese.text("a").unwrap_err();
+        assert_eq!(rejected.code, Code::ParameterNotUtf8);
+        assert!(rejected.message.contains("GBK"), "{rejected:?}");
         let wrong = params("", &form("utf8"), b"a=%C4%E3").await.unwrap();
-        let refused = wrong.text("a").unwrap_err();
-        assert!(refused.message.contains("is not UTF-8"), "{refused:?}");
+        let rejected = wrong.text("a").unwrap_err();
+        assert!(rejected.message.contains("is not UTF-8"), "{rejected:?}");
     }
 
     #[tokio::test]
-    async fn what_is_not_utf8_is_said_so_when_it_is_asked_for() {
+    async fn what_is_not_utf8_is_reported_when_it_is_requested() {
         let params = params("a=%ff&b=1", FORM, b"").await.unwrap();
         assert_eq!(params.text("b"), Ok(Some("1")));
         assert_eq!(params.text("a").unwrap_err().code, Code::ParameterNotUtf8);
     }
 
     #[tokio::test]
-    async fn a_large_body_is_refused_with_and_without_its_size() {
+    async fn a_large_body_is_rejected_with_and_without_its_size() {
         let large = [b'x'; 2_000].as_slice();
         let error = params("", FORM, Box::leak(large.into())).await.unwrap_err();
         assert_eq!(error.code, Code::TooLarge);

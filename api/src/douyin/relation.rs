@@ -11,7 +11,7 @@ use crate::douyin::call::DouyinCall;
 use crate::douyin::list::{self, Listing};
 use crate::http::error::{Code, HandlerResult};
 use crate::http::response::json;
-use crate::seam;
+use crate::runtime;
 
 /// `POST /douyin/relation/action/`: 1 follows, 2 unfollows; either may be repeated.
 pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
@@ -50,9 +50,9 @@ pub(crate) async fn friends(call: DouyinCall) -> HandlerResult {
     let after = list::cursor(&call)?.map(UserId);
     let place = after.map(|friend| relation::friendship_place(&reader.view, user, friend));
     let is_cursor_unknown = place.transpose()? == Some(None);
-    // All are read to sort them, however few are asked for.
+    // All are read to sort them, however few are requested.
     let permit = list::permit(&call).await?;
-    let found = seam::run(&call.app.parts.blocking, move || {
+    let found = runtime::run(&call.app.parts.blocking, move || {
         let found = relation::friends_after(&reader.view, caller.user, user, after, limit);
         drop(permit);
         found

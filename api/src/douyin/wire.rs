@@ -18,7 +18,7 @@ use crate::service::media_access::MediaUrls;
 #[cfg(test)]
 mod shapes;
 
-/// The start of every successful answer.
+/// The start of every successful response.
 const SUCCESS: &str = r#"{"status_code":0,"status_msg":"success""#;
 
 /// The signature of a user without a bio, as JSON. Clients show it, so it is never empty.
@@ -153,8 +153,8 @@ pub(crate) fn write_feed(
 ) {
     start("video_list", json);
     json.raw("[");
-    for (place, item) in items.iter().enumerate() {
-        if place > 0 {
+    for (index, item) in items.iter().enumerate() {
+        if index > 0 {
             json.raw(",");
         }
         write_video(item, context, json, &mut flag);
@@ -209,8 +209,8 @@ pub(crate) fn write_all<'a, S: Shape + 'a>(
     context: &RenderContext,
     json: &mut Json,
 ) {
-    for (place, item) in items.into_iter().enumerate() {
-        if place > 0 {
+    for (index, item) in items.into_iter().enumerate() {
+        if index > 0 {
             json.raw(",");
         }
         item.write(context, json);
@@ -269,7 +269,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_are_told_in_the_zone() {
+    fn dates_are_reported_in_the_zone() {
         let shanghai = TimeZone::get("Asia/Shanghai").unwrap();
         let time = Timestamp(1_704_038_399_999); // 2023-12-31T15:59:59.999Z
         assert_eq!(month_and_day(time, &shanghai), "12-31");
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_begin_with_their_status() {
+    fn responses_begin_with_their_status() {
         #[derive(Serialize)]
         struct Nothing {}
         #[derive(Serialize)]

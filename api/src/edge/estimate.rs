@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_in_another_place_do_not_count() {
+    fn neighbours_in_a_custom_socket_path_do_not_count() {
         // They are next to node 1, so their way to node 3 is another one.
         let neighbours: [&[(u64, u64)]; 2] = [&[(1, 2), (3, 81)], &[(1, 85), (3, 4)]];
         let found = estimate(3, &[(1, 85)], &neighbours).unwrap();
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rest_follows_from_the_ways_between_the_nodes() {
+    fn the_rest_follows_from_the_latencies_between_the_nodes() {
         let found = estimate(3, &[(1, 85)], &[]).unwrap();
         assert_eq!(found.source, EstimateSource::Calculated);
         assert_eq!((found.probable, found.longest), (millis(45), millis(165)));
@@ -220,7 +220,7 @@ mod tests {
     }
 
     /// Seven nodes in three zones, 40 to 180 ms apart, and clients within 10 ms of a node. A client asks any
-    /// node. Then it measures the first three nodes of the answer and asks again.
+    /// node. Then it measures the first three nodes of the response and asks again.
     #[test]
     fn the_first_node_is_the_best_or_almost() {
         const ROUNDS: usize = 2_000;
@@ -249,8 +249,8 @@ mod tests {
             let real = real.map(|(number, node)| (NodeId(number), time(client, node) + last_mile));
             let real: Distances = real.collect();
             let best = real.values().min().copied().unwrap();
-            let asked = NodeId(random.random_range(0..7));
-            let mut own = Distances::from([(asked, real[&asked])]);
+            let requested = NodeId(random.random_range(0..7));
+            let mut own = Distances::from([(requested, real[&requested])]);
             for good in &mut good {
                 let mut found: Vec<_> = estimates(&all, &own, &[]).into_iter().collect();
                 found.sort_by_key(|(_, estimate)| estimate.probable);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::net::TcpStream;
 
-/// Returns the time that the peer of a new connection took to answer. `None` if the kernel does not know it,
+/// Returns the time that the peer of a new connection took to respond. `None` if the kernel does not know it,
 /// because a packet of the handshake was lost.
 #[allow(
     unsafe_code,

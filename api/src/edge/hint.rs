@@ -17,7 +17,7 @@ pub(crate) const NEAREST_HEADER: HeaderName = HeaderName::from_static("x-yin-nea
 /// changes the node pays one round trip more for its next read, so less is not worth it.
 pub(crate) const MARGIN: Duration = Duration::from_millis(20);
 
-/// How often the hint for a client is computed anew.
+/// How often the hint for a client is computed again.
 const DECIDED_FOR: Duration = Duration::from_secs(10);
 /// Clients whose hints are remembered: some 10 MB (calculated).
 const CLIENTS_MAX: usize = 100_000;
@@ -39,7 +39,7 @@ impl Default for ClientHints {
 }
 
 impl ClientHints {
-    /// Returns the last hint, and whether this request should compute it anew.
+    /// Returns the last hint, and whether this request should compute it again.
     pub(crate) fn last(&mut self, client: IpAddr, now: Instant) -> (Option<NodeId>, bool) {
         let hint = self.0.entry(client, now);
         let is_due = hint.decided.is_none_or(|at| now - at >= DECIDED_FOR);

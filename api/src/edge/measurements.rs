@@ -23,7 +23,7 @@ const LIFE: Duration = Duration::from_secs(30 * 60);
 const NETWORKS_MAX: usize = 10_000;
 /// Clients of one prefix. The ones that were measured last count.
 const CLIENTS_MAX: usize = 9;
-/// Nodes for each client. The farthest one makes room for a new one.
+/// Nodes for each client. The farthest one makes space for a new one.
 const NODES_MAX: usize = 8;
 
 /// One measured round trip. Nodes send it to each other.
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_prefix_has_room_for_some_clients_and_their_nearest_nodes() {
+    fn a_prefix_has_space_for_some_clients_and_their_nearest_nodes() {
         let now = Instant::now();
         let mut table = Measurements::default();
         for client in 0..=255 {

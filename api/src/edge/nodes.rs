@@ -63,7 +63,7 @@ pub(crate) struct ServingNode<'a> {
 /// Validates the URL that a node advertises to clients.
 ///
 /// # Errors
-/// If it is not of the form `https://host`, `http://host:port` or `https://host/prefix`. The text says so.
+/// If it is not of the form `https://host`, `http://host:port` or `https://host/prefix`. The text reports it.
 pub fn check_url(url: &str) -> Result<(), String> {
     BaseUrl::parse(url).map(drop)
 }
@@ -209,7 +209,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_way_between_two_nodes_is_known_if_one_has_measured_it() {
+    fn the_latency_between_two_nodes_is_known_if_one_has_measured_it() {
         let map = map(&[(1, &[(2, 40)]), (2, &[]), (3, &[])]);
         let between = |one, other| map.between(NodeId(one), NodeId(other));
         assert_eq!(between(1, 2), Some(Duration::from_millis(40)));

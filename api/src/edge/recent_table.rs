@@ -27,7 +27,7 @@ impl<V: Default> RecentTable<V> {
     /// Returns the entry of an address, and makes an empty one if need be.
     pub(crate) fn entry(&mut self, address: IpAddr, now: Instant) -> &mut V {
         if self.entries.len() >= self.entries_max && !self.entries.contains_key(&address) {
-            self.make_room();
+            self.make_space();
         }
         let new = || RecentEntry {
             used: now,
@@ -46,7 +46,7 @@ impl<V: Default> RecentTable<V> {
         self.entries.values().map(|entry| &entry.value)
     }
 
-    fn make_room(&mut self) {
+    fn make_space(&mut self) {
         let mut times: Vec<Instant> = self.entries.values().map(|entry| entry.used).collect();
         let middle = times.len() / 2;
         let (_, &mut middle, _) = times.select_nth_unstable(middle);

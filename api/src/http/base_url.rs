@@ -82,7 +82,7 @@ fn scheme(is_secure: bool) -> &'static str {
 
 fn needs_escape(url: &str) -> bool {
     url.chars()
-        .any(|letter| letter.is_control() || matches!(letter, '"' | '\\'))
+        .any(|character| character.is_control() || matches!(character, '"' | '\\'))
 }
 
 /// Returns whether this is only a host and perhaps a port: no user name, and nothing that could
@@ -106,7 +106,7 @@ mod tests {
             .collect()
     }
 
-    fn told(uri: &str, pairs: &[(&'static str, &str)], is_proxied: bool) -> Option<String> {
+    fn reported(uri: &str, pairs: &[(&'static str, &str)], is_proxied: bool) -> Option<String> {
         reached(uri, pairs, is_proxied, false)
     }
 
@@ -152,13 +152,13 @@ mod tests {
     #[test]
     fn the_clients_own_host_is_used() {
         let host = [("host", "10.0.2.2:8080")];
-        assert_eq!(told("/", &host, false).unwrap(), "http://10.0.2.2:8080");
+        assert_eq!(reported("/", &host, false).unwrap(), "http://10.0.2.2:8080");
         assert_eq!(
-            told("/", &[("host", "[::1]:80")], false).unwrap(),
+            reported("/", &[("host", "[::1]:80")], false).unwrap(),
             "http://[::1]:80"
         );
         assert_eq!(
-            told("http://h2.example/x", &[], false).unwrap(),
+            reported("http://h2.example/x", &[], false).unwrap(),
             "http://h2.example"
         );
     }
@@ -182,9 +182,9 @@ mod tests {
     #[test]
     fn a_host_that_is_none_is_not_repeated() {
         for wrong in ["u@h", "a/b", "a b", "", "a\"b", "a<b>", "a,b", "a%2e"] {
-            assert_eq!(told("/", &[("host", wrong)], false), None, "{wrong}");
+            assert_eq!(reported("/", &[("host", wrong)], false), None, "{wrong}");
         }
-        assert_eq!(told("/", &[], false), None);
+        assert_eq!(reported("/", &[], false), None);
     }
 
     #[test]
@@ -194,8 +194,11 @@ mod tests {
             ("x-forwarded-host", "outer.example, inner"),
             ("x-forwarded-proto", "https"),
         ];
-        assert_eq!(told("/", &pairs, false).unwrap(), "http://inner:8080");
-        assert_eq!(told("/", &pairs, true).unwrap(), "https://outer.example");
+        assert_eq!(reported("/", &pairs, false).unwrap(), "http://inner:8080");
+        assert_eq!(
+            reported("/", &pairs, true).unwrap(),
+            "https://outer.example"
+        );
     }
 
     #[test]
@@ -233,8 +236,8 @@ mod tests {
                 "https://outer.example",
             ),
         ] {
-            assert_eq!(told("/", &pairs, true).unwrap(), expected, "{pairs:?}");
-            assert!(told("/", &pairs, false).unwrap().starts_with("http://"));
+            assert_eq!(reported("/", &pairs, true).unwrap(), expected, "{pairs:?}");
+            assert!(reported("/", &pairs, false).unwrap().starts_with("http://"));
         }
     }
 }

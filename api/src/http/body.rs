@@ -16,7 +16,7 @@ use tokio::time;
 
 use crate::http::error::{ApiError, Code};
 use crate::limits::fair_share::Share;
-use crate::limits::refusals::BODIES;
+use crate::limits::rejections::BODIES;
 
 /// All bodies in memory together. One client address gets as much as is free.
 pub(crate) const BODIES_BYTES_MAX: u64 = 256 << 20;
@@ -36,7 +36,7 @@ pub(crate) fn content_type(headers: &HeaderMap) -> &str {
         .unwrap_or_default()
 }
 
-/// Says what a body is that no parameters are read from.
+/// Reports what a body is that no parameters are read from.
 pub(crate) fn describe_body(headers: &HeaderMap) -> String {
     let cut = |text: &str| -> String { text.chars().take(REPEATED_CHARACTERS_MAX).collect() };
     match (compression(headers), content_type(headers)) {

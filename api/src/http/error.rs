@@ -13,7 +13,7 @@ use storage::blob;
 
 use crate::http::log_throttle::is_new_cause;
 use crate::http::response::variant_name;
-use crate::seam::GivenUp;
+use crate::runtime::GivenUp;
 
 /// Defines [`Code`] from one row per error: number, name, HTTP status for `/douyin`, HTTP status for `/v1`, and
 /// default message.
@@ -49,7 +49,7 @@ codes! {
     1007 ConsistencyUnknown    200 400 "X-Yin-Consistency must be local, session, linearizable, or bounded;ms=N with N from 0 to 3600000";
     1008 IdempotencyKeyInvalid 200 400 "Idempotency-Key must have 1 to 255 characters";
     1009 IdempotencyKeyReused  422 422 "this Idempotency-Key was used for a different request: use a new key for each request";
-    1010 WordRefused           200 400 "a text contains a word that is not allowed";
+    1010 WordRejected           200 400 "a text contains a word that is not allowed";
     1011 CursorInvalid         200 400 "the cursor does not belong to this list: start again without it";
     1020 ValueUnknown          200 400 "a parameter has none of its allowed values";
     1089 PushSubscriptionInvalid 200 400 "the endpoint or the keys of the push subscription are not valid";
@@ -108,7 +108,7 @@ codes! {
     4001 PathUnknown           404 404 "no such path";
     4002 MethodUnknown         405 405 "this path does not support this method";
     4003 TooLarge              413 413 "the request body is too large";
-    4004 TooOften              429 429 "too many requests: retry later";
+    4004 RateLimited              429 429 "too many requests: retry later";
     4005 TooSlow               408 408 "the request body arrived too slowly";
     4006 RangeUnsatisfiable    416 416 "the requested range is outside the file";
     4007 FileNotFound          404 404 "no such file";
@@ -290,7 +290,7 @@ impl From<Rejection> for ApiError {
             Rejection::FileBarred => Code::FileBarred,
             Rejection::InvalidJoinToken
             | Rejection::NodeNotFound
-            | Rejection::AlreadyFounded
+            | Rejection::AlreadyBootstrapped
             | Rejection::JobTaken
             | Rejection::InvalidSetting(_)
             | Rejection::LeapTooLong => Code::Administration,
@@ -315,20 +315,23 @@ impl From<raft::interface::Error> for ApiError {
     fn from(error: raft::interface::Error) -> Self {
         use raft::interface::Error;
         match error {
-            Error::Unavailable { why, retry_after } => {
-                tracing::debug!(why, "the replica is unavailable");
+            Error::Unavailable {
+                reason,
+                retry_after,
+            } => {
+                tracing::debug!(reason, "the replica is unavailable");
                 Self::after(Code::Unavailable, retry_after)
             }
-            Error::Unknown { why } => {
+            Error::Unknown { reason } => {
                 if is_new_cause("an unknown outcome") {
-                    tracing::info!(why, "the outcome of a write is unknown");
+                    tracing::info!(reason, "the outcome of a write is unknown");
                 }
                 Code::OutcomeUnknown.into()
             }
             Error::FuturePosition => Code::PositionFuture.into(),
-            Error::Stopped { why } => {
+            Error::Stopped { reason } => {
                 if is_new_cause("the replica") {
-                    tracing::error!(why, "the replica has stopped");
+                    tracing::error!(reason, "the replica has stopped");
                 }
                 Code::Stopped.into()
             }
@@ -353,7 +356,7 @@ impl From<blob::Error> for ApiError {
         }
         match error {
             blob::Error::NotFound { .. } => Code::FileNotFound.into(),
-            blob::Error::Unavailable { .. } | blob::Error::Refused { .. } => {
+            blob::Error::Unavailable { .. } | blob::Error::Rejected { .. } => {
                 Self::after(Code::BlobsUnavailable, Duration::from_secs(5))
             }
         }
@@ -451,7 +454,7 @@ A number or name never changes its meaning. [`/v1`](v1.md) returns them as `code
             (Rejection::RequestExpired, Code::RequestExpired),
             (Rejection::InvalidJoinToken, Code::Administration),
             (Rejection::NodeNotFound, Code::Administration),
-            (Rejection::AlreadyFounded, Code::Administration),
+            (Rejection::AlreadyBootstrapped, Code::Administration),
             (
                 Rejection::InvalidSetting("x".to_owned()),
                 Code::Administration,
@@ -469,32 +472,32 @@ A number or name never changes its meaning. [`/v1`](v1.md) returns them as `code
 
     #[test]
     fn words_from_below_do_not_reach_clients() {
-        let why = || "10.0.0.3 said: /var/lib/yin is full".to_owned();
+        let reason = || "10.0.0.3 said: /var/lib/yin is full".to_owned();
         let retry_after = Duration::from_secs(3);
         use raft::interface::Error;
-        let told: Vec<ApiError> = vec![
+        let reported: Vec<ApiError> = vec![
             Error::Unavailable {
-                why: why(),
+                reason: reason(),
                 retry_after,
             }
             .into(),
-            Error::Unknown { why: why() }.into(),
-            Error::Stopped { why: why() }.into(),
-            blob::Error::Unavailable { why: why() }.into(),
-            blob::Error::Refused { why: why() }.into(),
+            Error::Unknown { reason: reason() }.into(),
+            Error::Stopped { reason: reason() }.into(),
+            blob::Error::Unavailable { reason: reason() }.into(),
+            blob::Error::Rejected { reason: reason() }.into(),
             blob::Error::NotFound {
                 key: "v/secret".to_owned(),
             }
             .into(),
-            Fault(why()).into(),
-            std::io::Error::other(why()).into(),
+            Fault(reason()).into(),
+            std::io::Error::other(reason()).into(),
         ];
-        for error in &told {
+        for error in &reported {
             assert!(!error.message.contains("yin is full"), "{error:?}");
             assert!(!error.message.contains("secret"), "{error:?}");
         }
-        assert_eq!(told[0].retry_after_s(), Some(3));
-        assert_eq!(told[1].code, Code::OutcomeUnknown);
+        assert_eq!(reported[0].retry_after_s(), Some(3));
+        assert_eq!(reported[1].code, Code::OutcomeUnknown);
     }
 
     #[test]
@@ -508,8 +511,9 @@ A number or name never changes its meaning. [`/v1`](v1.md) returns them as `code
 
     #[test]
     fn waiting_times_are_whole_seconds_and_never_zero() {
-        let wait =
-            |millis| ApiError::after(Code::TooOften, Duration::from_millis(millis)).retry_after_s();
+        let wait = |millis| {
+            ApiError::after(Code::RateLimited, Duration::from_millis(millis)).retry_after_s()
+        };
         assert_eq!(
             [wait(0), wait(1), wait(1_000), wait(1_001)],
             [Some(1), Some(1), Some(1), Some(2)]

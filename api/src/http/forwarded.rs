@@ -63,13 +63,13 @@ fn is_standard(headers: &HeaderMap) -> bool {
 /// Returns what the outermost proxy says. Further ones append. An empty text is none: some proxies send a header
 /// whose value they lack.
 fn first<'a>(headers: &'a HeaderMap, name: &HeaderName, parameter_name: &str) -> Option<&'a str> {
-    let told = if is_standard(headers) {
+    let reported = if is_standard(headers) {
         let value = headers.get(FORWARDED)?.to_str().ok()?;
         parameter(element(value), parameter_name)
     } else {
         Some(element(headers.get(name)?.to_str().ok()?))
     };
-    told.filter(|told| !told.is_empty())
+    reported.filter(|reported| !reported.is_empty())
 }
 
 fn element(value: &str) -> &str {

@@ -81,7 +81,7 @@ impl LogThrottle {
         }
     }
 
-    /// Returns how many failures were left out, and counts anew. `None` if there were none.
+    /// Returns how many failures were left out, and counts again. `None` if there were none.
     fn take_count(&self, kind: FailureKind) -> Option<u64> {
         let mut kinds = self.lock();
         let repeated = kinds.get_mut(&kind)?;

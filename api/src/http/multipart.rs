@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn fields_come_out_whole_however_they_are_cut() {
+    async fn fields_are_intact_however_they_are_cut() {
         let tricky = b"\r\n--X\r\n--\r\n\r\r\n--XY--\0\xff";
         let body = [
             b"a preamble\r\n".to_vec(),
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_body_that_breaks_off_anywhere_is_broken() {
+    async fn a_body_that_is_interrupted_anywhere_is_broken() {
         let body = [
             part("Content-Disposition: form-data; name=\"a\"", b"12345"),
             b"--XX--".to_vec(),
@@ -267,15 +267,15 @@ mod tests {
     async fn nothing_is_buffered_without_bound() {
         let no_boundary = vec![b'x'; 1 << 20];
         assert!(
-            matches!(read(&no_boundary, 4_096).await, Err(Error::Broken(why)) if why.contains("begin"))
+            matches!(read(&no_boundary, 4_096).await, Err(Error::Broken(reason)) if reason.contains("begin"))
         );
         let endless_head = [b"--XX\r\n".to_vec(), vec![b'x'; 1 << 20]].concat();
         assert!(
-            matches!(read(&endless_head, 4_096).await, Err(Error::Broken(why)) if why.contains("headers"))
+            matches!(read(&endless_head, 4_096).await, Err(Error::Broken(reason)) if reason.contains("headers"))
         );
         let many: Vec<u8> = (0..300).flat_map(|_| part("A: b", b"")).collect();
         assert!(
-            matches!(read(&many, 4_096).await, Err(Error::Broken(why)) if why.contains("too many"))
+            matches!(read(&many, 4_096).await, Err(Error::Broken(reason)) if reason.contains("too many"))
         );
     }
 
@@ -320,8 +320,8 @@ mod tests {
         );
         assert_eq!(of("application/json"), Ok(None));
         // Scripts often set this header by hand.
-        let why = of("multipart/form-data").unwrap_err();
-        assert!(why.contains("let your HTTP library set"), "{why}");
+        let reason = of("multipart/form-data").unwrap_err();
+        assert!(reason.contains("let your HTTP library set"), "{reason}");
         assert!(of("multipart/form-data; boundary=").is_err());
         assert_eq!(boundary(&HeaderMap::new()), Ok(None));
     }

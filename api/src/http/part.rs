@@ -21,7 +21,7 @@ pub(crate) struct TextEncoding {
 
 impl PartHead {
     pub(crate) fn parse(headers: &[u8]) -> Self {
-        // A header may go on in the next line, which then begins with a space.
+        // A header may continue in the next line, which then begins with a space.
         let text = String::from_utf8_lossy(headers)
             .replace("\r\n ", " ")
             .replace("\r\n\t", " ");
@@ -97,16 +97,16 @@ fn split_value(text: &str) -> (String, &str) {
     };
     let mut value = String::new();
     let mut letters = quoted.char_indices();
-    while let Some((at, letter)) = letters.next() {
-        let after = &quoted[at + letter.len_utf8()..];
-        match letter {
+    while let Some((at, character)) = letters.next() {
+        let after = &quoted[at + character.len_utf8()..];
+        match character {
             '"' => return (value.replace("%22", "\""), after),
             // Some libraries send paths as they are (`"C:\clips\"`): such a backslash escapes nothing.
-            '\\' if after.strip_prefix('"').is_some_and(is_next_parameter) => value.push(letter),
+            '\\' if after.strip_prefix('"').is_some_and(is_next_parameter) => value.push(character),
             '\\' if after.starts_with(['"', '\\']) => {
-                value.extend(letters.next().map(|(_, letter)| letter));
+                value.extend(letters.next().map(|(_, character)| character));
             }
-            _ => value.push(letter),
+            _ => value.push(character),
         }
     }
     (value, "")
@@ -122,7 +122,7 @@ fn is_next_parameter(text: &str) -> bool {
     let Some((key, value)) = next.split_once('=') else {
         return true;
     };
-    let is_name = |letter: char| letter.is_ascii_alphanumeric() || letter == '*';
+    let is_name = |character: char| character.is_ascii_alphanumeric() || character == '*';
     key.trim().chars().all(is_name) && !value.trim_start().starts_with('\\')
 }
 
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_found_wherever_it_stands() {
+    fn a_name_is_found_at_any_position() {
         for disposition in [
             r#"form-data; name="data""#,
             r#"form-data; name=data"#,

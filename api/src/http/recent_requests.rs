@@ -38,7 +38,7 @@ impl Default for RecentRequests {
 }
 
 impl RecentRequests {
-    /// Counts a request that was answered `now`. At the turn of a minute, a few may be missing.
+    /// Counts a request that was served `now`. At the turn of a minute, a few may be missing.
     pub(crate) fn count(&self, now: Timestamp, is_failed: bool) {
         let minute = now.0 / MINUTE_MS;
         let slot = self.slot(minute);

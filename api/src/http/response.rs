@@ -24,11 +24,11 @@ pub(crate) fn json(body: impl Into<Body>) -> Response {
 /// Returns the name of an enum's variant in `snake_case`.
 pub(crate) fn variant_name(variant: impl std::fmt::Debug) -> String {
     let mut name = String::new();
-    for letter in format!("{variant:?}").chars() {
-        if letter.is_ascii_uppercase() && !name.is_empty() {
+    for character in format!("{variant:?}").chars() {
+        if character.is_ascii_uppercase() && !name.is_empty() {
             name.push('_');
         }
-        name.push(letter.to_ascii_lowercase());
+        name.push(character.to_ascii_lowercase());
     }
     name
 }
@@ -42,6 +42,6 @@ pub(crate) fn escape_html(text: &str) -> String {
         ('"', "&quot;"),
         ('\'', "&#39;"),
     ];
-    let escape = |text: String, (letter, entity): (char, &str)| text.replace(letter, entity);
+    let escape = |text: String, (character, entity): (char, &str)| text.replace(character, entity);
     entities.into_iter().fold(text.to_owned(), escape)
 }

@@ -38,11 +38,11 @@ pub(crate) struct RequestTrace(Arc<TracedRequest>);
 struct TracedRequest {
     began: Instant,
     origin: TraceOrigin,
-    noted: Mutex<Noted>,
+    noted: Mutex<RecordedSteps>,
 }
 
 #[derive(Debug, Default)]
-struct Noted {
+struct RecordedSteps {
     steps: TracedSteps,
     timed: Vec<TimedStep>,
     /// The trace's id, once it is needed.
@@ -96,9 +96,9 @@ impl RequestTrace {
         Self(Arc::new(TracedRequest {
             began,
             origin,
-            noted: Mutex::new(Noted {
+            noted: Mutex::new(RecordedSteps {
                 steps,
-                ..Noted::default()
+                ..RecordedSteps::default()
             }),
         }))
     }
@@ -228,7 +228,7 @@ impl RequestTrace {
         result
     }
 
-    fn noted(&self) -> MutexGuard<'_, Noted> {
+    fn noted(&self) -> MutexGuard<'_, RecordedSteps> {
         self.0.noted.lock()
     }
 }

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::http::address::{Networks, subnet};
 use crate::limits::rate_limit::LimitKey;
-use crate::limits::refusals::{CONNECTIONS, Refusals};
+use crate::limits::rejections::{CONNECTIONS, Rejections};
 
 /// A search for connections to close takes a while. So it closes several at once: one in this many, if they
 /// have no request or their client has many.
@@ -41,7 +41,7 @@ pub(crate) struct ConnectionLimit {
     /// What the operator wants, which may change. 0: as many as the system allows.
     pub(crate) wanted: Arc<AtomicUsize>,
     /// Counts the clients whose connections are closed.
-    pub(crate) refusals: Refusals,
+    pub(crate) rejections: Rejections,
 }
 
 /// All connection slots of one server.
@@ -88,7 +88,7 @@ pub(crate) struct Usage {
     begun: Instant,
     /// When its last request began or ended, in milliseconds since the server began.
     last_ms: AtomicU64,
-    was_asked: AtomicBool,
+    was_requested: AtomicBool,
     /// Requests whose response is incomplete.
     requests: AtomicU32,
     /// Those of them that the client can resume elsewhere: videos and event streams.
@@ -195,7 +195,7 @@ impl ConnectionSlots {
             // What was freed for this address may have gone to others.
             let is_awaited = || free > 0 || open.is_ending();
             if its.granted == 0 || !is_awaited() {
-                its.granted = open.make_room(&self.limit);
+                its.granted = open.make_space(&self.limit);
             }
             if free > 0 {
                 its.granted = its.granted.saturating_sub(1);
@@ -242,7 +242,7 @@ impl OpenConnections {
     ///
     /// Idle connections are closed first. If no client has many, at most one busy connection is closed. A client
     /// with many loses several at once, because all new connections wait during each search.
-    fn make_room(&mut self, limit: &ConnectionLimit) -> usize {
+    fn make_space(&mut self, limit: &ConnectionLimit) -> usize {
         let connections_max = limit.now();
         let count = |connection: &Connection| {
             // A proxy's connections count as different clients.
@@ -266,7 +266,7 @@ impl OpenConnections {
             connection.usage.close();
             let client = connection.client;
             let client = client.map_or(LimitKey::AllClients, LimitKey::Address);
-            limit.refusals.count(CONNECTIONS, client);
+            limit.rejections.count(CONNECTIONS, client);
         }
         metrics::counter!("yin_http_limited_total", "scope" => CONNECTIONS)
             .increment(closed as u64);
@@ -292,7 +292,7 @@ impl Usage {
         let usage = Self {
             begun,
             last_ms: AtomicU64::new(0),
-            was_asked: AtomicBool::new(false),
+            was_requested: AtomicBool::new(false),
             requests: AtomicU32::new(0),
             videos: AtomicU32::new(0),
             progress: AtomicU64::new(0),
@@ -322,13 +322,13 @@ impl Usage {
     }
 
     /// The head of a request has arrived.
-    pub(crate) fn asked(&self) {
-        self.was_asked.store(true, Ordering::Relaxed);
+    pub(crate) fn on_request(&self) {
+        self.was_requested.store(true, Ordering::Relaxed);
         self.note();
     }
 
-    pub(crate) fn was_asked(&self) -> bool {
-        self.was_asked.load(Ordering::Relaxed)
+    pub(crate) fn was_requested(&self) -> bool {
+        self.was_requested.load(Ordering::Relaxed)
     }
 
     /// Returns for how long there has been no request.
@@ -344,7 +344,7 @@ impl Usage {
     /// nothing in flight, its last response may still be in transit.
     pub(crate) fn can_be_cut(&self) -> bool {
         let videos = self.videos.load(Ordering::Relaxed);
-        self.requests.load(Ordering::Relaxed) == videos && (videos > 0 || !self.was_asked())
+        self.requests.load(Ordering::Relaxed) == videos && (videos > 0 || !self.was_requested())
     }
 
     /// Closes the connection immediately.
@@ -411,7 +411,7 @@ mod tests {
         let limit = ConnectionLimit {
             possible: connections_max,
             wanted: Arc::default(),
-            refusals: Refusals::default(),
+            rejections: Rejections::default(),
         };
         ConnectionSlots::new(limit, proxies)
     }
@@ -434,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_gets_half_and_then_the_places_of_its_own() {
+    fn a_client_beyond_half_of_the_slots_evicts_its_own_connections() {
         let slots = slots(64);
         let mut flood = taken(&slots, "10.0.0.1", 32);
         assert_eq!(end(&mut flood), 0);
@@ -449,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_the_most_gives_way_and_first_what_is_unused() {
+    fn the_largest_client_loses_idle_connections_first() {
         let slots = slots(8);
         let few = slots.try_take(Some(address("10.0.0.1"))).unwrap();
         let many = taken(&slots, "10.0.0.2", 3);
@@ -466,7 +466,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_node_makes_room_for_each_new_connection() {
+    fn a_full_node_makes_space_for_each_new_connection() {
         let slots = slots(4);
         let mut all: Vec<_> = (1..=4)
             .flat_map(|last| taken(&slots, &format!("10.0.0.{last}"), 1))
@@ -481,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_that_falls_closes_connections_for_new_ones_and_counts_their_client() {
+    fn a_lowered_limit_closes_connections_for_new_ones_and_counts_their_client() {
         let slots = slots(64);
         let mut flood = taken(&slots, "10.0.0.1", 32);
         slots.limit.wanted.store(8, Ordering::Relaxed);
@@ -490,8 +490,8 @@ mod tests {
             assert!(end(&mut flood) > 0);
         }
         assert_eq!(flood.len(), 7);
-        let refused = &slots.limit.refusals.most(1)[0];
-        let shown = (&*refused.limit, &*refused.client, refused.refused);
+        let rejected = &slots.limit.rejections.most(1)[0];
+        let shown = (&*rejected.limit, &*rejected.client, rejected.rejected);
         assert_eq!(shown, (CONNECTIONS, "10.0.0.1", 25));
     }
 
@@ -507,7 +507,7 @@ mod tests {
     }
 
     #[test]
-    fn one_search_makes_room_for_many_new_connections_of_a_flood() {
+    fn one_search_makes_space_for_many_new_connections_of_a_flood() {
         let slots = slots(1_280);
         let mut flood = taken(&slots, "10.0.0.1", 640);
         let in_use: Vec<_> = flood.iter().map(|slot| slot.usage.enter(false)).collect();
@@ -519,7 +519,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_place_comes_free_with_the_end_of_a_connection() {
+    async fn closing_a_connection_frees_its_slot() {
         let slots = slots(1);
         let first = slots.take(address("10.9.0.1")).await;
         let ends = async {
@@ -536,7 +536,7 @@ mod tests {
         let slot = slots.try_take(None).unwrap();
         let can_be_cut = || slot.usage.can_be_cut();
         assert!(can_be_cut(), "nothing was asked");
-        slot.usage.asked();
+        slot.usage.on_request();
         assert!(!can_be_cut(), "its response may be on its way");
         let playing = slot.usage.enter(true);
         assert!(can_be_cut());

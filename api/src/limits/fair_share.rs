@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_that_falls_takes_nothing_away() {
+    fn a_lowered_limit_revokes_nothing() {
         let pool = Pool::<u8>::new(8);
         let held: Vec<_> = (0..4).filter_map(|_| pool.slot(None)).collect();
         pool.resize(2);
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_place_that_is_given_back_is_taken_by_who_waits() {
+    async fn a_released_permit_goes_to_a_waiter() {
         let pool = Pool::new(1);
         let held = pool.slot(Some(1)).unwrap();
         let soon = Duration::from_millis(5);

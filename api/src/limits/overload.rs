@@ -22,7 +22,7 @@ pub(crate) struct OverloadDetector(Arc<AtomicU64>);
 impl OverloadDetector {
     /// Returns whether to reject a request, given the tolerated wait `wait_max`. Reads are rejected at
     /// twice the wait of writes. Zero: none is.
-    pub(crate) fn refuses(&self, is_write: bool, wait_max: Duration) -> bool {
+    pub(crate) fn rejects(&self, is_write: bool, wait_max: Duration) -> bool {
         let wait = Duration::from_micros(self.0.load(Ordering::Relaxed));
         let wait_max = if is_write { wait_max } else { 2 * wait_max };
         !wait_max.is_zero() && wait >= wait_max
@@ -85,10 +85,10 @@ mod tests {
 
     /// On a runtime with one thread.
     #[tokio::test]
-    async fn writes_are_refused_while_tasks_wait_and_then_no_more() {
+    async fn writes_are_rejected_while_tasks_wait_and_then_no_more() {
         let waits = OverloadDetector::default();
         let measuring = tokio::spawn(waits.measure());
-        assert!(!waits.refuses(true, LONG));
+        assert!(!waits.rejects(true, LONG));
         let is_busy = Arc::new(AtomicBool::new(true));
         let others = (0..4).map(|_| {
             let is_busy = Arc::clone(&is_busy);
@@ -100,21 +100,21 @@ mod tests {
             })
         });
         let others: Vec<_> = others.collect();
-        until(|| waits.refuses(true, LONG) && waits.refuses(false, LONG)).await;
-        assert!(!waits.refuses(true, Duration::ZERO));
+        until(|| waits.rejects(true, LONG) && waits.rejects(false, LONG)).await;
+        assert!(!waits.rejects(true, Duration::ZERO));
         is_busy.store(false, Ordering::Relaxed);
         for other in others {
             other.await.unwrap();
         }
-        until(|| !waits.refuses(true, LONG)).await;
+        until(|| !waits.rejects(true, LONG)).await;
         drop(waits);
         measuring.await.unwrap();
     }
 
     #[test]
-    fn writes_are_refused_before_reads() {
+    fn writes_are_rejected_before_reads() {
         let waits = OverloadDetector::default();
         waits.0.store(30_000, Ordering::Relaxed);
-        assert!(waits.refuses(true, LONG) && !waits.refuses(false, LONG));
+        assert!(waits.rejects(true, LONG) && !waits.rejects(false, LONG));
     }
 }

@@ -305,9 +305,9 @@ impl KeyedLimit {
             let (_, counts) = widened.as_ref().expect("a limit with counts has a rate");
             counts.check_key_n(&key, nodes)
         };
-        match counted.expect("a burst has room for one request") {
+        match counted.expect("a burst has space for one request") {
             Ok(state) => Ok(allowance(state.remaining_burst_capacity(), Duration::ZERO)),
-            Err(refused) => Err(allowance(0, refused.wait_time_from(MonotonicClock.now()))),
+            Err(rejected) => Err(allowance(0, rejected.wait_time_from(MonotonicClock.now()))),
         }
     }
 
@@ -418,9 +418,9 @@ mod tests {
         assert_eq!(left(register(&limiter, "10.0.0.1").unwrap()), 1);
         let last = register(&limiter, "10.0.0.1").unwrap().unwrap();
         assert!(last.is_low());
-        let refused = register(&limiter, "10.0.0.1").unwrap_err();
-        assert!(refused.wait > Duration::ZERO && refused.wait <= Duration::from_secs(1));
-        let headers = refused.headers().map(|(_, value)| value);
+        let rejected = register(&limiter, "10.0.0.1").unwrap_err();
+        assert!(rejected.wait > Duration::ZERO && rejected.wait <= Duration::from_secs(1));
+        let headers = rejected.headers().map(|(_, value)| value);
         assert_eq!(headers[0], "\"register_per_address\";q=2;w=2");
         assert_eq!(headers[1], "\"register_per_address\";r=0;t=1");
         register(&limiter, "10.0.0.2").unwrap();
@@ -457,8 +457,8 @@ mod tests {
         );
         assert!(write(&limiter, 1, 60));
         let (key, nodes) = (LimitKey::User(UserId(1)), NonZeroU32::new(60).unwrap());
-        let refused = limiter.count(LimitScope::WritePerUser, key, nodes);
-        assert!(refused.unwrap_err().wait > Duration::from_secs(30));
+        let rejected = limiter.count(LimitScope::WritePerUser, key, nodes);
+        assert!(rejected.unwrap_err().wait > Duration::from_secs(30));
     }
 
     #[test]
@@ -468,14 +468,14 @@ mod tests {
             ..RateLimits::default()
         };
         let limiter = Limiter::new(&limits, &routes());
-        let ask = |path| limiter.count_route(path, ALONE);
-        assert!(ask("/douyin/comment/list").is_ok() && ask("/douyin/comment/list").is_ok());
-        assert!(ask("/douyin/comment/list").is_err());
-        assert_eq!(ask("/douyin/feed"), Ok(None));
+        let send = |path| limiter.count_route(path, ALONE);
+        assert!(send("/douyin/comment/list").is_ok() && send("/douyin/comment/list").is_ok());
+        assert!(send("/douyin/comment/list").is_err());
+        assert_eq!(send("/douyin/feed"), Ok(None));
     }
 
     #[test]
-    fn a_changed_limit_begins_anew_and_the_others_go_on() {
+    fn a_changed_limit_begins_again_and_the_others_continue() {
         let limiter = Limiter::new(&tight(), &routes());
         for _ in 0..2 {
             register(&limiter, "1.1.1.1").unwrap();

@@ -226,18 +226,18 @@ mod tests {
         let at_work = scheduler.next(busy, LONG).await.unwrap();
         let mut again = Box::pin(scheduler.next(busy, LONG));
         let mut neighbour = Box::pin(scheduler.next(address("10.0.0.2"), LONG));
-        let mut stranger = Box::pin(scheduler.next(address("10.0.1.2"), LONG));
+        let mut outsider = Box::pin(scheduler.next(address("10.0.1.2"), LONG));
         assert!(begun(&mut again).await && begun(&mut neighbour).await);
-        assert!(begun(&mut stranger).await);
+        assert!(begun(&mut outsider).await);
         drop(at_work);
-        drop(stranger.await.unwrap());
+        drop(outsider.await.unwrap());
         drop(neighbour.await.unwrap());
         drop(again.await.unwrap());
         assert_eq!(scheduler.queue().at_work, 0);
     }
 
     #[tokio::test]
-    async fn who_had_the_most_makes_room() {
+    async fn who_had_the_most_makes_space() {
         let scheduler = FairScheduler::new(1, 1);
         let busy = address("10.0.0.1");
         let at_work = scheduler.next(busy, LONG).await.unwrap();

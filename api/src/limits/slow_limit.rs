@@ -25,12 +25,12 @@ impl<K: Hash + Eq + Clone> SlowLimit<K> {
         Self { name, counts }
     }
 
-    /// Counts a request, or fails with [`Code::TooOften`].
+    /// Counts a request, or fails with [`Code::RateLimited`].
     pub(crate) fn count(&self, key: &K) -> Result<(), ApiError> {
         self.counts.retain_recent();
         self.counts.check_key(key).map_err(|rejected| {
             let wait = rejected.wait_time_from(MonotonicClock.now());
-            ApiError::after(Code::TooOften, wait).by(self.name)
+            ApiError::after(Code::RateLimited, wait).by(self.name)
         })
     }
 }

@@ -43,11 +43,11 @@ pub struct HttpsFiles {
 
 /// Why a certificate cannot be used, and what to do about it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the HTTPS certificate cannot be used: {}: {why}", .file.display())]
+#[error("the HTTPS certificate cannot be used: {}: {reason}", .file.display())]
 pub struct UnusableCertificate {
     /// The file with the fault.
     file: PathBuf,
-    why: String,
+    reason: String,
 }
 
 /// The certificate that clients get, and its files.
@@ -56,7 +56,7 @@ pub(crate) struct UsedCertificate {
     files: PemFiles,
     used: ArcSwap<Certificate>,
     /// What is wrong with a newer certificate in the files.
-    refused: ArcSwapOption<UnusableCertificate>,
+    rejected: ArcSwapOption<UnusableCertificate>,
 }
 
 #[derive(Debug)]
@@ -108,8 +108,8 @@ impl UsedCertificate {
         let files = match (&files.certificate_file, &files.key_file) {
             (None, None) => return Ok(None),
             (None, Some(key)) => {
-                let why = "this file contains only the key: set https.certificate_file to the certificate";
-                return Err(unusable(key, why));
+                let reason = "this file contains only the key: set https.certificate_file to the certificate";
+                return Err(unusable(key, reason));
             }
             (Some(certificate), key) => PemFiles {
                 certificate: certificate.clone(),
@@ -125,7 +125,7 @@ impl UsedCertificate {
         Ok(Some(Self {
             files,
             used: ArcSwap::from_pointee(certificate),
-            refused: ArcSwapOption::const_empty(),
+            rejected: ArcSwapOption::const_empty(),
         }))
     }
 
@@ -151,12 +151,12 @@ impl UsedCertificate {
     }
 
     fn warnings_at(&self, now: Duration) -> Vec<String> {
-        let refused = self.refused.load();
-        let refused = refused.as_deref();
-        let refused =
-            refused.map(|error| format!("{error}. Until then, the previous certificate is served"));
+        let rejected = self.rejected.load();
+        let rejected = rejected.as_deref();
+        let rejected = rejected
+            .map(|error| format!("{error}. Until then, the previous certificate is served"));
         let used = self.used.load().warnings(&self.files.certificate, now);
-        refused.into_iter().chain(used).collect()
+        rejected.into_iter().chain(used).collect()
     }
 
     /// Looks at the files, and takes a new certificate if `before`, the result of the last look, is the same.
@@ -172,7 +172,7 @@ impl UsedCertificate {
         }
         match texts.and_then(|texts| self.newer(&texts, now)) {
             Ok(newer) => {
-                self.refused.store(None);
+                self.rejected.store(None);
                 if let Some(newer) = newer {
                     let days = newer.ends().saturating_sub(now).as_secs() / DAY.as_secs();
                     newer.report();
@@ -183,7 +183,7 @@ impl UsedCertificate {
                     tracing::info!(days, "serving the new HTTPS certificate");
                 }
             }
-            Err(error) => self.refuse(error),
+            Err(error) => self.reject(error),
         }
         seen
     }
@@ -201,7 +201,7 @@ impl UsedCertificate {
         if texts.digest() == used.digest {
             return Ok(None);
         }
-        let rejected = |why: String| unusable(&self.files.certificate, why);
+        let rejected = |reason: String| unusable(&self.files.certificate, reason);
         let mut newer = self.files.parse(texts)?;
         let chain = Chain::parse(&newer.key.cert).map_err(rejected)?;
         let former = Chain::parse(&used.key.cert).map_err(rejected)?;
@@ -210,25 +210,25 @@ impl UsedCertificate {
             newer.loss = loss;
             return Ok(Some(newer));
         }
-        if let Some(why) = newer.outdated(now) {
-            return Err(rejected(why));
+        if let Some(reason) = newer.outdated(now) {
+            return Err(rejected(reason));
         }
         // Clients evidently tolerate the defects of the present certificate.
         let is_new = |defect: &&Defect| used.defects.iter().all(|old| old.kind != defect.kind);
         let defect = newer.defects.iter().find(is_new);
-        match defect.map(|defect| defect.why.clone()).or(loss) {
-            Some(why) => Err(rejected(format!(
-                "{why}, or restart this node if the change is intended"
+        match defect.map(|defect| defect.reason.clone()).or(loss) {
+            Some(reason) => Err(rejected(format!(
+                "{reason}, or restart this node if the change is intended"
             ))),
             None => Ok(Some(newer)),
         }
     }
 
     /// Keeps the former certificate. Logs each reason once.
-    fn refuse(&self, error: UnusableCertificate) {
-        if self.refused.load().as_deref() != Some(&error) {
+    fn reject(&self, error: UnusableCertificate) {
+        if self.rejected.load().as_deref() != Some(&error) {
             tracing::error!(%error, "still serving the previous HTTPS certificate");
-            self.refused.store(Some(Arc::new(error)));
+            self.rejected.store(Some(Arc::new(error)));
         }
     }
 }
@@ -258,25 +258,25 @@ impl PemFiles {
     fn parse(&self, texts: &PemTexts) -> Result<Certificate, UnusableCertificate> {
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&texts.certificate).collect();
         let chain = chain.map_err(|_| {
-            let why = "it is corrupt or incomplete: copy it again";
-            unusable(&self.certificate, why)
+            let reason = "it is corrupt or incomplete: copy it again";
+            unusable(&self.certificate, reason)
         })?;
-        let parsed = Chain::parse(&chain).map_err(|why| unusable(&self.certificate, why))?;
+        let parsed = Chain::parse(&chain).map_err(|reason| unusable(&self.certificate, reason))?;
         let (validities, defects) = (parsed.validities(), parsed.defects(self.roots));
         let key = PrivateKeyDer::from_pem_slice(&texts.key).map_err(|_| {
-            let why = "it has no private key, which begins with -----BEGIN PRIVATE KEY-----. A key with a \
+            let reason = "it has no private key, which begins with -----BEGIN PRIVATE KEY-----. A key with a \
                        password cannot be used";
-            unusable(&self.key, why)
+            unusable(&self.key, reason)
         })?;
         let key = CertifiedKey::from_der(chain, key, &ring::default_provider());
         let key = key.map_err(|error| match error {
             rustls::Error::InconsistentKeys(_) => {
                 let certificate = self.certificate.display();
-                let why = format!(
+                let reason = format!(
                     "this key does not belong to the first certificate in {certificate}: put the server's certificate first, \
                      and set https.key_file to its key"
                 );
-                unusable(&self.key, why)
+                unusable(&self.key, reason)
             }
             error => unusable(&self.key, error.to_string()),
         })?;
@@ -330,18 +330,18 @@ impl Certificate {
     /// Returns what to do if clients reject this certificate from `file`, or soon will.
     fn warnings(&self, file: &Path, now: Duration) -> Vec<String> {
         let file = file.display();
-        let defects = self.defects.iter().map(|it| it.why.clone());
+        let defects = self.defects.iter().map(|it| it.reason.clone());
         let loss = self
             .loss
             .iter()
-            .map(|why| format!("{why}, or restart this node if the change is intended"));
+            .map(|reason| format!("{reason}, or restart this node if the change is intended"));
         let mut warnings: Vec<_> = defects
             .chain(loss)
-            .map(|why| format!("clients may reject the HTTPS certificate in {file}: {why}"))
+            .map(|reason| format!("clients may reject the HTTPS certificate in {file}: {reason}"))
             .collect();
-        if let Some(why) = self.outdated(now) {
+        if let Some(reason) = self.outdated(now) {
             warnings.push(format!(
-                "clients reject the HTTPS certificate in {file}: {why}"
+                "clients reject the HTTPS certificate in {file}: {reason}"
             ));
             return warnings;
         }
@@ -366,7 +366,7 @@ impl Validity {
         self.ends.saturating_sub(self.begins)
     }
 
-    /// The alert `YinHttpsCertificateEnds` has the same rule.
+    /// The alert `YinHttpsCertificateExpiring` has the same rule.
     fn ends_soon(&self, now: Duration) -> bool {
         self.ends.saturating_sub(now) < WARN_BEFORE.min(self.lifetime() / 4)
     }
@@ -377,10 +377,10 @@ impl Validity {
     }
 }
 
-fn unusable(file: &Path, why: impl Into<String>) -> UnusableCertificate {
+fn unusable(file: &Path, reason: impl Into<String>) -> UnusableCertificate {
     UnusableCertificate {
         file: file.to_owned(),
-        why: why.into(),
+        reason: reason.into(),
     }
 }
 
@@ -429,7 +429,7 @@ mod tests {
         }
 
         /// Returns why the node does not start with these files.
-        fn refusal(&self) -> String {
+        fn rejection(&self) -> String {
             let opened = UsedCertificate::open(&self.settings);
             opened.unwrap_err().to_string()
         }
@@ -491,19 +491,23 @@ mod tests {
     }
 
     #[test]
-    fn a_node_with_a_wrong_pair_does_not_start_and_says_what_to_do() {
+    fn a_node_with_a_wrong_pair_does_not_start_and_reports_what_to_do() {
         let files = Files::new();
-        assert!(files.refusal().contains("tls.crt"), "{}", files.refusal());
+        assert!(
+            files.rejection().contains("tls.crt"),
+            "{}",
+            files.rejection()
+        );
         let ((certificate, _), (_, key)) = (pair(2100), pair(2100));
         files.write(&certificate, &key);
-        let refusal = files.refusal();
-        assert!(refusal.contains("https.key_file"), "{refusal}");
+        let rejection = files.rejection();
+        assert!(rejection.contains("https.key_file"), "{rejection}");
         let only_key = HttpsFiles {
             certificate_file: None,
             ..files.settings.clone()
         };
-        let refusal = UsedCertificate::open(&only_key).unwrap_err().to_string();
-        assert!(refusal.contains("https.certificate_file"), "{refusal}");
+        let rejection = UsedCertificate::open(&only_key).unwrap_err().to_string();
+        assert!(rejection.contains("https.certificate_file"), "{rejection}");
         let none = UsedCertificate::open(&HttpsFiles::default());
         assert!(none.unwrap().is_none());
     }

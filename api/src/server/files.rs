@@ -80,8 +80,8 @@ pub(crate) async fn media(
     // catches up before it responds with 404: its view may lack a new file, or name one that has since been
     // replaced and deleted from the bucket.
     for consistency in [Consistency::Bounded(stale_max), Consistency::Session(None)] {
-        let within = app.options().read_timeout();
-        let located = find(&app.parts.replica.read(consistency, within).await?.view)?;
+        let timeout = app.options().read_timeout();
+        let located = find(&app.parts.replica.read(consistency, timeout).await?.view)?;
         match located {
             Some(Located::Current(blob)) => {
                 let video = (kind != "avatar").then_some(VideoId(id));
@@ -161,7 +161,7 @@ pub(crate) async fn picture(
     Ok(send(&method, &headers, &picture))
 }
 
-/// A request's place until its answer begins. Sending a body needs none.
+/// A request's place until its response begins. Sending a body needs none.
 pub(crate) struct RequestPermit {
     _slot: RequestSlot,
     viewer: Viewer,

@@ -14,8 +14,8 @@ pub(crate) async fn healthz() -> Response {
 }
 
 /// `GET /readyz`: may clients be sent here?
-pub(crate) async fn readyz(State(app): State<App>, asked: Query<ReadyFor>) -> Response {
-    ready_or_not(app.health.check_for(*asked).await.ready)
+pub(crate) async fn readyz(State(app): State<App>, requested: Query<ReadyFor>) -> Response {
+    ready_or_not(app.health.check_for(*requested).await.ready)
 }
 
 /// Reports only readiness: load, failures and the leader's id would help attackers.

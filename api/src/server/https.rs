@@ -71,13 +71,13 @@ impl Https {
     /// Reads the certificate. Returns `None` if the settings name none.
     ///
     /// # Errors
-    /// When a file cannot be read, or the key does not belong to the certificate. The text says what to do.
+    /// When a file cannot be read, or the key does not belong to the certificate. The text reports what to do.
     pub fn open(files: &HttpsFiles) -> Result<Option<Self>, UnusableCertificate> {
         let certificate = UsedCertificate::open(files)?.map(Arc::new);
         Ok(certificate.map(|it| Self::new(it.clone(), Source::Files(it))))
     }
 
-    /// Serves whatever is installed in `certificate`, and answers ACME challenges.
+    /// Serves whatever is installed in `certificate`, and responses ACME challenges.
     #[must_use]
     pub fn automatic(certificate: Arc<AcmeCertificate>) -> Self {
         Self::new(certificate.clone(), Source::Acme(certificate))
@@ -105,7 +105,7 @@ impl Https {
         }
     }
 
-    /// Returns the router for a second, plain port, which only answers challenges and redirects.
+    /// Returns the router for a second, plain port, which only responses challenges and redirects.
     ///
     /// Redirects lead to `public_url` if it uses HTTPS, and otherwise to the requested host. A port in the
     /// request is replaced by `port`; a request to port 80 leads to port 443.
@@ -165,7 +165,7 @@ impl Https {
     }
 }
 
-/// Answers ACME challenges, and redirects other plain requests to `https://`, except health checks and those of
+/// Responses ACME challenges, and redirects other plain requests to `https://`, except health checks and those of
 /// trusted proxies.
 async fn send_on(State(plain): State<PlainRequests>, request: Request, next: Next) -> Response {
     let token = request.uri().path().strip_prefix(CHALLENGES);
@@ -184,7 +184,7 @@ async fn send_on(State(plain): State<PlainRequests>, request: Request, next: Nex
         is_secure: true,
         ..origin
     };
-    let answer = match plain.target(BaseUrl::of_request(request.uri(), headers, &secure)) {
+    let response = match plain.target(BaseUrl::of_request(request.uri(), headers, &secure)) {
         _ if plain.acme.as_ref().is_some_and(|it| it.is_missing()) => {
             let again = [(REFRESH, "5"), (RETRY_AFTER, "5")];
             (StatusCode::SERVICE_UNAVAILABLE, again, NO_CERTIFICATE).into_response()
@@ -196,13 +196,13 @@ async fn send_on(State(plain): State<PlainRequests>, request: Request, next: Nex
             (StatusCode::TEMPORARY_REDIRECT, [(LOCATION, url)]).into_response()
         }
         None => {
-            let why = "this server requires HTTPS: begin the URL with https://\n";
-            (StatusCode::BAD_REQUEST, why).into_response()
+            let reason = "this server requires HTTPS: begin the URL with https://\n";
+            (StatusCode::BAD_REQUEST, reason).into_response()
         }
     };
     let (head, body) = request.into_parts();
     plain.drain.leave(&head.headers, body);
-    answer
+    response
 }
 
 impl PlainRequests {
@@ -232,8 +232,8 @@ mod tests {
     use super::*;
     use crate::limits::connections::Usage;
 
-    /// Asks from `peer` without TLS. Returns the status and where the answer leads.
-    async fn ask(peer: &str, url: &str, host: Option<&str>) -> (u16, String) {
+    /// Asks from `peer` without TLS. Returns the status and where the response leads.
+    async fn send_request(peer: &str, url: &str, host: Option<&str>) -> (u16, String) {
         let plain = PlainRequests {
             proxies: Networks::parse(&["10.0.0.0/8".to_owned()]).unwrap(),
             ..PlainRequests::default()
@@ -254,10 +254,10 @@ mod tests {
             usage: Arc::new(Usage::new(Instant::now())),
             is_secure: false,
         });
-        let answer = router.oneshot(request).await.unwrap();
-        let location = answer.headers().get(LOCATION);
+        let response = router.oneshot(request).await.unwrap();
+        let location = response.headers().get(LOCATION);
         let location = location.map_or("", |url| url.to_str().unwrap());
-        (answer.status().as_u16(), location.to_owned())
+        (response.status().as_u16(), location.to_owned())
     }
 
     #[tokio::test]
@@ -265,15 +265,18 @@ mod tests {
         let host = Some("yin.example:8080");
         let url = "/douyin/feed/?latest_time=1";
         let there = "https://yin.example:8080/douyin/feed/?latest_time=1";
-        assert_eq!(ask("192.0.2.1", url, host).await, (307, there.to_owned()));
+        assert_eq!(
+            send_request("192.0.2.1", url, host).await,
+            (307, there.to_owned())
+        );
         for (peer, url, host, status) in [
             ("10.1.2.3", url, host, 200),
             ("192.0.2.1", "/readyz?for=reads", host, 200),
             ("192.0.2.1", "/healthz", None, 200),
             ("192.0.2.1", "/", None, 400),
         ] {
-            let answer = ask(peer, url, host).await;
-            assert_eq!(answer, (status, String::new()), "{peer} {url}");
+            let response = send_request(peer, url, host).await;
+            assert_eq!(response, (status, String::new()), "{peer} {url}");
         }
     }
 }

@@ -27,7 +27,7 @@ use crate::http::error::{ApiError, Code};
 use crate::http::route::{Route, Tag, method_label};
 use crate::http::trace::{RequestTrace, TracedSteps, WriteStatus};
 use crate::limits::rate_limit::{Allowance, LimitKey};
-use crate::seam;
+use crate::runtime;
 use crate::server::streamed::{StreamedBody, StreamedRequest};
 use crate::server::{cors, nearest, routes};
 use crate::service::app::App;
@@ -288,7 +288,7 @@ impl RequestInfo {
             (app.parts.on_feed)(self.origin.address);
         }
         if let Some(limit) = error.and_then(|error| error.limit) {
-            self.count_refusal(app, limit, code, steps.user);
+            self.count_rejection(app, limit, code, steps.user);
         }
         let is_notable = code != 0 || status >= 400 || elapsed >= SLOW;
         let is_logged = is_notable && app.failures.is_first(route, code);
@@ -322,10 +322,10 @@ impl RequestInfo {
     }
 
     /// Counts a request that a limit rejected, and logs the first. Later ones are summarized once a minute.
-    fn count_refusal(&self, app: &App, limit: &'static str, code: u16, user: Option<UserId>) {
+    fn count_rejection(&self, app: &App, limit: &'static str, code: u16, user: Option<UserId>) {
         let address = LimitKey::Address(subnet(self.origin.address));
         let client = user.map_or(address, LimitKey::User);
-        app.refusals.count(limit, client);
+        app.rejections.count(limit, client);
         metrics::counter!("yin_http_limited_total", "scope" => limit).increment(1);
         if app.failures.is_first(limit, code) {
             tracing::info!(
@@ -360,7 +360,7 @@ fn request_id(app: &App, headers: &HeaderMap) -> HeaderValue {
                 .all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(byte))
     });
     own.cloned().unwrap_or_else(|| {
-        let own: [u8; 8] = seam::id(&*app.parts.random);
+        let own: [u8; 8] = runtime::id(&*app.parts.random);
         let digit = |half: u8| b"0123456789abcdef"[usize::from(half)];
         let digits = own.map(|byte| [digit(byte >> 4), digit(byte & 0xf)]);
         HeaderValue::from_bytes(digits.as_flattened()).expect("hexadecimal digits are a header")
@@ -369,13 +369,13 @@ fn request_id(app: &App, headers: &HeaderMap) -> HeaderValue {
 
 /// Returns the response for a handler that panicked, without revealing the cause.
 fn panic_response(panic: &(dyn Any + Send)) -> Response {
-    let why = panic
+    let reason = panic
         .downcast_ref::<String>()
         .map(String::as_str)
         .or_else(|| panic.downcast_ref::<&str>().copied())
         .unwrap_or("no message");
     metrics::counter!("yin_http_panics_total").increment(1);
-    tracing::error!(why, "a handler panicked");
+    tracing::error!(reason, "a handler panicked");
     ApiError::from(Code::Internal).into_response()
 }
 

@@ -22,7 +22,7 @@ use crate::options::READY_LAG_ENTRIES_MAX;
 use crate::service::app::App;
 use crate::service::call::Call;
 
-/// How many nodes are named, unless the client asks for another number.
+/// How many nodes are named, unless the client requests another number.
 const LIMIT: u64 = 3;
 /// Round trips that differ by less are the same, so a client need not move for them.
 const SAME: Duration = Duration::from_millis(2);
@@ -54,8 +54,8 @@ pub(crate) async fn nearest(State(app): State<App>, request: Request) -> Handler
     call.take_slot()?;
     let limit = match Params::of_query(head.uri.query()).number("limit")? {
         Some(0) => {
-            let why = "limit must be at least 1";
-            return Err(ApiError::new(Code::NumberInvalid, why));
+            let reason = "limit must be at least 1";
+            return Err(ApiError::new(Code::NumberInvalid, reason));
         }
         limit => usize::try_from(limit.unwrap_or(LIMIT)).unwrap_or(usize::MAX),
     };

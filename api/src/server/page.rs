@@ -33,7 +33,7 @@ const CHARSET: &str = r#"<meta charset="utf-8">"#;
 
 /// A URL with [`Page::version`] never gets another content.
 const FOR_EVER: HeaderValue = HeaderValue::from_static("public, max-age=31536000, immutable");
-const ALWAYS_ASK: HeaderValue = HeaderValue::from_static("no-cache");
+const ALWAYS_REVALIDATE: HeaderValue = HeaderValue::from_static("no-cache");
 const NOSNIFF: HeaderValue = HeaderValue::from_static("nosniff");
 
 /// The page as it was last loaded.
@@ -108,7 +108,7 @@ pub(crate) fn render(app: &App, head: &Parts, root: Option<&str>, tags: &str) ->
         tracing::error!(%error, "a node's URL is not a valid header value");
         ApiError::from(Code::Internal)
     })?;
-    let mut response = sent("index.html", html, ALWAYS_ASK);
+    let mut response = sent("index.html", html, ALWAYS_REVALIDATE);
     let headers = response.headers_mut();
     headers.insert(CONTENT_SECURITY_POLICY, policy);
     headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
@@ -127,7 +127,7 @@ pub(crate) async fn file(path: Result<Path<(String, String)>, PathRejection>) ->
     {
         FOR_EVER
     } else {
-        ALWAYS_ASK
+        ALWAYS_REVALIDATE
     };
     Ok(sent(&name, bytes, keep))
 }

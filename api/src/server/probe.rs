@@ -42,8 +42,8 @@ pub(crate) async fn report(State(app): State<App>, request: Request) -> HandlerR
     let call = Call::of_head(&app, &head)?;
     call.limit_address(LimitScope::WritePerAddress)?;
     let Some(client) = origin.client else {
-        let why = "the proxy in front of this node does not forward the client's address, so the report cannot be stored: tell the operator";
-        return Err(ApiError::new(Code::Administration, why));
+        let reason = "the proxy in front of this node does not forward the client's address, so the report cannot be stored: tell the operator";
+        return Err(ApiError::new(Code::Administration, reason));
     };
     let times = times(&body, &app.parts.edge.nodes())?;
     app.parts.edge.report(client, &times);
@@ -53,7 +53,7 @@ pub(crate) async fn report(State(app): State<App>, request: Request) -> HandlerR
 /// Reads `{"2": 12.5, "https://tokyo.yin.example": 80}`: round trips in milliseconds, by a node's id or
 /// address.
 fn times(body: &[u8], nodes: &NodeMap) -> Result<BTreeMap<NodeId, Duration>, ApiError> {
-    let malformed = |why: String| ApiError::new(Code::BodyMalformed, why);
+    let malformed = |reason: String| ApiError::new(Code::BodyMalformed, reason);
     let named: BTreeMap<String, f64> = serde_json::from_slice(body).map_err(|error| {
         malformed(format!(
             "the body must be JSON with a time in ms for each node, such as {{\"2\": 12.5}}: {error}"
@@ -108,10 +108,10 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_report_is_refused_with_its_reason() {
+    fn a_wrong_report_is_rejected_with_its_reason() {
         let many: Vec<String> = (0..65).map(|node| format!("\"{node}\":1")).collect();
         let many = format!("{{{}}}", many.join(","));
-        for (body, says) in [
+        for (body, message) in [
             ("", "must be JSON"),
             ("[1]", "must be JSON"),
             (r#"{"1": "near"}"#, "must be JSON"),
@@ -120,8 +120,8 @@ mod tests {
             (r#"{"3": 1}"#, "there is no node 3"),
             (many.as_str(), "65 nodes are too many"),
         ] {
-            let why = read(body).unwrap_err();
-            assert!(why.contains(says), "{body}: {why}");
+            let reason = read(body).unwrap_err();
+            assert!(reason.contains(message), "{body}: {reason}");
         }
     }
 }

@@ -28,14 +28,14 @@ use crate::http::body::GuardedBody;
 use crate::http::log_throttle::is_new_cause;
 use crate::http::sendfile::{FileSlot, PlainSocket};
 use crate::limits::connections::{ConnectionLimit, ConnectionSlot, ConnectionSlots, Usage};
-use crate::limits::refusals::Refusals;
+use crate::limits::rejections::Rejections;
 use crate::options::{InvalidSetting, Options};
 use crate::server::https::{Https, Opened};
 use crate::server::tuner::Tuner;
 
 /// How long a new connection may take until the head of its first request has arrived. Trusted proxies may
 /// open connections in advance.
-const FIRST_REQUEST_WITHIN: Duration = Duration::from_secs(15);
+const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Videos that are still being sent this long after the stop are cut off. Players fetch the rest from another
 /// node.
 const VIDEO_GRACE: Duration = Duration::from_secs(3);
@@ -92,7 +92,7 @@ impl Bounds {
             connections: ConnectionLimit {
                 possible: connections_max,
                 wanted: Arc::new(options.connections_max.into()),
-                refusals: Refusals::default(),
+                rejections: Rejections::default(),
             },
             grace,
             idle_max: Duration::from_millis(options.idle_timeout_ms),
@@ -112,7 +112,7 @@ impl Bounds {
     #[must_use]
     pub fn tuned_by(mut self, tuner: &Tuner) -> Self {
         self.connections.wanted = Arc::clone(&tuner.0.connections_max);
-        self.connections.refusals = tuner.refusals();
+        self.connections.rejections = tuner.rejections();
         self
     }
 }
@@ -155,7 +155,7 @@ pub async fn serve(
             before_first: if accepted.slot.is_of_proxy() {
                 bounds.idle_max
             } else {
-                FIRST_REQUEST_WITHIN.min(bounds.idle_max)
+                FIRST_REQUEST_TIMEOUT.min(bounds.idle_max)
             },
             between: bounds.idle_max,
         };
@@ -228,14 +228,14 @@ async fn serve_connection(
                 let stream = PlainSocket::new(stream, slot.clone());
                 let file_slot = Some(slot);
                 let peer = ConnectionInfo { file_slot, ..peer };
-                answer(server, stream, router, peer, idle_max, stop).await
+                respond(server, stream, router, peer, idle_max, stop).await
             }
             Some(Opened::Secure(stream)) => {
                 let peer = ConnectionInfo {
                     is_secure: true,
                     ..peer
                 };
-                answer(server, stream, router, peer, idle_max, stop).await
+                respond(server, stream, router, peer, idle_max, stop).await
             }
         }
     };
@@ -247,7 +247,7 @@ async fn serve_connection(
 }
 
 /// Does the handshake, if the connection has one. Returns `None` if the server stops before its end: the client
-/// has not asked yet, and can ask another node.
+/// has not asked yet, and can query another node.
 async fn open(
     stream: TcpStream,
     https: Option<&Https>,
@@ -265,7 +265,7 @@ async fn open(
 
 /// Serves the requests of a connection. When the server stops, or the connection is idle for too long, it takes
 /// no more of them, and finishes those in flight.
-async fn answer(
+async fn respond(
     server: &auto::Builder<TokioExecutor>,
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     router: Router,
@@ -307,7 +307,7 @@ async fn answer(
 /// Returns when a new connection has sent no request in time.
 async fn stays_silent(usage: &Usage, silence_max: Duration) {
     time::sleep(silence_max).await;
-    if usage.was_asked() {
+    if usage.was_requested() {
         std::future::pending::<()>().await;
     }
 }
@@ -398,7 +398,7 @@ where
     B: HttpBody<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
 {
     service_fn(move |request: Request<B>| {
-        peer.usage.asked();
+        peer.usage.on_request();
         let mut request = request.map(Body::new);
         let mut peer = peer.clone();
         // HTTP/2 reads its frames, so it must not get a mapped file.

@@ -64,22 +64,22 @@ mod tests {
     #[tokio::test]
     async fn a_starting_node_lives_and_serves_nothing() {
         let router = starting();
-        let ask = async |path: &str| {
+        let send = async |path: &str| {
             let request = Request::get(path).body(Body::empty()).unwrap();
             let response = router.clone().oneshot(request).await.unwrap();
             let (head, body) = response.into_parts();
             let body = body.collect().await.unwrap().to_bytes();
             (head, String::from_utf8(body.to_vec()).unwrap())
         };
-        assert_eq!(ask("/healthz").await.0.status, 200);
-        let (head, body) = ask("/readyz").await;
+        assert_eq!(send("/healthz").await.0.status, 200);
+        let (head, body) = send("/readyz").await;
         assert_eq!((head.status.as_u16(), &*body), (503, r#"{"ready":false}"#));
-        let (head, body) = ask("/v1/videos/1").await;
+        let (head, body) = send("/v1/videos/1").await;
         assert!(
             head.status == 503 && body.contains(r#""name":"unavailable""#),
             "{body}"
         );
-        let (head, body) = ask("/douyin/feed/").await;
+        let (head, body) = send("/douyin/feed/").await;
         assert_eq!(head.status, 503);
         assert!(body.contains("\"status_code\":5001"), "{body}");
         assert!(

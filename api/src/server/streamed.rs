@@ -91,7 +91,7 @@ impl Drop for StreamedBody {
         app.meters.of(route, method, counted).requests.increment(1);
         app.recent_requests
             .count(app.parts.clock.now(), failure.is_some());
-        let Some(why) = failure else {
+        let Some(reason) = failure else {
             return;
         };
         let code = if is_media {
@@ -106,7 +106,7 @@ impl Drop for StreamedBody {
             || tracing::enabled!(target: "access", tracing::Level::DEBUG)
         {
             let request_id = id.to_str().unwrap_or_default();
-            tracing::info!(target: "access", method, route, status, code, request_id, why, "a response was interrupted");
+            tracing::info!(target: "access", method, route, status, code, request_id, reason, "a response was interrupted");
         }
     }
 }

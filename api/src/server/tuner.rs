@@ -1,6 +1,6 @@
 //! Validates options, and gives the node access to a running API.
 use crate::http::recent_requests::RecentRequests;
-use crate::limits::refusals::Refusals;
+use crate::limits::rejections::Rejections;
 use crate::options::{InvalidSetting, Options};
 use crate::server::routes;
 use crate::service::app::App;
@@ -44,8 +44,8 @@ impl Tuner {
 
     /// Returns the counts of requests that limits rejected.
     #[must_use]
-    pub fn refusals(&self) -> Refusals {
-        self.0.refusals.clone()
+    pub fn rejections(&self) -> Rejections {
+        self.0.rejections.clone()
     }
 
     /// Returns the counts of all requests.

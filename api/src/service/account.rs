@@ -14,7 +14,7 @@ use model::user;
 use raft::interface::{Consistency, Written};
 
 use crate::http::error::{ApiError, Code};
-use crate::mail::{Letter, Mailer};
+use crate::mail::{MailKind, Mailer};
 use crate::service::app::App;
 use crate::service::call::Call;
 use crate::service::codes;
@@ -108,7 +108,7 @@ pub(crate) async fn set_email(
     let written = set(verified_hash, Some((text.to_owned(), codes::hash(&code)))).await?;
     let name = name_of(&call.read_locally().await?.view, caller.user)?;
     if !mailer
-        .send(Letter::VerifyEmail, address, &name, &code)
+        .send(MailKind::VerifyEmail, address, &name, &code)
         .await
     {
         return Err(Code::MailFailed.into());
@@ -160,8 +160,11 @@ pub(crate) async fn reset_password(
 }
 
 async fn mail_reset_code(app: &App, mailer: &Mailer, name: &str) -> Result<(), ApiError> {
-    let (replica, within) = (&app.parts.replica, app.options().write_timeout());
-    let view = replica.read(Consistency::Session(None), within).await?.view;
+    let (replica, timeout) = (&app.parts.replica, app.options().write_timeout());
+    let view = replica
+        .read(Consistency::Session(None), timeout)
+        .await?
+        .view;
     let Some(user) = id_of(&view, name)? else {
         return Ok(());
     };
@@ -176,11 +179,11 @@ async fn mail_reset_code(app: &App, mailer: &Mailer, name: &str) -> Result<(), A
         code: codes::hash(&code),
         mailed_to,
     };
-    if let Reply::Rejected(rejection) = replica.propose(issue.into(), within).await? {
+    if let Reply::Rejected(rejection) = replica.propose(issue.into(), timeout).await? {
         tracing::debug!(user = user.0, %rejection, "no password reset mail is sent");
     } else {
         mailer
-            .send(Letter::ResetPassword, address, &name, &code)
+            .send(MailKind::ResetPassword, address, &name, &code)
             .await;
     }
     Ok(())
@@ -213,7 +216,7 @@ pub(crate) async fn confirm_password(
         .hasher
         .verify(address, password.value, Some(&stored), &*app.parts.random);
     let is_right = call.trace.time("password", check).await?.is_right;
-    attempt.judge(&name, is_right);
+    attempt.evaluate(&name, is_right);
     is_right.then_some(stored).ok_or_else(wrong)
 }
 

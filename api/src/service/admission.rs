@@ -3,7 +3,7 @@ use crate::http::address::subnet;
 use crate::http::error::{ApiError, Code};
 use crate::http::route::{Route, RouteClass, Tag};
 use crate::limits::rate_limit::{Allowance, LimitKey, LimitScope};
-use crate::limits::refusals::OVERLOAD;
+use crate::limits::rejections::OVERLOAD;
 use crate::service::call::Call;
 use crate::service::session::Caller;
 
@@ -12,13 +12,13 @@ impl Call {
     ///
     /// # Errors
     /// [`Code::Overloaded`] when requests wait too long for this node, or it gets more than it should.
-    /// [`Code::TooOften`] when this client's address has to wait.
+    /// [`Code::RateLimited`] when this client's address has to wait.
     pub(super) fn admit(&self) -> Result<(), ApiError> {
         let Some(route) = self.trace.steps().route else {
             return Ok(());
         };
         let wait_max = self.app.options().overload_wait();
-        if self.app.waits.refuses(route.is_write(), wait_max) {
+        if self.app.waits.rejects(route.is_write(), wait_max) {
             return Err(ApiError::from(Code::Overloaded).by(OVERLOAD));
         }
         // The client's own limit comes first, so that its rejected requests consume no shared limit.
@@ -28,13 +28,13 @@ impl Call {
         self.limit(LimitScope::Requests, LimitKey::AllClients)?;
         let nodes = self.app.parts.edge.living();
         let counted = self.app.options().limiter.count_route(route.path, nodes);
-        self.judge(counted, Code::Overloaded)
+        self.evaluate(counted, Code::Overloaded)
     }
 
     /// Counts this request for the client's address.
     ///
     /// # Errors
-    /// [`Code::TooOften`] when the client has to wait.
+    /// [`Code::RateLimited`] when the client has to wait.
     pub(crate) fn limit_address(&self, scope: LimitScope) -> Result<(), ApiError> {
         self.limit(scope, LimitKey::Address(subnet(self.origin.address)))
     }
@@ -42,7 +42,7 @@ impl Call {
     /// Counts this request for its user.
     ///
     /// # Errors
-    /// [`Code::TooOften`] when the user has to wait.
+    /// [`Code::RateLimited`] when the user has to wait.
     pub(crate) fn limit_user(&self, scope: LimitScope, caller: Caller) -> Result<(), ApiError> {
         self.limit(scope, LimitKey::User(caller.user))
     }
@@ -52,12 +52,12 @@ impl Call {
         let counted = self.app.options().limiter.count(scope, key, nodes);
         let code = match key {
             LimitKey::AllClients => Code::Overloaded,
-            LimitKey::Address(_) | LimitKey::User(_) => Code::TooOften,
+            LimitKey::Address(_) | LimitKey::User(_) => Code::RateLimited,
         };
-        self.judge(counted, code)
+        self.evaluate(counted, code)
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         counted: Result<Option<Allowance>, Allowance>,
         code: Code,
@@ -69,9 +69,9 @@ impl Call {
                 }
                 Ok(())
             }
-            Err(refused) => {
-                self.trace.set_allowance(refused);
-                Err(ApiError::after(code, refused.wait).by(refused.limit))
+            Err(rejected) => {
+                self.trace.set_allowance(rejected);
+                Err(ApiError::after(code, rejected.wait).by(rejected.limit))
             }
         }
     }

@@ -31,11 +31,11 @@ use crate::http::recent_requests::RecentRequests;
 use crate::http::route::{Route, RouteClass};
 use crate::limits::fair_share::{Pool, Share};
 use crate::limits::overload::OverloadDetector;
-use crate::limits::refusals::{REQUESTS_MAX, Refusals};
+use crate::limits::rejections::{REQUESTS_MAX, Rejections};
 use crate::limits::scheduler::{FairScheduler, parallel};
 use crate::mail::Mailer;
 use crate::options::{InvalidSetting, Options, WordAction, WordOptions};
-use crate::seam::{BlockingExecutor, Random};
+use crate::runtime::{BlockingExecutor, Random};
 use crate::service::feed::NewestVideos;
 use crate::service::health::Health;
 use crate::service::indexes::Followed;
@@ -137,7 +137,7 @@ pub(crate) struct AppState {
     pub(crate) routes: &'static [Route],
     pub(crate) parsed: ParsedOptions,
     pub(crate) parts: NodeParts,
-    /// The id of this node, for every answer.
+    /// The id of this node, for every response.
     pub(crate) node_header: HeaderValue,
     pub(crate) hasher: Hasher,
     /// `connections_max` of the present options.
@@ -149,7 +149,7 @@ pub(crate) struct AppState {
     kinds: Pool<RouteClass>,
     /// How long requests wait for a thread.
     pub(crate) waits: OverloadDetector,
-    pub(crate) refusals: Refusals,
+    pub(crate) rejections: Rejections,
     pub(crate) recent_requests: RecentRequests,
     /// Long lists that are being sent.
     pub(crate) list_slots: Pool<IpAddr>,
@@ -210,7 +210,7 @@ impl App {
             slots: Pool::new(options.requests_max as u64),
             kinds: Pool::new(options.requests_max as u64),
             waits: OverloadDetector::default(),
-            refusals: Refusals::default(),
+            rejections: Rejections::default(),
             recent_requests: RecentRequests::default(),
             list_slots: Pool::new(options.lists_max as u64),
             // `list_slots` bounds the queue.
@@ -263,7 +263,7 @@ impl App {
     /// it. `action` chooses the setting for this kind of text.
     ///
     /// # Errors
-    /// [`Code::WordRefused`] with the word. [`Code::Unavailable`] just after a start, until the node has read the
+    /// [`Code::WordRejected`] with the word. [`Code::Unavailable`] just after a start, until the node has read the
     /// cluster's list.
     pub(crate) fn filtered(
         &self,
@@ -278,10 +278,10 @@ impl App {
         match action(&live.words) {
             WordAction::Pass => Ok(text),
             WordAction::Mask => Ok(live.word_filter.masked(&text).unwrap_or(text)),
-            WordAction::Refuse => match live.word_filter.find(&text) {
+            WordAction::Reject => match live.word_filter.find(&text) {
                 None => Ok(text),
                 Some(word) => Err(ApiError::invalid(
-                    Code::WordRefused,
+                    Code::WordRejected,
                     name,
                     format!("{name} contains a word that is not allowed: {word}"),
                 )),

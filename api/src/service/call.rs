@@ -21,7 +21,7 @@ use crate::http::route::RouteClass;
 use crate::http::trace::{RequestTrace, WriteStatus};
 use crate::limits::fair_share::Share;
 use crate::limits::rate_limit::LimitScope;
-use crate::seam;
+use crate::runtime;
 use crate::service::app::{App, RequestSlot};
 use crate::service::idempotency::idempotency_key;
 use crate::service::session::{
@@ -116,7 +116,7 @@ impl Call {
         Ok(())
     }
 
-    /// Returns a view as fresh as the client asks for. Without a valid token, the reader is
+    /// Returns a view as fresh as the client requests. Without a valid token, the reader is
     /// anonymous.
     pub(crate) async fn read(&self) -> Result<Reader, ApiError> {
         let reader = match &self.credential {
@@ -265,13 +265,13 @@ impl Call {
         let operation = self.with_key(actor, sent, operation).await?;
         let parts = &self.app.parts;
         let proposal = Proposal {
-            request: RequestId(seam::id(&*parts.random)),
+            request: RequestId(runtime::id(&*parts.random)),
             issued: None,
             actor,
             operation,
         };
         self.trace.set_write(WriteStatus::Unknown);
-        let within = self.app.options().write_timeout();
+        let timeout = self.app.options().write_timeout();
         let (started, began) = (Instant::now(), parts.clock.since_boot());
         let route = self.trace.steps().route;
         let replica = if route.is_some_and(|route| route.class == RouteClass::Upload) {
@@ -281,7 +281,7 @@ impl Call {
         } else {
             parts.replica.clone()
         };
-        let result = replica.write(proposal, within).await;
+        let result = replica.write(proposal, timeout).await;
         self.trace_write(started, result.as_ref().ok());
         match result {
             Ok(written) => {
@@ -311,7 +311,7 @@ impl Call {
         self.trace.add(TimedStep {
             entry: written.map(|written| WrittenEntry {
                 index: written.position.index,
-                answered_after: written.answered_after,
+                responded_after: written.responded_after,
             }),
             ..self.trace.step_since("write", began, written.is_none())
         });
@@ -447,16 +447,16 @@ impl Call {
     }
 
     async fn reader(&self, consistency: Consistency) -> Result<Reader, ApiError> {
-        let within = self.app.options().read_timeout();
+        let timeout = self.app.options().read_timeout();
         let replica = &self.app.parts.replica;
         // A local read never waits.
         let began = (consistency != Consistency::Local).then(Instant::now);
         if let (Consistency::Bounded(_), Some(_)) = (consistency, self.sent) {
             // Later views of this node are no older, so they have the client's position, too.
             let session = Consistency::Session(self.sent);
-            replica.read(session, within).await?;
+            replica.read(session, timeout).await?;
         }
-        let reading = replica.read(consistency, within).await;
+        let reading = replica.read(consistency, timeout).await;
         if let Some(began) = began {
             self.trace.read(began, reading.is_err());
         }

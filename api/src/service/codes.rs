@@ -5,8 +5,8 @@
 use model::account::CodeHash;
 use sha2::{Digest, Sha256};
 
-use crate::mail::{self, Letter};
-use crate::seam::{self, Random};
+use crate::mail::{self, MailKind};
+use crate::runtime::{self, Random};
 
 const ALPHABET: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 /// The number of recovery codes in a set.
@@ -15,7 +15,7 @@ const RECOVERY_CODES: usize = 8;
 /// Returns a new code.
 pub fn generate(random: &dyn Random) -> String {
     let symbols =
-        seam::random::<16>(random).map(|byte| char::from(ALPHABET[usize::from(byte % 32)]));
+        runtime::random::<16>(random).map(|byte| char::from(ALPHABET[usize::from(byte % 32)]));
     let groups: Vec<String> = symbols.chunks(4).map(String::from_iter).collect();
     groups.join("-")
 }
@@ -45,7 +45,7 @@ pub fn hash(code: &str) -> CodeHash {
 /// Returns the URL at which the web app resets the password of `name` with `code`.
 #[must_use]
 pub fn reset_link(public_url: &str, name: &str, code: &str) -> String {
-    mail::link(public_url, Letter::ResetPassword, name, code)
+    mail::link(public_url, MailKind::ResetPassword, name, code)
 }
 
 /// Returns the URL at which the web app signs up with the invitation `code`.

@@ -107,14 +107,14 @@ impl Health {
         let is_for_all = requests == Requests::All;
         let deadline = Instant::now() + Duration::from_millis(self.timeout_ms);
         let read = if is_for_all {
-            self.ask_quorum().await
+            self.query_quorum().await
         } else {
             self.read_own_state().await
         };
-        let answered = match read {
+        let responded = match read {
             Ok(Some(reading)) => self.use_settings_of(&reading, deadline).await,
             Ok(None) => Ok(()),
-            Err(why) => Err(why),
+            Err(reason) => Err(reason),
         };
         let status = self.replica.status();
         let draining = *self.draining.borrow();
@@ -122,10 +122,10 @@ impl Health {
         if draining {
             reasons.push("this node is draining".to_owned());
         }
-        if let Some(why) = &status.stopped {
-            reasons.push(format!("the replica has stopped: {why}"));
+        if let Some(reason) = &status.stopped {
+            reasons.push(format!("the replica has stopped: {reason}"));
         }
-        if let Some(what) = &status.refused {
+        if let Some(what) = &status.rejected {
             reasons.push(format!("this node's disk is failing reads: {what}"));
         }
         if status.role == Role::Outside {
@@ -136,8 +136,8 @@ impl Health {
                 "this node replaces node {voter}, and is not a voter yet"
             ));
         }
-        if let Err(why) = answered {
-            reasons.push(why);
+        if let Err(reason) = responded {
+            reasons.push(reason);
         }
         let lag = status.committed_index.saturating_sub(status.applied_index);
         if lag > self.lag_entries_max {
@@ -146,14 +146,14 @@ impl Health {
         self.readiness(&status, reasons, lag, draining)
     }
 
-    /// Asks for a read barrier: a quorum confirmed the leader just now, and this node has applied what was
+    /// Requests a read barrier: a quorum confirmed the leader just now, and this node has applied what was
     /// committed then. Barriers at the same time share one round. Returns `None` when the replica has stopped.
-    async fn ask_quorum(&self) -> Result<Option<Reading>, String> {
-        let within = Duration::from_millis(self.timeout_ms);
-        match self.replica.read(Consistency::Linearizable, within).await {
+    async fn query_quorum(&self) -> Result<Option<Reading>, String> {
+        let timeout = Duration::from_millis(self.timeout_ms);
+        match self.replica.read(Consistency::Linearizable, timeout).await {
             Ok(reading) => Ok(Some(reading)),
-            Err(Error::Unavailable { why, .. } | Error::Unknown { why }) => Err(format!(
-                "no quorum confirmed the leader, or this node did not catch up, within {} ms: {why}",
+            Err(Error::Unavailable { reason, .. } | Error::Unknown { reason }) => Err(format!(
+                "no quorum confirmed the leader, or this node did not catch up, within {} ms: {reason}",
                 self.timeout_ms
             )),
             // Already among the reasons.
@@ -165,8 +165,8 @@ impl Health {
     /// Reads what this node has applied. After a start this fails until the node has caught up. Returns `None`
     /// when the replica has stopped.
     async fn read_own_state(&self) -> Result<Option<Reading>, String> {
-        let within = Duration::from_millis(self.timeout_ms);
-        match self.replica.read(Consistency::Local, within).await {
+        let timeout = Duration::from_millis(self.timeout_ms);
+        match self.replica.read(Consistency::Local, timeout).await {
             Ok(reading) => Ok(Some(reading)),
             // Already among the reasons.
             Err(Error::Stopped { .. }) => Ok(None),

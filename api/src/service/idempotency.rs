@@ -94,7 +94,7 @@ impl Call {
                 Written {
                     reply,
                     position: reader.position,
-                    answered_after: std::time::Duration::ZERO,
+                    responded_after: std::time::Duration::ZERO,
                 },
             )
         }))

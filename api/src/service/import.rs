@@ -25,7 +25,7 @@ pub struct Importer(App);
 pub enum ImportError {
     /// The data is invalid, so a retry would fail too.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// A temporary failure on this node.
     #[error("{0}")]
     Unavailable(String),
@@ -93,6 +93,6 @@ impl From<ApiError> for ImportError {
         if error.code.status().is_server_error() {
             return Self::Unavailable(error.message);
         }
-        Self::Refused(error.message)
+        Self::Rejected(error.message)
     }
 }

@@ -16,7 +16,7 @@ use storage::state::SharedView;
 use tokio::sync::{RwLock, watch};
 use tokio::time::{self, Instant};
 
-use crate::seam::{self, BlockingExecutor};
+use crate::runtime::{self, BlockingExecutor};
 
 /// The values of the metrics' label `index`.
 pub(crate) const NAMES: [&str; 2] = ["feed", "search"];
@@ -159,7 +159,7 @@ impl<I: Index> Follower<I> {
         executor: Arc<dyn BlockingExecutor>,
         work: impl FnOnce() -> Result<(), Fault> + Send + 'static,
     ) -> Result<Arc<[Event]>, Failure> {
-        let (mut work, mut backlog) = (pin!(seam::run(&executor, work)), Vec::new());
+        let (mut work, mut backlog) = (pin!(runtime::run(&executor, work)), Vec::new());
         loop {
             let update = tokio::select! {
                 biased;
@@ -236,7 +236,7 @@ mod tests {
             log: Arc::new(MemoryLog::new(Syncing::AtOnce)),
             state: Arc::new(storage::state::memory::MemoryState::new()),
             clock: Arc::new(raft::clock::SystemClock),
-            room: None,
+            space: None,
             metadata: Arc::new(storage::metadata::MemoryMetadata::default()),
             start: 1,
         };

@@ -32,9 +32,9 @@ impl LiveOptions {
         cdn: Option<BaseUrl>,
         routes: &[Route],
     ) -> Result<Self, InvalidSetting> {
-        let word_filter = WordFilter::load(&options.words).map_err(|why| InvalidSetting {
+        let word_filter = WordFilter::load(&options.words).map_err(|reason| InvalidSetting {
             name: "words.file",
-            why,
+            reason,
         })?;
         Ok(Self {
             limiter: Limiter::new(&options.limits, routes),
@@ -52,7 +52,9 @@ impl LiveOptions {
         if (&old.list, &old.file) != (&new.list, &new.file) {
             match WordFilter::load(new) {
                 Ok(filter) => word_filter = Arc::new(filter),
-                Err(why) => tracing::error!(why, "keeping the previous list of sensitive words"),
+                Err(reason) => {
+                    tracing::error!(reason, "keeping the previous list of sensitive words")
+                }
             }
         }
         Self {
@@ -97,21 +99,21 @@ impl Options {
             if !is_set {
                 return Err(InvalidSetting {
                     name,
-                    why: "must be at least 1".to_owned(),
+                    reason: "must be at least 1".to_owned(),
                 });
             }
         }
         Hasher::check(&self.password)?;
-        route_limits(&self.limits, routes).map_err(|why| InvalidSetting {
+        route_limits(&self.limits, routes).map_err(|reason| InvalidSetting {
             name: "limits.per_route",
-            why,
+            reason,
         })?;
         for text in &self.push_trusted_origins {
             let origin = url::Url::parse(text).map(|it| it.origin().ascii_serialization());
             if origin.as_ref() != Ok(text) {
                 return Err(InvalidSetting {
                     name: "push_trusted_origins",
-                    why: format!(
+                    reason: format!(
                         "{text} is not an origin: write it like http://host:8080, without a path or default port"
                     ),
                 });
@@ -120,7 +122,7 @@ impl Options {
         if self.words.names == WordAction::Mask {
             return Err(InvalidSetting {
                 name: "words.names",
-                why: "must be pass or refuse: a user with a masked name could not log in"
+                reason: "must be pass or refuse: a user with a masked name could not log in"
                     .to_owned(),
             });
         }
@@ -129,21 +131,21 @@ impl Options {
             cdn: base("cdn_url", self.cdn_url.as_deref())?,
             zone: TimeZone::get(&self.time_zone).map_err(|error| InvalidSetting {
                 name: "time_zone",
-                why: error.to_string(),
+                reason: error.to_string(),
             })?,
             proxies: self.proxies()?,
         })
     }
 
     pub(crate) fn proxies(&self) -> Result<Networks, InvalidSetting> {
-        Networks::parse(&self.trusted_proxies).map_err(|why| InvalidSetting {
+        Networks::parse(&self.trusted_proxies).map_err(|reason| InvalidSetting {
             name: "trusted_proxies",
-            why,
+            reason,
         })
     }
 }
 
 fn base(name: &'static str, url: Option<&str>) -> Result<Option<BaseUrl>, InvalidSetting> {
-    url.map(|url| BaseUrl::parse(url).map_err(|why| InvalidSetting { name, why }))
+    url.map(|url| BaseUrl::parse(url).map_err(|reason| InvalidSetting { name, reason }))
         .transpose()
 }

@@ -20,10 +20,10 @@ use self::throttle::LoginThrottle;
 use crate::http::address::subnet;
 use crate::http::error::{ApiError, Code};
 use crate::limits::fair_share::Pool;
-use crate::limits::refusals::WRONG_PASSWORDS;
+use crate::limits::rejections::WRONG_PASSWORDS;
 use crate::service::app::App;
 
-/// How long a try waits for others to end before the answer is [`Verdict::Later`].
+/// How long a try waits for others to end before the response is [`Verdict::Later`].
 const WAIT: Duration = Duration::from_millis(200);
 /// How many tries may wait on one node. The stream between two nodes takes twice as many.
 const WAITING_MAX: u64 = 512;
@@ -49,7 +49,7 @@ pub enum Verdict {
     /// The decision depends on attempts that are still in progress: retry.
     Later,
     /// The attempt is rejected, as are all others until `after` has elapsed.
-    Refused { after: Duration },
+    Rejected { after: Duration },
 }
 
 /// The outcome of a login attempt.
@@ -115,7 +115,7 @@ impl Logins for Tally {
                 }
                 place = place.or_else(|| self.waiting.slot(Some(attempt.address)));
                 if place.is_none() {
-                    return Verdict::Refused { after: AGAIN };
+                    return Verdict::Rejected { after: AGAIN };
                 }
                 if timeout_at(until, ended).await.is_err() {
                     return Verdict::Later;
@@ -147,7 +147,7 @@ pub(crate) fn registered(app: &App, name: &str, address: IpAddr) {
     app.parts.logins.end(attempt, LoginOutcome::Registered);
 }
 
-/// A try that passed. Dropped before `judge`, it does not count.
+/// A try that passed. Dropped before `checker`, it does not count.
 pub(crate) struct PendingLogin {
     logins: Arc<dyn Logins>,
     attempt: LoginAttempt,
@@ -160,7 +160,7 @@ impl PendingLogin {
     /// Begins a try. If others are trying the same name, it waits, but no longer than for a turn to hash.
     ///
     /// # Errors
-    /// [`Code::TooOften`] after too many wrong passwords.
+    /// [`Code::RateLimited`] after too many wrong passwords.
     pub(crate) async fn begin(app: &App, name: &str, address: IpAddr) -> Result<Self, ApiError> {
         let logins = Arc::clone(&app.parts.logins);
         let attempt = LoginAttempt::new(name, address);
@@ -181,10 +181,10 @@ impl PendingLogin {
                     pause,
                 });
             }
-            Verdict::Refused { after } => after,
+            Verdict::Rejected { after } => after,
             Verdict::Later => AGAIN,
         };
-        let error = ApiError::after(Code::TooOften, after).by(WRONG_PASSWORDS);
+        let error = ApiError::after(Code::RateLimited, after).by(WRONG_PASSWORDS);
         let seconds = error.retry_after_s().unwrap_or_default();
         Err(ApiError {
             message: format!("too many wrong passwords for this name: try again in {seconds} s"),
@@ -193,7 +193,7 @@ impl PendingLogin {
     }
 
     /// Records whether the password for `name` was right. Each pause that begins is logged once.
-    pub(crate) fn judge(&mut self, name: &str, is_right: bool) {
+    pub(crate) fn evaluate(&mut self, name: &str, is_right: bool) {
         self.outcome = if is_right {
             LoginOutcome::Right
         } else {
@@ -260,20 +260,20 @@ mod tests {
         };
         let (verdict, ()) = tokio::join!(tally.begin(from(11)), wrong);
         let after = Duration::from_secs(1);
-        assert_eq!(verdict, Verdict::Refused { after });
+        assert_eq!(verdict, Verdict::Rejected { after });
 
         let tally = busy().await;
         assert_eq!(tally.begin(from(11)).await, Verdict::Later);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_address_does_not_take_all_places_for_waiting() {
+    async fn one_address_does_not_fill_the_queue() {
         let tally = busy().await;
         let many = (0..WAITING_MAX).map(|_| tally.begin(from(11)));
         let (verdicts, other) =
             tokio::join!(futures_util::future::join_all(many), tally.begin(from(12)));
         let after = AGAIN;
-        assert!(verdicts.contains(&Verdict::Refused { after }));
+        assert!(verdicts.contains(&Verdict::Rejected { after }));
         assert_eq!(other, Verdict::Later);
     }
 }

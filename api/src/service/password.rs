@@ -13,7 +13,7 @@ use crate::http::error::{ApiError, Code};
 use crate::limits::queue::{PASSWORDS, QueueTimer};
 use crate::limits::scheduler::{FairScheduler, parallel};
 use crate::options::{InvalidSetting, PasswordOptions};
-use crate::seam::{self, BlockingExecutor, Random};
+use crate::runtime::{self, BlockingExecutor, Random};
 
 /// The maximum number of requests that wait for a hash.
 const WAITING_MAX: usize = 256;
@@ -52,7 +52,10 @@ impl Hasher {
     ) -> Result<Self, InvalidSetting> {
         let argon = Argon::new(argon2(options)?);
         Ok(Self {
-            dummy: argon.dummy(random).map_err(|why| invalid(&why))?.into(),
+            dummy: argon
+                .dummy(random)
+                .map_err(|reason| invalid(&reason))?
+                .into(),
             argon: Arc::new(argon),
             scheduler: FairScheduler::new(parallel(options.parallel_max), WAITING_MAX),
             wait: Duration::from_millis(options.wait_ms),
@@ -67,7 +70,7 @@ impl Hasher {
         password: &str,
         random: &dyn Random,
     ) -> Result<String, ApiError> {
-        let salt = seam::random(random);
+        let salt = runtime::random(random);
         let (argon, password) = (Arc::clone(&self.argon), password.to_owned());
         self.in_turn(address, move || argon.hash(&password, &salt))
             .await?
@@ -82,7 +85,7 @@ impl Hasher {
         stored: Option<&str>,
         random: &dyn Random,
     ) -> Result<PasswordCheck, ApiError> {
-        let salt = seam::random(random);
+        let salt = runtime::random(random);
         let (argon, password) = (Arc::clone(&self.argon), password.to_owned());
         let stored: Arc<str> = stored.map_or_else(|| Arc::clone(&self.dummy), Into::into);
         self.in_turn(address, move || {
@@ -111,7 +114,7 @@ impl Hasher {
             drop(permit);
             result
         };
-        Ok(seam::run(&self.blocking, held).await?)
+        Ok(runtime::run(&self.blocking, held).await?)
     }
 }
 
@@ -126,10 +129,10 @@ fn argon2(options: &PasswordOptions) -> Result<Argon2<'static>, InvalidSetting> 
     .map_err(|error| invalid(&error))
 }
 
-fn invalid(why: &impl ToString) -> InvalidSetting {
+fn invalid(reason: &impl ToString) -> InvalidSetting {
     InvalidSetting {
         name: "password",
-        why: why.to_string(),
+        reason: reason.to_string(),
     }
 }
 
@@ -188,8 +191,8 @@ impl Argon {
     }
 
     fn dummy(&self, random: &dyn Random) -> password_hash::Result<String> {
-        let salt: [u8; SALT_BYTES] = seam::random(random);
-        let output: [u8; OUTPUT_BYTES] = seam::random(random);
+        let salt: [u8; SALT_BYTES] = runtime::random(random);
+        let output: [u8; OUTPUT_BYTES] = runtime::random(random);
         self.phc(&salt, Output::new(&output)?)
     }
 
@@ -242,7 +245,7 @@ impl Argon {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::seam::{SystemRandom, ThreadPool};
+    use crate::runtime::{SystemRandom, ThreadPool};
 
     const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
@@ -362,8 +365,8 @@ mod tests {
             hasher.hash(HERE, "a", &SystemRandom),
             hasher.hash(HERE, "b", &SystemRandom),
         );
-        for refused in [first, second] {
-            assert_eq!(refused.unwrap_err().code, Code::Overloaded);
+        for rejected in [first, second] {
+            assert_eq!(rejected.unwrap_err().code, Code::Overloaded);
         }
         drop(held);
         hasher.hash(HERE, "d", &SystemRandom).await.unwrap();

@@ -15,7 +15,7 @@ use storage::blob::{self, ByteRange};
 use tempfile::TempPath;
 
 use crate::http::error::ApiError;
-use crate::seam::{self, BlockingExecutor, LowPriorityThreads};
+use crate::runtime::{self, BlockingExecutor, LowPriorityThreads};
 use crate::service::app::App;
 use crate::upload::picture::read_cover;
 use crate::upload::video;
@@ -126,7 +126,9 @@ async fn in_background<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, InvalidVideo> + Send + 'static,
 ) -> Result<T, ProcessError> {
     let threads: Arc<dyn BlockingExecutor> = Arc::new(LowPriorityThreads);
-    Ok(seam::run(&threads, work).await.map_err(ApiError::from)??)
+    Ok(runtime::run(&threads, work)
+        .await
+        .map_err(ApiError::from)??)
 }
 
 async fn inspect(path: &Path) -> Result<Clip, ProcessError> {
@@ -209,7 +211,7 @@ impl Processor for MediaProcessor {
 impl From<InvalidVideo> for ProcessError {
     fn from(error: InvalidVideo) -> Self {
         match error {
-            InvalidVideo::Unreadable { why } => Self::Transient(why),
+            InvalidVideo::Unreadable { reason } => Self::Transient(reason),
             invalid => Self::Permanent(invalid.to_string()),
         }
     }

@@ -9,7 +9,7 @@ use model::time::Timestamp;
 use model::video::{self, VideoItem};
 use model::{feed, key, time, viewing};
 
-use crate::seam::{self, Random};
+use crate::runtime::{self, Random};
 use crate::service::app::App;
 use crate::service::session::Reader;
 
@@ -181,6 +181,6 @@ impl<L: Iterator<Item = Result<(u64, VideoId), Fault>>> Candidates<'_, L> {
 
 /// Removes a random element.
 fn draw<T>(random: &dyn Random, from: &mut Vec<T>) -> Option<T> {
-    let at = usize::from_le_bytes(seam::id(random)).checked_rem(from.len())?;
+    let at = usize::from_le_bytes(runtime::id(random)).checked_rem(from.len())?;
     Some(from.swap_remove(at))
 }

@@ -78,7 +78,7 @@ impl<'a> Resumable<'a> {
         Ok(())
     }
 
-    /// Appends `body`. If it breaks off, what has arrived is kept.
+    /// Appends `body`. If it is interrupted, what has arrived is kept.
     pub(crate) async fn append(&mut self, mut body: UploadBody) -> Result<(), ApiError> {
         let mut buffer = Buffer::new(PIECE_BYTES)?;
         loop {

@@ -6,7 +6,7 @@ use model::visibility::Role;
 
 use crate::http::error::{ApiError, Code};
 use crate::limits::rate_limit::LimitScope;
-use crate::seam::{self, Random};
+use crate::runtime::{self, Random};
 use crate::service::call::Call;
 use crate::service::session::{Caller, NewToken, Reader};
 
@@ -47,7 +47,7 @@ pub fn service_token(
 ) -> (IssueServiceToken, impl FnOnce(u64) -> String + use<>) {
     let token = NewToken::new(random);
     // The hash is random, so no password is known for it.
-    let [salt, hash] = [(); 2].map(|()| STANDARD_NO_PAD.encode(seam::random::<32>(random)));
+    let [salt, hash] = [(); 2].map(|()| STANDARD_NO_PAD.encode(runtime::random::<32>(random)));
     let issue = IssueServiceToken {
         name,
         password_hash: format!("$argon2id$v=19$m=19456,t=2,p=1${salt}${hash}"),

@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 use storage::state::SharedView;
 
 use crate::http::error::{ApiError, Code};
-use crate::seam::{self, Random};
+use crate::runtime::{self, Random};
 
 /// Carries a position, both ways.
 pub(crate) const POSITION_HEADER: HeaderName = HeaderName::from_static("x-yin-session");
@@ -31,7 +31,7 @@ pub(crate) struct NewToken {
 impl NewToken {
     pub(crate) fn new(random: &dyn Random) -> Self {
         Self {
-            secret: seam::random(random),
+            secret: runtime::random(random),
         }
     }
 
@@ -82,7 +82,7 @@ impl UnverifiedToken {
     }
 }
 
-/// The consistency that a request asks for in its header.
+/// The consistency that a request requests in its header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ConsistencyLevel {
     Local,
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_and_positions_ask_for_a_session() {
+    fn tokens_and_positions_request_a_session() {
         let position = Some(Position { epoch: 1, index: 5 });
         let header = |value: &str| {
             let headers = [(CONSISTENCY_HEADER, value.parse().unwrap())]
@@ -230,12 +230,12 @@ mod tests {
         for token in [None, token] {
             let session = Consistency::Session(position);
             assert_eq!(consistency(None, position, token), session);
-            let asked = |value| consistency(header(value).unwrap(), position, token);
-            assert_eq!(asked("session"), session);
-            assert_eq!(asked("local"), Consistency::Local);
-            assert_eq!(asked("linearizable"), Consistency::Linearizable);
+            let requested = |value| consistency(header(value).unwrap(), position, token);
+            assert_eq!(requested("session"), session);
+            assert_eq!(requested("local"), Consistency::Local);
+            assert_eq!(requested("linearizable"), Consistency::Linearizable);
             let bounded = Consistency::Bounded(Duration::from_millis(500));
-            assert_eq!(asked("bounded;ms=500"), bounded);
+            assert_eq!(requested("bounded;ms=500"), bounded);
         }
         let session = header("session").unwrap();
         assert_eq!(consistency(session, None, None), Consistency::Session(None));

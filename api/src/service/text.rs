@@ -68,8 +68,8 @@ fn check_characters(
             format!("{name} is longer than {characters_max} characters"),
         );
     }
-    let is_refused = |letter: char| letter.is_control() && !allowed.contains(&letter);
-    if text.chars().any(is_refused) {
+    let is_rejected = |character: char| character.is_control() && !allowed.contains(&character);
+    if text.chars().any(is_rejected) {
         return invalid(name, format!("{name} contains control characters"));
     }
     Ok(())
@@ -82,8 +82,8 @@ fn check_visible(name: &str, text: &str) -> Result<(), ApiError> {
     invalid(name, format!("{name} must contain a visible character"))
 }
 
-fn invalid(name: &str, why: String) -> Result<(), ApiError> {
-    Err(ApiError::invalid(Code::TextInvalid, name, why))
+fn invalid(name: &str, reason: String) -> Result<(), ApiError> {
+    Err(ApiError::invalid(Code::TextInvalid, name, reason))
 }
 
 #[cfg(test)]
@@ -107,8 +107,8 @@ mod tests {
             " ",
             "\u{200b}",
         ] {
-            let refused = code(check_line("t", wrong, 32));
-            assert_eq!(refused, Some(Code::TextInvalid), "{wrong:?}");
+            let rejected = code(check_line("t", wrong, 32));
+            assert_eq!(rejected, Some(Code::TextInvalid), "{wrong:?}");
         }
         assert_eq!(check_password("p", "   ", 3), Ok(()));
         for wrong in ["", "    ", "a\n"] {
@@ -121,8 +121,8 @@ mod tests {
         for fine in ["berta", "\u{200f}שלום", "می\u{200c}خواهم"] {
             assert_eq!(check_direction("n", fine), Ok(()), "{fine:?}");
         }
-        let refused = code(check_direction("n", "\u{202e}atreb"));
-        assert_eq!(refused, Some(Code::TextInvalid));
+        let rejected = code(check_direction("n", "\u{202e}atreb"));
+        assert_eq!(rejected, Some(Code::TextInvalid));
     }
 
     #[test]
@@ -130,8 +130,8 @@ mod tests {
         let stored = lines("t", "a\r\nb\rc\nd", 7);
         assert_eq!(stored.as_deref(), Ok("a\nb\nc\nd"));
         for wrong in ["a\tb", "a\u{85}b", "\r\n\r\n", "a\u{0}", "12345678"] {
-            let refused = code(lines("t", wrong, 7));
-            assert_eq!(refused, Some(Code::TextInvalid), "{wrong:?}");
+            let rejected = code(lines("t", wrong, 7));
+            assert_eq!(rejected, Some(Code::TextInvalid), "{wrong:?}");
         }
     }
 }

@@ -155,7 +155,7 @@ async fn try_login(
     let address = call.origin.address;
     let checked = hasher.verify(address, password, stored, random);
     let check = call.trace.time("password", checked).await?;
-    attempt.judge(name, check.is_right);
+    attempt.evaluate(name, check.is_right);
     let Some(account) = account.filter(|_| check.is_right) else {
         return Err(Code::CredentialsWrong.into());
     };

@@ -26,7 +26,7 @@ use crate::http::part::PartHead;
 use crate::http::trace::WriteStatus;
 use crate::limits::fair_share::Share;
 use crate::limits::rate_limit::LimitScope;
-use crate::seam;
+use crate::runtime;
 use crate::service::app::App;
 use crate::service::call::Call;
 use crate::service::idempotency::fingerprint_of;
@@ -68,7 +68,7 @@ pub(crate) trait UploadForm: Send + Sync + 'static {
 
 /// Returns a secret for the link of an unlisted video.
 pub(crate) fn new_link(app: &App) -> u64 {
-    u64::from_be_bytes(seam::random(&*app.parts.random))
+    u64::from_be_bytes(runtime::random(&*app.parts.random))
 }
 
 /// Adds the secret of the link by which the caller came, if any, to an operation on a video.
@@ -130,7 +130,7 @@ pub(crate) async fn publish<F: UploadForm>(
         return Err(error);
     }
     let boundary = multipart::boundary(&head.headers)
-        .map_err(|why| ApiError::new(Code::BodyMalformed, why))?
+        .map_err(|reason| ApiError::new(Code::BodyMalformed, reason))?
         .filter(|_| compression(&head.headers).is_none())
         .ok_or_else(|| not_a_form::<F>(&head.headers))?;
     upload.authenticate().await?;
@@ -176,7 +176,7 @@ async fn earlier_reply(call: &Call, caller: Caller, id: u64) -> Result<Option<Wr
     Ok(published.map(|(video, published)| Written {
         reply: Reply::Published { video, published },
         position: reader.position,
-        answered_after: Duration::ZERO,
+        responded_after: Duration::ZERO,
     }))
 }
 
@@ -433,7 +433,7 @@ fn not_a_form<F: UploadForm>(headers: &HeaderMap) -> ApiError {
 
 fn body_error(error: multipart::Error<UploadBodyError>, bytes_max: u64) -> ApiError {
     match error {
-        multipart::Error::Broken(why) => ApiError::new(Code::BodyMalformed, why),
+        multipart::Error::Broken(reason) => ApiError::new(Code::BodyMalformed, reason),
         multipart::Error::Stream(UploadBodyError::TooLarge) => too_large(bytes_max),
         multipart::Error::Stream(UploadBodyError::Stalled | UploadBodyError::Trickled) => {
             Code::TooSlow.into()

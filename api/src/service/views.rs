@@ -87,7 +87,7 @@ impl Views {
             *group = empty;
         }
         if group.signals.len() >= USER_WAITING_MAX {
-            return Err(Code::TooOften.into());
+            return Err(Code::RateLimited.into());
         }
         for signal in new {
             if !group.signals.contains(&signal) {
@@ -165,7 +165,8 @@ impl ViewRecorder {
         let (index, replica) = (&self.0.views.index, self.0.parts.replica.for_node());
         for _ in 0..COUNTS_MAX {
             let Reading { view, position, .. } = replica.read(Consistency::Local, TIMEOUT).await?;
-            let now = time::request_time(&view).map_err(|Fault(why)| Error::Stopped { why })?;
+            let now =
+                time::request_time(&view).map_err(|Fault(reason)| Error::Stopped { reason })?;
             let Some(Some(counts)) = index.read(position, |it| it.due_counts(now)).await else {
                 break;
             };

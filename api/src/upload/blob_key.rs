@@ -12,7 +12,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use model::time::Timestamp;
 
-use crate::seam::{self, Random};
+use crate::runtime::{self, Random};
 
 /// The kinds of blobs in a cluster's folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,14 +46,14 @@ pub(crate) fn new(
     let day = jiff::Timestamp::from_millisecond(millis)
         .unwrap_or(jiff::Timestamp::MAX)
         .strftime("%Y%m%d");
-    let secret = URL_SAFE_NO_PAD.encode(seam::random::<16>(random));
+    let secret = URL_SAFE_NO_PAD.encode(runtime::random::<16>(random));
     format!("{}{day}/{secret}.{extension}", folder(cluster, kind))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::seam::SystemRandom;
+    use crate::runtime::SystemRandom;
 
     #[test]
     fn keys_are_by_cluster_and_day_and_not_guessable() {

@@ -99,9 +99,9 @@ impl UploadBody {
         is_quick
     }
 
-    fn give_up(&mut self, why: UploadBodyError) -> Poll<Option<Result<Bytes, UploadBodyError>>> {
+    fn give_up(&mut self, reason: UploadBodyError) -> Poll<Option<Result<Bytes, UploadBodyError>>> {
         self.body = None;
-        Poll::Ready(Some(Err(why)))
+        Poll::Ready(Some(Err(reason)))
     }
 }
 

@@ -17,7 +17,7 @@ use crate::http::log_throttle::is_new_cause;
 use crate::limits::queue::{COVERS, QueueTimer};
 use crate::limits::scheduler::parallel;
 use crate::options::UploadOptions;
-use crate::seam::{self, BlockingExecutor};
+use crate::runtime::{self, BlockingExecutor};
 
 /// How long an upload waits for a decoder before it gets a generated poster.
 const DECODER_WAIT: Duration = Duration::from_secs(10);
@@ -70,8 +70,8 @@ impl Pictures {
     /// Checks that `video` can be played, and returns its properties. This needs no decoding.
     pub(crate) async fn inspect(&self, video: &Path) -> Result<Clip, ApiError> {
         let path = video.to_owned();
-        let clip = seam::run(&self.blocking, move || media::inspect(&path)).await?;
-        clip.map_err(|why| refused(&why))
+        let clip = runtime::run(&self.blocking, move || media::inspect(&path)).await?;
+        clip.map_err(|reason| rejected(&reason))
     }
 
     /// Makes the cover of `video` at `output`: its first bright frame, or a drawn poster if that fails or takes too
@@ -90,12 +90,12 @@ impl Pictures {
             let report = self.cover_worker.make_cover(video, output).await;
             drop(turn);
             match report {
-                Ok(CoverReport::Refused(why)) => return Err(refused(&why)),
+                Ok(CoverReport::Rejected(reason)) => return Err(rejected(&reason)),
                 Ok(CoverReport::Clip {
-                    cover: CoverOutcome::None(why),
+                    cover: CoverOutcome::None(reason),
                     ..
                 }) => {
-                    tracing::debug!(%why, "a video has no frame for a cover");
+                    tracing::debug!(%reason, "a video has no frame for a cover");
                 }
                 Ok(CoverReport::Clip { cover: outcome, .. }) => match read_cover(output).await {
                     Ok(cover) => return Ok((cover, !matches!(outcome, CoverOutcome::Made))),
@@ -116,7 +116,7 @@ impl Pictures {
         let slot = time::timeout(self.wait, self.turns.acquire()).await;
         drop(waiting);
         let _slot = slot.map_err(|_| ApiError::after(Code::Overloaded, self.wait))?;
-        let rejected = |why: String| ApiError::invalid(Code::NotAnImage, "body", why);
+        let rejected = |reason: String| ApiError::invalid(Code::NotAnImage, "body", reason);
         match self.cover_worker.make_avatar(input, output).await {
             Ok(Ok(())) => Ok(read_cover(output).await?),
             Ok(Err(invalid)) => Err(rejected(invalid.to_string())),
@@ -143,8 +143,8 @@ impl Pictures {
             let _slot = slot;
             media::clean_file(&input, &output)
         };
-        let cleaned = seam::run(&self.blocking, clean).await?;
-        cleaned.map_err(|why| refused(&why))
+        let cleaned = runtime::run(&self.blocking, clean).await?;
+        cleaned.map_err(|reason| rejected(&reason))
     }
 
     pub(crate) async fn avatar(&self, user: UserId) -> Result<Cover, ApiError> {
@@ -158,7 +158,7 @@ impl Pictures {
     async fn poster(&self, seed: u64, clip: &Clip) -> Result<Cover, ApiError> {
         let (width, height) = (clip.width, clip.height);
         let draw = move || Cover::from(media::poster(seed, width, height));
-        Ok(seam::run(&self.blocking, draw).await?)
+        Ok(runtime::run(&self.blocking, draw).await?)
     }
 }
 
@@ -172,20 +172,20 @@ impl From<Picture> for Cover {
     }
 }
 
-/// Tells the kind of a file by its first [`SNIFF_BYTES`]; the error says what its sender should do.
+/// Tells the kind of a file by its first [`SNIFF_BYTES`]; the error reports what its sender should do.
 pub(crate) fn sniff(first: &[u8]) -> Result<Container, ApiError> {
-    media::sniff(first).map_err(|why| refused(&why))
+    media::sniff(first).map_err(|reason| rejected(&reason))
 }
 
-fn refused(why: &InvalidVideo) -> ApiError {
-    if let InvalidVideo::Unreadable { why } = why {
+fn rejected(reason: &InvalidVideo) -> ApiError {
+    if let InvalidVideo::Unreadable { reason } = reason {
         tracing::error!(
-            why,
+            reason,
             "an upload cannot be read or written in the spool directory"
         );
         return Code::Internal.into();
     }
-    ApiError::new(Code::NotAVideo, why.to_string())
+    ApiError::new(Code::NotAVideo, reason.to_string())
 }
 
 pub(crate) async fn read_cover(path: &Path) -> std::io::Result<Cover> {
@@ -207,7 +207,7 @@ pub(crate) async fn read_cover(path: &Path) -> std::io::Result<Cover> {
     })
 }
 
-/// Default pictures of one kind, each drawn when it is first asked for.
+/// Default pictures of one kind, each drawn when it is first requested.
 struct DefaultPictures {
     draw: fn(u64) -> Picture,
     drawn: Arc<[OnceLock<Cover>]>,
@@ -234,6 +234,6 @@ impl DefaultPictures {
         }
         let (draw, drawn) = (self.draw, Arc::clone(&self.drawn));
         let cover = move || drawn[place].get_or_init(|| draw(seed).into()).clone();
-        Ok(seam::run(blocking, cover).await?)
+        Ok(runtime::run(blocking, cover).await?)
     }
 }

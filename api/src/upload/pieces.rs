@@ -14,7 +14,7 @@ use storage::blob::{self, ByteRange};
 
 use crate::http::error::ApiError;
 use crate::http::log_throttle::is_new_cause;
-use crate::seam;
+use crate::runtime;
 use crate::upload::blob_key::{self, BlobKind};
 use crate::upload::{Uploads, video};
 
@@ -69,7 +69,7 @@ impl<'a> Pieces<'a> {
             self.uploads.check_space(bytes.len() as u64)?;
         }
         let piece = Piece {
-            tag: u64::from_be_bytes(seam::random(&*self.uploads.parts.random)),
+            tag: u64::from_be_bytes(runtime::random(&*self.uploads.parts.random)),
             bytes: bytes.len() as u64,
             checksum: checksum(&bytes),
         };

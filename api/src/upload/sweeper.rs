@@ -27,12 +27,12 @@ use storage::blob::{self, Blobs};
 use storage::state::SharedView;
 
 pub use self::audit::BlobAudit;
-use crate::seam::{self, Random};
+use crate::runtime::{self, Random};
 use crate::upload::blob_key::{self, BlobKind};
 use crate::upload::pieces;
 
 /// The time limit of one read or write of the replica.
-const WITHIN: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of replaced blobs per read from the state.
 const REPLACED_AT_ONCE: usize = 1_000;
 
@@ -56,7 +56,7 @@ pub struct Swept {
     pub deleted: u64,
 }
 
-/// Why a sweep ended early. What it deleted stays deleted, and the next one goes on.
+/// Why a sweep ended early. What it deleted stays deleted, and the next one continues.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
@@ -78,7 +78,7 @@ impl Sweeper {
     /// Goes through the bucket once.
     ///
     /// # Errors
-    /// [`Error`] when the bucket or the log does not answer, or another cluster's mark is found.
+    /// [`Error`] when the bucket or the log does not respond, or another cluster's mark is found.
     pub async fn sweep(&self) -> Result<Swept, Error> {
         let mut swept = Swept::default();
         if let Some(disk) = self.blobs.on_disk() {
@@ -219,17 +219,17 @@ impl Sweeper {
     }
 
     async fn read(&self, consistency: Consistency) -> Result<Reading, Error> {
-        Ok(self.replica.read(consistency, WITHIN).await?)
+        Ok(self.replica.read(consistency, TIMEOUT).await?)
     }
 
     async fn write(&self, operation: Operation) -> Result<Reply, Error> {
         let proposal = Proposal {
-            request: RequestId(seam::random(&*self.random)),
+            request: RequestId(runtime::random(&*self.random)),
             issued: None,
             actor: None,
             operation,
         };
-        match self.replica.write(proposal, WITHIN).await?.reply {
+        match self.replica.write(proposal, TIMEOUT).await?.reply {
             Reply::Rejected(no) => Err(no.into()),
             reply => Ok(reply),
         }

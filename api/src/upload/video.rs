@@ -33,7 +33,7 @@ const COPY_BYTES: usize = 256 << 10;
 /// The pause before the bucket is asked again.
 const RETRY_EVERY: Duration = Duration::from_millis(500);
 /// An upload checks the free disk space after this many bytes.
-const ROOM_BYTES: u64 = 16 << 20;
+const SPACE_BYTES: u64 = 16 << 20;
 
 /// A video that is being received into the spool.
 pub(crate) struct IncomingVideo {
@@ -80,7 +80,7 @@ impl IncomingVideo {
             return Err(ApiError::from(Code::Overloaded).by(UPLOADS));
         }
         let before = self.file.bytes();
-        if before / ROOM_BYTES < (before + size) / ROOM_BYTES {
+        if before / SPACE_BYTES < (before + size) / SPACE_BYTES {
             // The cleaned copy will need as much again.
             self.uploads.check_space(before + size)?;
         }

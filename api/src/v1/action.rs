@@ -168,13 +168,17 @@ impl NewAction {
         ];
         let measure = choose("kind", &self.kind, &measures.map(|it| (it.name(), it)))?;
         if matches!(measure, M::Label(_)) != self.labels.is_some() {
-            let why = "labels must be given with the kind label, and with no other";
-            return Err(ApiError::invalid(Code::ParameterMissing, "labels", why));
+            let reason = "labels must be given with the kind label, and with no other";
+            return Err(ApiError::invalid(Code::ParameterMissing, "labels", reason));
         }
         let is_valid = |ms| matches!(measure, M::Suspend(_)) && (1..=DURATION_MS_MAX).contains(&ms);
         if !self.duration_ms.is_none_or(is_valid) {
-            let why = format!("duration_ms is only for suspend, from 1 to {DURATION_MS_MAX}");
-            return Err(ApiError::invalid(Code::NumberInvalid, "duration_ms", why));
+            let reason = format!("duration_ms is only for suspend, from 1 to {DURATION_MS_MAX}");
+            return Err(ApiError::invalid(
+                Code::NumberInvalid,
+                "duration_ms",
+                reason,
+            ));
         }
         Ok(measure)
     }

@@ -26,7 +26,7 @@ use crate::http::address::ConnectionInfo;
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::response::Unbuffered;
 use crate::limits::connections::Usage;
-use crate::limits::refusals::STREAMS;
+use crate::limits::rejections::STREAMS;
 use crate::service::call::Call;
 use crate::service::listeners::Listener;
 use crate::service::session::{Caller, Reader};
@@ -85,15 +85,15 @@ pub(super) async fn stream_events(State(api): State<V1>, request: Request) -> Ha
         None | Some("") => ("after", call.query("after")?.filter(|it| !it.is_empty())),
         header => ("Last-Event-ID", header),
     };
-    let why = "this is not the id of an event: connect without it";
-    let invalid = || ApiError::invalid(Code::CursorInvalid, field, why);
+    let reason = "this is not the id of an event: connect without it";
+    let invalid = || ApiError::invalid(Code::CursorInvalid, field, reason);
     let after = after.map(|it| EventId::parse(it).ok_or_else(invalid));
     let after = after.transpose()?;
 
     let app = &api.app;
     if app.listeners.streams_of(caller.user) >= STREAMS_PER_USER_MAX {
-        let why = "you have too many event streams: close some, and use one for each device";
-        return Err(ApiError::new(Code::TooOften, why).by(STREAMS));
+        let reason = "you have too many event streams: close some, and use one for each device";
+        return Err(ApiError::new(Code::RateLimited, reason).by(STREAMS));
     }
     let slot = api.streams.slot(call.origin.client);
     let slot = slot.ok_or_else(|| ApiError::from(Code::Overloaded).by(STREAMS))?;
@@ -132,7 +132,7 @@ impl Stream {
     async fn run(mut self) {
         match self.follow().await {
             Err(error) if error.code == Code::TokenInvalid => return,
-            Err(error) => tracing::debug!(why = error.message, "an event stream failed"),
+            Err(error) => tracing::debug!(reason = error.message, "an event stream failed"),
             Ok(()) => {}
         }
         time::sleep(ABORT_AFTER).await;
@@ -191,8 +191,8 @@ impl Stream {
     /// Returns a recent view in which the session is still valid.
     async fn read(&self) -> Result<Reader, ApiError> {
         let (app, recent) = (&self.call.app, Consistency::Bounded(STALENESS_MAX));
-        let within = app.options().read_timeout();
-        let reading = app.parts.replica.read(recent, within).await?;
+        let timeout = app.options().read_timeout();
+        let reading = app.parts.replica.read(recent, timeout).await?;
         model::token::user(&reading.view, self.caller.token)?.ok_or(Code::TokenInvalid)?;
         Ok(Reader {
             view: reading.view,

@@ -38,7 +38,7 @@ use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::response::Unbuffered;
 use crate::limits::fair_share::Share;
 use crate::limits::rate_limit::LimitScope;
-use crate::seam;
+use crate::runtime;
 use crate::service::account::confirm_password;
 use crate::service::app::App;
 use crate::service::signing::SigningKey;
@@ -101,8 +101,8 @@ pub(super) async fn create_export(call: V1Call) -> HandlerResult {
 pub(super) async fn download(method: Method, call: V1Call) -> HandlerResult {
     call.limit_address(LimitScope::ReadPerAddress)?;
     let invalid = || {
-        let why = "this export link has expired or is not valid: request a new export";
-        ApiError::new(Code::FileNotFound, why)
+        let reason = "this export link has expired or is not valid: request a new export";
+        ApiError::new(Code::FileNotFound, reason)
     };
     let (user, now) = (call.id("id", UserId)?, call.app.parts.clock.now());
     let expires = call.query("expires")?.and_then(|it| it.parse().ok());
@@ -266,7 +266,7 @@ impl Download {
             let is_valid = current_hash(&view, user)? == Some(signed);
             is_valid.then(|| query(&view, user)).transpose()
         };
-        let result = seam::run(&app.parts.hashing, work)
+        let result = runtime::run(&app.parts.hashing, work)
             .await
             .map_err(io::Error::other)?;
         let revoked = || io::Error::other("the password was changed or the account was deleted");

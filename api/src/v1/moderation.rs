@@ -5,7 +5,7 @@ use std::time::Instant;
 use model::error::Fault;
 use model::id::UserId;
 use model::key;
-use model::moderation::queue::{self, Census, Queue, QueueItem};
+use model::moderation::queue::{self, Queue, QueueItem, SiteCounts};
 use model::read::Read as _;
 use model::visibility::{Role, UserState};
 use parking_lot::Mutex;
@@ -14,7 +14,7 @@ use storage::state::SharedView;
 use utoipa::ToSchema;
 
 use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::seam;
+use crate::runtime;
 use crate::service::session::Reader;
 use crate::v1::action::Action;
 use crate::v1::call::{V1Call, ok};
@@ -31,7 +31,7 @@ const CENSUS_REUSE: u32 = 100;
 
 /// The latest census of this node, and when it expires.
 #[derive(Clone, Default)]
-pub(super) struct LatestCensus(Arc<Mutex<Option<(Census, Instant)>>>);
+pub(super) struct LatestCensus(Arc<Mutex<Option<(SiteCounts, Instant)>>>);
 
 /// Something that awaits a decision: all reports of one target, a held video, or an appeal.
 #[derive(Serialize, ToSchema)]
@@ -132,15 +132,15 @@ impl Case {
 
 impl LatestCensus {
     /// Blocks. Concurrent callers wait for one census.
-    fn get(&self, view: &SharedView) -> Result<Census, Fault> {
+    fn get(&self, view: &SharedView) -> Result<SiteCounts, Fault> {
         let mut latest = self.0.lock();
         let began = Instant::now();
-        if let Some((census, _)) = latest.filter(|(_, expires)| *expires > began) {
-            return Ok(census);
+        if let Some((site_counts, _)) = latest.filter(|(_, expires)| *expires > began) {
+            return Ok(site_counts);
         }
-        let census = queue::census(view)?;
-        *latest = Some((census, began + began.elapsed() * CENSUS_REUSE));
-        Ok(census)
+        let site_counts = queue::site_counts(view)?;
+        *latest = Some((site_counts, began + began.elapsed() * CENSUS_REUSE));
+        Ok(site_counts)
     }
 }
 
@@ -197,7 +197,7 @@ pub(super) async fn get_standing(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn get_stats(call: V1Call) -> HandlerResult {
     let view = call.read_as(Role::Moderator).await?.view;
-    let latest = call.api.census.clone();
+    let latest = call.api.site_counts.clone();
     let disk = match (call.app.parts.space)() {
         space if space.spare_bytes == 0 => "full",
         space if space.is_short => "low",
@@ -208,11 +208,11 @@ pub(super) async fn get_stats(call: V1Call) -> HandlerResult {
             let mut ids = queue.ids(&view, None).take(COUNTED_MAX);
             ids.try_fold(0, |count, id| id.map(|_| count + 1))
         };
-        let census = latest.get(&view)?;
+        let site_counts = latest.get(&view)?;
         Ok(Stats {
-            users: census.users,
-            videos: census.videos,
-            stored_bytes: census.stored_bytes,
+            users: site_counts.users,
+            videos: site_counts.videos,
+            stored_bytes: site_counts.stored_bytes,
             open_reports: length(Queue::Reports)?,
             held_videos: length(Queue::Review)?,
             open_appeals: length(Queue::Appeals)?,
@@ -220,5 +220,5 @@ pub(super) async fn get_stats(call: V1Call) -> HandlerResult {
             disk,
         })
     };
-    Ok(ok(&seam::run(&call.app.parts.blocking, count).await??))
+    Ok(ok(&runtime::run(&call.app.parts.blocking, count).await??))
 }

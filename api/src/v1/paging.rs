@@ -36,7 +36,7 @@ macro_rules! page {
 }
 pub(super) use page;
 
-/// The page that a request asks for.
+/// The page that a request requests.
 pub(super) struct Paging<'a> {
     call: &'a V1Call,
     pub(super) limit: usize,

@@ -55,11 +55,11 @@ pub(super) async fn subscribe_to_push(call: V1Call) -> HandlerResult {
     let is_point = |it: &Vec<u8>| it.len() == 65 && p256::PublicKey::from_sec1_bytes(it).is_ok();
     let public_key = decode(&keys.p256dh).filter(is_point);
     let auth_secret = decode(&keys.auth).and_then(|it| it.try_into().ok());
-    let why = "must have p256dh (an uncompressed P-256 point) and auth (16 bytes), in base64url";
+    let reason = "must have p256dh (an uncompressed P-256 point) and auth (16 bytes), in base64url";
     let keys = public_key.zip(auth_secret);
-    let (public_key, auth_secret) = keys.ok_or_else(|| invalid("keys", why))?;
+    let (public_key, auth_secret) = keys.ok_or_else(|| invalid("keys", reason))?;
     Endpoint::parse(&endpoint, &call.app.options().push_trusted_origins)
-        .map_err(|why| invalid("endpoint", why))?;
+        .map_err(|reason| invalid("endpoint", reason))?;
     // Push services require HTTPS here, and a node behind a proxy may not know the scheme.
     let site = call.site().as_str().replacen("http://", "https://", 1);
     let subscription = Subscription {
@@ -104,7 +104,7 @@ fn decode(text: &str) -> Option<Vec<u8>> {
     URL_SAFE_NO_PAD.decode(text.replace('/', "_")).ok()
 }
 
-fn invalid(field: &str, why: &str) -> ApiError {
-    let message = format!("{field} {why}");
+fn invalid(field: &str, reason: &str) -> ApiError {
+    let message = format!("{field} {reason}");
     ApiError::invalid(Code::PushSubscriptionInvalid, field, message)
 }

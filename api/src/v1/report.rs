@@ -132,8 +132,8 @@ pub(super) fn subject(
         (None, None, Some(user), Some(message)) => Ok(Subject::Message(user, message)),
         _ => {
             let field = message.map_or("video_id", |_| "message_id");
-            let why = "give either video_id with an optional comment_id, or user_id with an optional message_id";
-            Err(ApiError::invalid(Code::ParameterMissing, field, why))
+            let reason = "give either video_id with an optional comment_id, or user_id with an optional message_id";
+            Err(ApiError::invalid(Code::ParameterMissing, field, reason))
         }
     }
 }
@@ -201,8 +201,8 @@ pub(super) async fn get_report(call: V1Call) -> HandlerResult {
     let receipt = receipt.ok_or_else(|| ApiError::missing("receipt"))?;
     let receipts = receipts(&call.read_locally().await?)?;
     if !receipts.verify(&id.to_be_bytes(), receipt) {
-        let why = "the receipt does not belong to this report";
-        return Err(ApiError::invalid(Code::TextInvalid, "receipt", why));
+        let reason = "the receipt does not belong to this report";
+        return Err(ApiError::invalid(Code::TextInvalid, "receipt", reason));
     }
     let view = call.read_behind_barrier().await?.view;
     let item = report::get(&view, id)?.ok_or(Code::ReportNotFound)?;

@@ -16,7 +16,7 @@ use crate::http::body::{content_type, declared, too_large};
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::route::{Route, RouteClass, Row, Tag, row};
 use crate::limits::rate_limit::LimitScope;
-use crate::seam;
+use crate::runtime;
 use crate::service::app::App;
 use crate::service::call::Call;
 use crate::service::resumable::Resumable;
@@ -49,7 +49,8 @@ pub(super) fn routes() -> [Row<V1>; 5] {
 /// from zero. Only after 423 do all of them continue.
 pub(super) fn status(route: Option<&Route>, code: Code) -> StatusCode {
     let status = code.status();
-    let is_transient = status.is_server_error() || matches!(code, Code::TooOften | Code::TooSlow);
+    let is_transient =
+        status.is_server_error() || matches!(code, Code::RateLimited | Code::TooSlow);
     if is_transient && route.is_some_and(Route::is_resumption) {
         return StatusCode::LOCKED;
     }
@@ -80,7 +81,7 @@ async fn create(State(api): State<V1>, request: Request) -> HandlerResult {
     let metadata = text(&headers, "Upload-Metadata")?.unwrap_or_default();
     let lifetime_s = call.app.options().upload.resumable_lifetime_s;
     let create = CreateUpload {
-        upload: u64::from_be_bytes(seam::random(&*call.app.parts.random)) & ID_MAX,
+        upload: u64::from_be_bytes(runtime::random(&*call.app.parts.random)) & ID_MAX,
         length,
         metadata: metadata.to_owned(),
         lifetime_ms: lifetime_s.saturating_mul(1_000),
@@ -132,13 +133,13 @@ async fn resume(State(api): State<V1>, request: Request) -> HandlerResult {
     let mut call = Call::of_head(&api.app, &head)?;
     // The offset makes a retry safe, and one request can need several commands.
     call.idempotency_key = None;
-    let within = Duration::from_millis(options.timeout_ms);
+    let timeout = Duration::from_millis(options.timeout_ms);
     // In a separate task, so that the bytes of a client that disconnects are still stored.
     let task = tokio::spawn(call.trace.clone().within(async move {
-        let handled = time::timeout(within, handle(&mut call, &head, body)).await;
+        let handled = time::timeout(timeout, handle(&mut call, &head, body)).await;
         handled.unwrap_or_else(|_| Err(Code::TooSlow.into()))
     }));
-    task.await.unwrap_or_else(|_| Err(seam::GivenUp.into()))
+    task.await.unwrap_or_else(|_| Err(runtime::GivenUp.into()))
 }
 
 async fn handle(call: &mut Call, head: &request::Parts, body: UploadBody) -> HandlerResult {

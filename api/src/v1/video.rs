@@ -141,7 +141,7 @@ impl Video {
             Status::Ready if item.access.state == VideoState::Held => ("held", None),
             Status::Ready => ("ready", None),
             Status::Processing => ("processing", None),
-            Status::Failed(why) => ("failed", Some(why.clone())),
+            Status::Failed(cause) => ("failed", Some(cause.clone())),
         };
         Self {
             id: Id(item.id.0),

@@ -65,16 +65,16 @@ impl FoldedText {
         };
         let shown = text
             .char_indices()
-            .filter(|(_, letter)| !is_attached(*letter));
+            .filter(|(_, character)| !is_attached(*character));
         let mut shown = shown.peekable();
         let mut before = Before::Nothing;
         // The last letter had a gap on both sides.
         let mut is_single = false;
-        // The last letter was Chinese, and its clause goes on.
+        // The last letter was Chinese, and its clause continues.
         let mut is_in_chinese = false;
-        while let Some((at, letter)) = shown.next() {
-            if !is_of_word(letter) {
-                is_in_chinese &= !ends_clause(letter);
+        while let Some((at, character)) = shown.next() {
+            if !is_of_word(character) {
+                is_in_chinese &= !ends_clause(character);
                 if matches!(before, Before::Spaced | Before::Dense) {
                     before = Before::Gap {
                         from: at,
@@ -90,7 +90,7 @@ impl FoldedText {
                 is_after_single,
             } = before
             {
-                let is_within_word = if is_in_chinese && is_chinese(letter) {
+                let is_within_word = if is_in_chinese && is_chinese(character) {
                     is_single || is_after_single
                 } else {
                     is_single && is_after_single
@@ -99,15 +99,15 @@ impl FoldedText {
                     folded.push(' ', from..at, Before::Nothing, false);
                 }
             }
-            is_in_chinese = is_chinese(letter);
+            is_in_chinese = is_chinese(character);
             let end = shown.peek().map_or(text.len(), |(next, _)| *next);
             let is_plain =
-                end - at == letter.len_utf8() && (letter.is_ascii() || is_common(letter));
+                end - at == character.len_utf8() && (character.is_ascii() || is_common(character));
             before = if is_plain {
-                let small = if letter == 'I' {
+                let small = if character == 'I' {
                     small_i
                 } else {
-                    letter.to_ascii_lowercase()
+                    character.to_ascii_lowercase()
                 };
                 folded.push(small, at..end, before, is_single)
             } else {
@@ -161,28 +161,28 @@ impl FoldedText {
             .chars()
             .filter(|it| !is_hidden(*it) && !is_ornament(*it));
         for part in parts.nfkd().flat_map(char::to_lowercase) {
-            if let Some(letter) = open.and_then(|base| other_letter(base, part)) {
-                open = Some(letter);
+            if let Some(character) = open.and_then(|base| other_letter(base, part)) {
+                open = Some(character);
             } else if is_accent(part) {
                 self.accents.extend(open.map(|_| (self.text.len(), part)));
             } else if is_of_word(part) {
                 let (base, has_stroke) = without_stroke(part);
-                if let Some(letter) = open.replace(base) {
-                    before = self.push(letter, from.clone(), before, is_single);
+                if let Some(character) = open.replace(base) {
+                    before = self.push(character, from.clone(), before, is_single);
                 }
                 self.accents
                     .extend(has_stroke.then_some((self.text.len(), STROKE)));
             }
         }
-        let Some(letter) = open else {
+        let Some(character) = open else {
             return before;
         };
         // In Thai and similar scripts, a word does not end between a letter and its sign.
-        let is_of_script = |last: char| u32::from(last) >> 7 == u32::from(letter) >> 7;
+        let is_of_script = |last: char| u32::from(last) >> 7 == u32::from(character) >> 7;
         let is_sign = before == Before::Dense
-            && is_combining_mark(letter)
+            && is_combining_mark(character)
             && self.text.ends_with(is_of_script);
-        let after = self.push(letter, from, before, is_single);
+        let after = self.push(character, from, before, is_single);
         if let Some(last) = self.letters.last_mut() {
             last.continues |= is_sign;
         }
@@ -208,13 +208,13 @@ impl FoldedText {
 }
 
 /// Returns whether a character belongs to the one before it, or cannot be seen.
-fn is_attached(letter: char) -> bool {
-    if letter.is_ascii() || is_common(letter) || is_wide_clause_end(letter) {
+fn is_attached(character: char) -> bool {
+    if character.is_ascii() || is_common(character) || is_wide_clause_end(character) {
         return false;
     }
     // The later parts of a decomposed Korean syllable, and the wide and narrow voicing marks of Japanese.
-    let is_part = matches!(letter, '\u{1161}'..='\u{11ff}' | '゛' | '゜' | 'ﾞ' | 'ﾟ');
-    is_part || is_accent(letter) || is_ornament(letter) || is_hidden(letter)
+    let is_part = matches!(character, '\u{1161}'..='\u{11ff}' | '゛' | '゜' | 'ﾞ' | 'ﾟ');
+    is_part || is_accent(character) || is_ornament(character) || is_hidden(character)
 }
 
 /// The accents of Latin, Greek and Cyrillic, the vowel points of Hebrew and Arabic, and Japanese voicing marks
@@ -253,23 +253,23 @@ fn other_letter(base: char, mark: char) -> Option<char> {
 }
 
 /// Returns the plain form of a small letter, and whether it had a stroke.
-fn without_stroke(letter: char) -> (char, bool) {
-    match letter {
+fn without_stroke(character: char) -> (char, bool) {
+    match character {
         'đ' => ('d', true),
         'ħ' => ('h', true),
         'ł' => ('l', true),
         'ø' => ('o', true),
         // Both have the same capital.
         'ς' => ('σ', false),
-        _ => (letter, false),
+        _ => (character, false),
     }
 }
 
-/// Nearly all letters of Chinese, Japanese and Korean texts. They have one form only, which saves questions
+/// Nearly all letters of Chinese, Japanese and Korean texts. They have one form only, which saves requests
 /// to larger tables.
-fn is_common(letter: char) -> bool {
+fn is_common(character: char) -> bool {
     matches!(
-        letter,
+        character,
         '\u{3041}'..='\u{3096}'
             | '\u{30a1}'..='\u{30fa}'
             | '\u{30fc}'..='\u{30ff}'
@@ -278,8 +278,8 @@ fn is_common(letter: char) -> bool {
     )
 }
 
-fn is_chinese(letter: char) -> bool {
-    matches!(letter, '\u{4e00}'..='\u{9fff}')
+fn is_chinese(character: char) -> bool {
+    matches!(character, '\u{4e00}'..='\u{9fff}')
 }
 
 fn ends_clause(sign: char) -> bool {
@@ -291,17 +291,17 @@ fn is_wide_clause_end(sign: char) -> bool {
     matches!(sign, '，' | '。' | '！' | '？' | '；' | '：' | '、')
 }
 
-fn is_of_word(letter: char) -> bool {
-    match letter {
-        '\0'..='\x7f' => letter.is_ascii_alphanumeric(),
-        _ if is_common(letter) => true,
-        _ if is_wide_clause_end(letter) => false,
-        _ => letter.is_alphanumeric() || is_combining_mark(letter),
+fn is_of_word(character: char) -> bool {
+    match character {
+        '\0'..='\x7f' => character.is_ascii_alphanumeric(),
+        _ if is_common(character) => true,
+        _ if is_wide_clause_end(character) => false,
+        _ => character.is_alphanumeric() || is_combining_mark(character),
     }
 }
 
 /// Whether words of this letter's script stand between spaces, as in Latin, Greek, Cyrillic, Arabic or Hindi.
 /// In Chinese, Japanese and Thai they do not, and Korean words have endings.
-fn has_spaces(letter: char) -> bool {
-    matches!(letter, '\0'..='\u{dff}' | '\u{10a0}'..='\u{10ff}' | '\u{1e00}'..='\u{1fff}')
+fn has_spaces(character: char) -> bool {
+    matches!(character, '\0'..='\u{dff}' | '\u{10a0}'..='\u{10ff}' | '\u{1e00}'..='\u{1fff}')
 }

@@ -24,7 +24,7 @@ impl WordReview {
     /// Tries each entry on the filter. This blocks the thread, for about 1 s per 100,000 entries.
     ///
     /// # Errors
-    /// Says why the file cannot be used.
+    /// Reports why the file cannot be used.
     pub fn new(options: &WordOptions) -> Result<Self, String> {
         let file = options.file.as_deref().map(read).transpose()?;
         let lines = file.iter().flat_map(|text| text.lines());
@@ -33,7 +33,7 @@ impl WordReview {
         let all = || in_file.iter().chain(&in_list).copied();
         let filter = WordFilter::new(all())?;
         let without_exceptions = WordFilter::new(all().filter(|it| !it.starts_with('+')))?;
-        let why_not = |entry: &str| match entry.strip_prefix('+') {
+        let obstacle = |entry: &str| match entry.strip_prefix('+') {
             Some(allowed) => {
                 let is_useless = without_exceptions.find(allowed).is_none();
                 is_useless.then_some("allows no listed word")
@@ -47,7 +47,7 @@ impl WordReview {
             None => Some("has no word that can be matched"),
         };
         let describe = |entries: &[&str]| {
-            let found = entries.iter().filter_map(|it| Some((*it, why_not(it)?)));
+            let found = entries.iter().filter_map(|it| Some((*it, obstacle(it)?)));
             describe(entries.len(), &found.collect::<Vec<_>>())
         };
         Ok(Self {
@@ -61,7 +61,7 @@ impl WordReview {
 /// Returns the SHA-256 of a file with words. This blocks the thread.
 ///
 /// # Errors
-/// Says why the file cannot be used.
+/// Reports why the file cannot be used.
 pub fn file_checksum(path: &str) -> Result<[u8; 32], String> {
     read(path).map(|text| checksum(&text))
 }
@@ -78,9 +78,9 @@ fn describe(total: usize, ineffective: &[(&str, &str)]) -> Option<String> {
     if total == 0 {
         return Some("it has no words".to_owned());
     }
-    let quoted = ineffective.iter().take(QUOTED_MAX).map(|(entry, why)| {
+    let quoted = ineffective.iter().take(QUOTED_MAX).map(|(entry, reason)| {
         let start: String = entry.chars().take(QUOTED_CHARACTERS_MAX).collect();
-        format!("{start:?} {why}")
+        format!("{start:?} {reason}")
     });
     let quoted = quoted.collect::<Vec<_>>().join("; ");
     let count = ineffective.len();

@@ -9,7 +9,7 @@ async fn delete(
     user: &User,
     video: u64,
     comment: u64,
-) -> crate::support::client::Got {
+) -> crate::support::client::TestResponse {
     let token = &user.token;
     client
         .post(&format!(
@@ -32,7 +32,7 @@ async fn texts(client: &Client, video: u64) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_comment_comes_back_whole() {
+async fn a_comment_is_returned_with_all_fields() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let anna = client.register("anna").await;
@@ -69,16 +69,16 @@ async fn only_the_two_authors_may_delete() {
     };
     let first = add(&berta, "first").await;
     let second = add(&berta, "second").await;
-    delete(&client, &carla, video, first).await.refused(3004);
+    delete(&client, &carla, video, first).await.rejected(3004);
     // The author of another video may not delete it by naming that video.
-    delete(&client, &carla, other, first).await.refused(3003);
-    delete(&client, &anna, 99, first).await.refused(3003);
+    delete(&client, &carla, other, first).await.rejected(3003);
+    delete(&client, &anna, 99, first).await.rejected(3003);
     assert_eq!(texts(&client, video).await, ["second", "first"]);
     let deleted = delete(&client, &berta, video, first).await.ok();
     assert_eq!(deleted["comment"], Value::Null);
     assert!(deleted.as_object().unwrap().contains_key("comment"));
     delete(&client, &anna, video, second).await.ok();
-    delete(&client, &anna, video, second).await.refused(3003);
+    delete(&client, &anna, video, second).await.rejected(3003);
     assert_eq!(texts(&client, video).await, Vec::<String>::new());
     let feed = client.get("/douyin/feed/").await.ok();
     assert_eq!(feed["video_list"][1]["comment_count"], 0);
@@ -96,8 +96,8 @@ async fn a_comment_may_have_several_lines() {
         .ok();
     assert_eq!(got["comment"]["content"], "one\ntwo\nthree");
     assert_eq!(texts(&client, video).await, ["one\ntwo\nthree"]);
-    for refused in ["a\tb", "a\u{85}b", "\u{3164}\n\u{2800}"] {
-        client.comment(&anna, video, refused).await.refused(1004);
+    for rejected in ["a\tb", "a\u{85}b", "\u{3164}\n\u{2800}"] {
+        client.comment(&anna, video, rejected).await.rejected(1004);
     }
 }
 
@@ -111,14 +111,14 @@ async fn texts_have_limits() {
     client
         .comment(&anna, video, &"字".repeat(501))
         .await
-        .refused(1004);
-    client.comment(&anna, video, "   ").await.refused(1004);
-    client.comment(&anna, video, "").await.refused(1001);
-    client.comment(&anna, video, "a\u{0}").await.refused(1004);
-    client.comment(&anna, 77, "x").await.refused(3002);
+        .rejected(1004);
+    client.comment(&anna, video, "   ").await.rejected(1004);
+    client.comment(&anna, video, "").await.rejected(1001);
+    client.comment(&anna, video, "a\u{0}").await.rejected(1004);
+    client.comment(&anna, 77, "x").await.rejected(3002);
     client
         .get("/douyin/comment/list/?video_id=77")
         .await
-        .refused(3002);
-    client.get("/douyin/comment/list/").await.refused(1001);
+        .rejected(3002);
+    client.get("/douyin/comment/list/").await.rejected(1001);
 }

@@ -49,7 +49,7 @@ async fn all_is_served(client: &Client, name: &str) -> User {
 }
 
 #[tokio::test]
-async fn connections_that_say_nothing_or_half_shut_no_other_client_out() {
+async fn idle_and_partial_connections_block_no_other_client() {
     let cluster = Cluster::one().await;
     let address = cluster.first().address;
     let half_a_login = "POST /douyin/user/login/ HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\
@@ -68,14 +68,14 @@ async fn connections_that_say_nothing_or_half_shut_no_other_client_out() {
         let own = cluster.first().client_from(from(1));
         let own = timeout(SOON, own.get("/healthz"))
             .await
-            .expect("answered soon");
+            .expect("responded soon");
         assert_eq!(own.status, 200);
         drop(held);
     }
 }
 
 #[tokio::test]
-async fn uploads_that_stand_still_take_no_place_from_other_users() {
+async fn stalled_uploads_do_not_block_other_users() {
     let mut options = options();
     options.upload.parallel_max = 8;
     options.upload.stall_ms = 60_000;
@@ -135,8 +135,8 @@ async fn paused_players_stay_until_the_node_stops_and_then_hold_it_up_no_longer_
         .unwrap()
         .to_owned();
     let address = cluster.first().address;
-    let ask = format!("GET {path} HTTP/1.1\r\nHost: x\r\n\r\n");
-    let mut players = begin(address, from(1), 60, &ask).await;
+    let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\n\r\n");
+    let mut players = begin(address, from(1), 60, &request).await;
     for player in &mut players {
         player.read_exact(&mut [0; 12]).await.unwrap();
     }

@@ -50,7 +50,7 @@ async fn the_feed_is_there_without_a_token() {
 }
 
 #[tokio::test]
-async fn a_user_acts_and_is_seen() {
+async fn actions_of_a_user_are_visible() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let name = "douyin77";
@@ -68,7 +68,7 @@ async fn a_user_acts_and_is_seen() {
                 .query(&pairs),
         )
         .await;
-    let again = again.refused(2004);
+    let again = again.rejected(2004);
     assert_eq!(
         (&again["token"], &again["user_id"]),
         (&Value::from(""), &Value::from(0))
@@ -160,8 +160,8 @@ async fn the_same_two_users_repeat_everything() {
         }
 
         // They need not be friends.
-        client.tell(&a, b.id, "message to B").await.ok();
-        client.tell(&b, a.id, "message to A").await.ok();
+        client.send_message(&a, b.id, "message to B").await.ok();
+        client.send_message(&b, a.id, "message to A").await.ok();
         for (user, other) in [(&a, &b), (&b, &a)] {
             assert_eq!(client.chat(user, other.id, "").await.len(), 2 * (run + 1));
         }

@@ -7,7 +7,7 @@ use model::id::NodeId;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::support::client::{Client, Got};
+use crate::support::client::{Client, TestResponse};
 use crate::support::node::{Cluster, options};
 
 const SECOND: &str = "http://second.example";
@@ -18,7 +18,7 @@ fn add_nodes(cluster: &Cluster, apart_ms: u64) {
     add_nodes_with(cluster, apart_ms, UrlSource::Listening);
 }
 
-/// Does the same. `third` says where the address of the third node comes from.
+/// Does the same. `third` reports where the address of the third node comes from.
 fn add_nodes_with(cluster: &Cluster, apart_ms: u64, third: UrlSource) {
     let first = cluster.first().url("");
     let nodes = [(1, first.as_str()), (2, SECOND), (3, THIRD)].map(|(id, url)| {
@@ -39,14 +39,14 @@ fn add_nodes_with(cluster: &Cluster, apart_ms: u64, third: UrlSource) {
     cluster.first().edge.set_nodes(NodeId(1), NodeMap { nodes });
 }
 
-async fn report(client: &Client, times: &str) -> Got {
+async fn report(client: &Client, times: &str) -> TestResponse {
     let request = client.request(Method::POST, "/edge/probe");
     client.send(request.body(times.to_owned())).await
 }
 
 async fn nearest(client: &Client, query: &str) -> Vec<Value> {
-    let answer = client.get(&format!("/edge/nearest{query}")).await.ok();
-    answer["nodes"].as_array().unwrap().clone()
+    let response = client.get(&format!("/edge/nearest{query}")).await.ok();
+    response["nodes"].as_array().unwrap().clone()
 }
 
 fn ids(nodes: &[Value]) -> Vec<u64> {
@@ -95,7 +95,7 @@ async fn what_a_client_measures_decides_its_order() {
     });
     assert_eq!(nodes[1], second);
     assert_eq!(ids(&nearest(&client, "?limit=1").await), [3]);
-    client.get("/edge/nearest?limit=0").await.refused(1003);
+    client.get("/edge/nearest?limit=0").await.rejected(1003);
 }
 
 #[tokio::test]
@@ -115,17 +115,17 @@ async fn neighbours_share_what_they_measure() {
 }
 
 #[tokio::test]
-async fn a_wrong_report_says_what_is_wrong() {
+async fn a_wrong_report_reports_what_is_wrong() {
     let cluster = Cluster::one().await;
     add_nodes(&cluster, 1);
-    for (times, says) in [
+    for (times, message) in [
         ("2=5", "must be JSON"),
         (r#"{"2": -5}"#, "between 0 and 60000"),
         (r#"{"9": 5}"#, "there is no node 9"),
     ] {
-        let refused = report(&cluster.client(), times).await.refused(1006);
-        let why = refused["status_msg"].as_str().unwrap();
-        assert!(why.contains(says), "{times}: {why}");
+        let rejected = report(&cluster.client(), times).await.rejected(1006);
+        let reason = rejected["status_msg"].as_str().unwrap();
+        assert!(reason.contains(message), "{times}: {reason}");
     }
     let long = " ".repeat(20_000);
     report(&cluster.client(), &long).await.failed(413, 4003);
@@ -141,16 +141,16 @@ async fn behind_a_balancer_the_nodes_addresses_stay_private() {
         let request = client.request(Method::GET, path);
         client.send(request.header("Host", "balancer.example"))
     };
-    let answer = get("/edge/nearest").await.ok();
-    assert_eq!(answer["nodes"][0]["url"], "http://balancer.example");
-    assert_eq!(answer["nodes"].as_array().unwrap().len(), 1);
+    let response = get("/edge/nearest").await.ok();
+    assert_eq!(response["nodes"][0]["url"], "http://balancer.example");
+    assert_eq!(response["nodes"].as_array().unwrap().len(), 1);
     assert_eq!(get("/douyin/feed/").await.header("x-yin-nearest"), None);
 
     // The operator has set an address at one node so far. A nearer one without it is no reason to stay.
     add_nodes_with(&cluster, 80, UrlSource::Advertised);
     report(&client, r#"{"1": 90, "2": 1, "3": 5}"#).await.ok();
-    let answer = get("/edge/nearest").await.ok();
-    let nodes = answer["nodes"].as_array().unwrap();
+    let response = get("/edge/nearest").await.ok();
+    let nodes = response["nodes"].as_array().unwrap();
     assert_eq!(ids(nodes), [3, 1]);
     assert_eq!(nodes[0]["url"], THIRD);
     assert_eq!(nodes[1]["url"], "http://balancer.example");
@@ -159,7 +159,7 @@ async fn behind_a_balancer_the_nodes_addresses_stay_private() {
 }
 
 #[tokio::test]
-async fn an_answer_names_a_clearly_nearer_node() {
+async fn a_response_names_a_clearly_nearer_node() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     for (apart_ms, times, hint) in [
@@ -200,9 +200,9 @@ async fn pages_and_videos_are_redirected_if_the_operator_wants_it() {
             ("/douyin/feed/", None),
             ("/healthz", None),
         ] {
-            let answer = http.get(cluster.first().url(path)).send().await.unwrap();
-            let is_redirect = answer.status() == 307;
-            let location = answer.headers().get("location");
+            let response = http.get(cluster.first().url(path)).send().await.unwrap();
+            let is_redirect = response.status() == 307;
+            let location = response.headers().get("location");
             let location = location.map(|value| value.to_str().unwrap().to_owned());
             let target = target.filter(|_| is_wanted);
             assert_eq!(is_redirect, target.is_some(), "{path}");

@@ -4,7 +4,7 @@ use serde_json::Value;
 use crate::support::node::Cluster;
 
 #[tokio::test]
-async fn likes_are_idempotent_both_ways_and_counted() {
+async fn likes_are_idempotent_in_both_directions_and_counted() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let anna = client.register("anna").await;
@@ -103,28 +103,28 @@ async fn the_list_shows_the_most_recent_like_first_with_the_viewers_flags() {
     client
         .get("/douyin/favorite/list/?user_id=5")
         .await
-        .refused(3001);
+        .rejected(3001);
 }
 
 #[tokio::test]
-async fn what_cannot_be_liked_is_said_so() {
+async fn what_cannot_be_liked_is_reported() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let anna = client.register("anna").await;
     let got = client.like(&anna, 12_345, 1).await;
     assert_eq!(got.header("x-yin-outcome"), Some("not_applied"));
     assert!(got.header("x-yin-session").is_some());
-    got.refused(3002);
-    client.like(&anna, 12_345, 3).await.refused(1005);
-    client.like(&anna, 12_345, "x").await.refused(1003);
+    got.rejected(3002);
+    client.like(&anna, 12_345, 3).await.rejected(1005);
+    client.like(&anna, 12_345, "x").await.rejected(1003);
     let missing = client
         .post(&format!("/douyin/favorite/action/?token={}", anna.token))
         .await;
     assert_eq!(missing.header("x-yin-outcome"), Some("not_applied"));
-    missing.refused(1001);
+    missing.rejected(1001);
     let nobody = client
         .post("/douyin/favorite/action/?video_id=1&action_type=1")
         .await
-        .refused(2001);
+        .rejected(2001);
     assert_ne!(nobody["status_msg"], Value::from(""));
 }

@@ -118,7 +118,7 @@ async fn pages_in_seconds_repeat_a_second_at_most_and_end() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(crate::support::node::WITHIN, paging)
+    tokio::time::timeout(crate::support::node::TIMEOUT, paging)
         .await
         .expect("the pages end");
     assert_eq!(seen, BTreeSet::from([first, second]));
@@ -160,7 +160,7 @@ async fn the_viewer_sees_what_they_like_and_whom_they_follow() {
     }
 }
 
-/// A node that is behind must catch up before it answers such a bound.
+/// A node that is behind must catch up before it responds such a bound.
 #[tokio::test]
 async fn a_bound_from_elsewhere_makes_a_node_catch_up() {
     let cluster = Cluster::with(3, crate::support::node::options()).await;

@@ -2,7 +2,7 @@
 use reqwest::Method;
 use serde_json::Value;
 
-use crate::support::client::{Client, Got, User};
+use crate::support::client::{Client, TestResponse, User};
 use crate::support::clip::H264;
 use crate::support::node::Cluster;
 
@@ -96,7 +96,12 @@ fn part(head: &str, value: &[u8]) -> Vec<u8> {
     [b"--XX\r\n", head.as_bytes(), b"\r\n\r\n", value, b"\r\n"].concat()
 }
 
-async fn post(client: &Client, path: &str, headers: &[(&str, &str)], body: Vec<u8>) -> Got {
+async fn post(
+    client: &Client,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: Vec<u8>,
+) -> TestResponse {
     let mut request = client.request(Method::POST, path).body(body);
     for (name, value) in headers {
         request = request.header(*name, *value);
@@ -104,7 +109,7 @@ async fn post(client: &Client, path: &str, headers: &[(&str, &str)], body: Vec<u
     client.send(request).await
 }
 
-async fn upload(client: &Client, user: &User, form: &Form, title: &[u8]) -> Got {
+async fn upload(client: &Client, user: &User, form: &Form, title: &[u8]) -> TestResponse {
     let text = |name: &str, value: &[u8]| {
         let quote = form.quote.as_bytes();
         part(
@@ -130,7 +135,7 @@ async fn titles(client: &Client, user: &User) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn the_uploads_of_all_libraries_are_stored_alike() {
+async fn the_uploads_of_all_libraries_are_stored_identically() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let user = client.register("anna").await;
@@ -192,15 +197,15 @@ async fn a_body_that_is_not_read_is_named() {
         (publish, vec![form], 1001, "multipart/form-data"),
         (publish, vec![parts, gzip], 1001, "gzip"),
     ] {
-        let refused = post(&client, path, &headers, b"{}".to_vec()).await;
-        let refused = refused.refused(code);
-        let why = refused["status_msg"].as_str().unwrap();
-        assert!(why.contains(named), "{path}, {headers:?}: {why}");
+        let rejected = post(&client, path, &headers, b"{}".to_vec()).await;
+        let rejected = rejected.rejected(code);
+        let reason = rejected["status_msg"].as_str().unwrap();
+        assert!(reason.contains(named), "{path}, {headers:?}: {reason}");
     }
 }
 
 #[tokio::test]
-async fn a_text_in_a_strange_encoding_is_named() {
+async fn a_text_in_a_invalid_encoding_is_named() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let user = client.register("anna").await;
@@ -226,10 +231,10 @@ async fn a_text_in_a_strange_encoding_is_named() {
             b"--XX--\r\n".to_vec(),
         ];
         let headers = [("Content-Type", FORM_DATA)];
-        let refused = post(&client, "/douyin/publish/action/", &headers, body.concat()).await;
-        let refused = refused.refused(code);
-        let why = refused["status_msg"].as_str().unwrap();
-        assert!(why.contains(named), "{why}");
+        let rejected = post(&client, "/douyin/publish/action/", &headers, body.concat()).await;
+        let rejected = rejected.rejected(code);
+        let reason = rejected["status_msg"].as_str().unwrap();
+        assert!(reason.contains(named), "{reason}");
     }
     assert!(titles(&client, &user).await.is_empty());
     assert_eq!(cluster.first().spooled(), 0);

@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use crate::support::node::{Cluster, options};
 
 #[tokio::test]
-async fn absurd_numbers_are_refused_everywhere() {
+async fn out_of_range_numbers_are_rejected_everywhere() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let user = client.register("anna").await;
@@ -32,30 +32,30 @@ async fn absurd_numbers_are_refused_everywhere() {
             format!("/douyin/message/chat/?token={token}&to_user_id={wrong}"),
             format!("/douyin/favorite/list/?user_id={}&limit={wrong}", user.id),
         ] {
-            client.get(&path).await.refused(1003);
+            client.get(&path).await.rejected(1003);
         }
-        client.like(&user, 1, wrong).await.refused(1003);
+        client.like(&user, 1, wrong).await.rejected(1003);
     }
 }
 
 #[tokio::test]
-async fn what_is_not_utf8_is_said_so() {
+async fn what_is_not_utf8_is_reported() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let user = client.register("anna").await;
     client
         .get("/douyin/publish/list/?user_id=%ff")
         .await
-        .refused(1002);
+        .rejected(1002);
     client
         .post("/douyin/user/register/?username=%ff%fe&password=x")
         .await
-        .refused(1002);
+        .rejected(1002);
     let path = format!(
         "/douyin/message/action/?token={}&to_user_id=1&action_type=1&content=%c3%28",
         user.token
     );
-    client.post(&path).await.refused(1002);
+    client.post(&path).await.rejected(1002);
     // It does not matter in a parameter that is not read.
     client.get("/douyin/feed/?other=%ff").await.ok();
 }
@@ -76,12 +76,12 @@ async fn a_broken_body_does_not_matter_if_nothing_is_missing() {
             .header("Content-Type", "multipart/form-data")
             .body("x")
     };
-    client.send(follow()).await.refused(1006);
+    client.send(follow()).await.rejected(1006);
     client.send(follow().bearer_auth(&anna.token)).await.ok();
 }
 
 #[tokio::test]
-async fn broken_bodies_are_said_so() {
+async fn broken_bodies_are_reported() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let send = async |path: &str, content_type: &str, body: &'static str| {
@@ -100,28 +100,28 @@ async fn broken_bodies_are_said_so() {
         "--XX\r\nContent-Disposition: form-data; name=\"usern",
     )
     .await
-    .refused(1006);
+    .rejected(1006);
     send(register, "multipart/form-data", "--XX\r\n")
         .await
-        .refused(1006);
+        .rejected(1006);
     send(register, "application/json", "{\"username\": \"x\"}")
         .await
-        .refused(1001);
+        .rejected(1001);
     send(
         publish,
         form,
         "--XX\r\nContent-Disposition: form-data; name=\"data\"\r\n\r\nabc",
     )
     .await
-    .refused(1006);
-    send(publish, form, "").await.refused(1006);
+    .rejected(1006);
+    send(publish, form, "").await.rejected(1006);
     send(publish, "multipart/form-data", "x")
         .await
-        .refused(1006);
-    send(publish, "application/json", "{}").await.refused(1001);
+        .rejected(1006);
+    send(publish, "application/json", "{}").await.rejected(1001);
     send(publish, "application/x-www-form-urlencoded", "data=x")
         .await
-        .refused(1001);
+        .rejected(1001);
     assert_eq!(cluster.first().spooled(), 0);
     // The body is not needed for parameters that the query has.
     send(
@@ -134,7 +134,7 @@ async fn broken_bodies_are_said_so() {
 }
 
 #[tokio::test]
-async fn large_bodies_are_refused_said_or_not() {
+async fn large_bodies_are_rejected_with_or_without_content_length() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let post = || {
@@ -143,12 +143,12 @@ async fn large_bodies_are_refused_said_or_not() {
             .header("Content-Type", "application/x-www-form-urlencoded")
     };
     let large = "x".repeat((1 << 20) + 1);
-    let refused = client
+    let rejected = client
         .send(post().body(large.clone()))
         .await
         .failed(413, 4003)
         .json();
-    assert_eq!(refused["token"], "");
+    assert_eq!(rejected["token"], "");
     let chunks = vec![Ok::<_, std::io::Error>(large.clone()), Ok(large)];
     let stream = reqwest::Body::wrap_stream(futures_util::stream::iter(chunks));
     client.send(post().body(stream)).await.failed(413, 4003);
@@ -192,7 +192,7 @@ async fn unknown_paths_and_methods_get_json() {
 }
 
 #[tokio::test]
-async fn pages_of_others_may_ask() {
+async fn cross_origin_requests_are_allowed() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let preflight = client
@@ -232,16 +232,16 @@ async fn a_head_that_never_ends_is_cut_off() {
         .unwrap();
     // From here on, time jumps ahead whenever all tasks wait.
     tokio::time::pause();
-    let mut answer = Vec::new();
-    tokio::time::timeout(Duration::from_secs(300), stream.read_to_end(&mut answer))
+    let mut response = Vec::new();
+    tokio::time::timeout(Duration::from_secs(300), stream.read_to_end(&mut response))
         .await
         .expect("the server closes it")
         .unwrap();
 }
 
-/// A client with `Expect: 100-continue` is not told to send a body that will be refused.
+/// A client with `Expect: 100-continue` is not told to send a body that will be rejected.
 #[tokio::test]
-async fn a_body_that_waits_to_be_asked_for_is_not_asked_for_in_vain() {
+async fn a_rejected_request_gets_no_100_continue() {
     let cluster = Cluster::one().await;
     let mut stream = tokio::net::TcpStream::connect(cluster.first().address)
         .await
@@ -249,18 +249,18 @@ async fn a_body_that_waits_to_be_asked_for_is_not_asked_for_in_vain() {
     let head = "POST /douyin/publish/action/ HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\n\
         Content-Type: multipart/form-data; boundary=XX\r\nContent-Length: 9000000000\r\n\r\n";
     stream.write_all(head.as_bytes()).await.unwrap();
-    let mut answer = Vec::new();
-    tokio::time::timeout(Duration::from_secs(10), stream.read_to_end(&mut answer))
+    let mut response = Vec::new();
+    tokio::time::timeout(Duration::from_secs(10), stream.read_to_end(&mut response))
         .await
         .expect("the server closes it")
         .unwrap();
-    let answer = String::from_utf8_lossy(&answer);
-    assert!(answer.starts_with("HTTP/1.1 413 "), "{answer}");
-    assert!(answer.contains("\"status_code\":4003"), "{answer}");
+    let response = String::from_utf8_lossy(&response);
+    assert!(response.starts_with("HTTP/1.1 413 "), "{response}");
+    assert!(response.contains("\"status_code\":4003"), "{response}");
 }
 
 #[tokio::test]
-async fn a_request_id_is_kept_if_it_is_decent() {
+async fn a_request_id_is_kept_if_it_is_valid() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let own = async |id: &str| {
@@ -300,7 +300,7 @@ async fn both_http_versions_are_spoken() {
 }
 
 #[tokio::test]
-async fn json_is_compressed_when_asked_for() {
+async fn json_is_compressed_when_requested() {
     let cluster = Cluster::with(1, options()).await;
     let client = cluster.client();
     let user = client.register("anna").await;

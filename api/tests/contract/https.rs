@@ -13,7 +13,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::support::node::{WITHIN, options};
+use crate::support::node::{TIMEOUT, options};
 
 const GRACE: Duration = Duration::from_secs(10);
 /// How each connection with TLS begins. The rest of the handshake is missing.
@@ -74,7 +74,7 @@ impl Server {
 }
 
 #[tokio::test]
-async fn one_port_speaks_https_and_answers_plain_health_checks() {
+async fn one_port_speaks_https_and_responses_plain_health_checks() {
     let server = Server::start(api::starting(), &options(), 16).await;
     let client = server.client(|client| client);
     for (client, version) in [
@@ -82,12 +82,15 @@ async fn one_port_speaks_https_and_answers_plain_health_checks() {
         (server.client(ClientBuilder::http1_only), Version::HTTP_11),
     ] {
         let url = server.url("https", "/healthz");
-        let answer = client.get(url).send().await.unwrap();
-        assert_eq!((answer.status().as_u16(), answer.version()), (200, version));
+        let response = client.get(url).send().await.unwrap();
+        assert_eq!(
+            (response.status().as_u16(), response.version()),
+            (200, version)
+        );
     }
     let plain = client.get(server.url("http", "/healthz")).send();
     assert_eq!(plain.await.unwrap().status(), 200);
-    // Many clients read the answer only after they sent all.
+    // Many clients read the response only after they sent all.
     let login = client.post(server.url("http", "/douyin/user/login/?username=a"));
     let login = login.body(vec![b'a'; 1 << 20]).send().await.unwrap();
     assert_eq!(login.status(), 307);
@@ -96,7 +99,7 @@ async fn one_port_speaks_https_and_answers_plain_health_checks() {
 }
 
 #[tokio::test]
-async fn a_handshake_that_stands_still_is_cut_off() {
+async fn a_handshake_that_stalls_is_cut_off() {
     let mut options = options();
     options.idle_timeout_ms = 300;
     let server = Server::start(api::starting(), &options, 16).await;
@@ -104,18 +107,18 @@ async fn a_handshake_that_stands_still_is_cut_off() {
         let begun = Instant::now();
         let mut stream = TcpStream::connect(server.address).await.unwrap();
         stream.write_all(bytes).await.unwrap();
-        let mut answer = Vec::new();
-        let closed = timeout(WITHIN, stream.read_to_end(&mut answer)).await;
+        let mut response = Vec::new();
+        let closed = timeout(TIMEOUT, stream.read_to_end(&mut response)).await;
         // A connection with unread bytes may end with a reset.
         let _ = closed.expect("the server closes it");
         assert!(begun.elapsed() >= Duration::from_millis(300));
-        assert_eq!(answer, b"");
+        assert_eq!(response, b"");
     }
 }
 
 /// There are more handshakes that stand still than places.
 #[tokio::test]
-async fn handshakes_that_stand_still_shut_no_client_out() {
+async fn handshakes_that_stall_block_no_client() {
     let server = Server::start(api::starting(), &options(), 8).await;
     let mut idle = Vec::new();
     for _ in 0..20 {
@@ -124,10 +127,10 @@ async fn handshakes_that_stand_still_shut_no_client_out() {
         idle.push(stream);
     }
     let client = server.client(|client| client);
-    let answer = client.get(server.url("https", "/healthz")).send();
+    let response = client.get(server.url("https", "/healthz")).send();
     // Shorter than the time after which the server closes silent connections.
-    let answer = timeout(Duration::from_secs(10), answer).await;
-    assert_eq!(answer.expect("there is a place").unwrap().status(), 200);
+    let response = timeout(Duration::from_secs(10), response).await;
+    assert_eq!(response.expect("there is a place").unwrap().status(), 200);
 }
 
 #[tokio::test]
@@ -135,8 +138,8 @@ async fn a_stop_finishes_requests_over_https() {
     let kinds: [fn(ClientBuilder) -> ClientBuilder; 2] =
         [|client| client, ClientBuilder::http1_only];
     for change in kinds {
-        let [asked, may_answer] = [(); 2].map(|()| Arc::new(Notify::new()));
-        let (begins, waits) = (Arc::clone(&asked), Arc::clone(&may_answer));
+        let [requested, may_respond] = [(); 2].map(|()| Arc::new(Notify::new()));
+        let (begins, waits) = (Arc::clone(&requested), Arc::clone(&may_respond));
         let slow = move || async move {
             begins.notify_one();
             waits.notified().await;
@@ -145,20 +148,20 @@ async fn a_stop_finishes_requests_over_https() {
         let router = api::track_requests(Router::new().route("/slow", get(slow)));
         let server = Server::start(router, &options(), 16).await;
         let request = server.client(change).get(server.url("https", "/slow"));
-        let answer = tokio::spawn(request.send());
-        timeout(WITHIN, asked.notified()).await.unwrap();
+        let response = tokio::spawn(request.send());
+        timeout(TIMEOUT, requested.notified()).await.unwrap();
         server.stop.send(()).unwrap();
-        let refused = async {
+        let rejected = async {
             while TcpStream::connect(server.address).await.is_ok() {
                 tokio::task::yield_now().await;
             }
         };
-        timeout(WITHIN, refused).await.unwrap();
+        timeout(TIMEOUT, rejected).await.unwrap();
         assert!(!server.serving.is_finished());
-        may_answer.notify_one();
-        let answer = answer.await.unwrap().unwrap();
-        assert_eq!(answer.text().await.unwrap(), "done");
-        let served = timeout(WITHIN, server.serving).await.unwrap();
+        may_respond.notify_one();
+        let response = response.await.unwrap().unwrap();
+        assert_eq!(response.text().await.unwrap(), "done");
+        let served = timeout(TIMEOUT, server.serving).await.unwrap();
         served.unwrap().unwrap();
     }
 }

@@ -5,7 +5,7 @@ use model::level;
 use reqwest::multipart::{Form, Part};
 use reqwest::{Method, RequestBuilder};
 
-use crate::support::client::{Client, Got, User};
+use crate::support::client::{Client, TestResponse, User};
 use crate::support::clip::{H264, WEBM};
 use crate::support::node::{Cluster, options};
 
@@ -16,11 +16,11 @@ async fn cluster(count: u64) -> Cluster {
     cluster
 }
 
-async fn keyed(client: &Client, key: &str, request: RequestBuilder) -> Got {
+async fn keyed(client: &Client, key: &str, request: RequestBuilder) -> TestResponse {
     client.send(request.header("Idempotency-Key", key)).await
 }
 
-async fn comment(client: &Client, user: &User, key: &str, video: u64, text: &str) -> Got {
+async fn comment(client: &Client, user: &User, key: &str, video: u64, text: &str) -> TestResponse {
     let path = format!(
         "/douyin/comment/action/?token={}&video_id={video}&action_type=1&comment_text={text}",
         user.token
@@ -28,7 +28,7 @@ async fn comment(client: &Client, user: &User, key: &str, video: u64, text: &str
     keyed(client, key, client.request(Method::POST, &path)).await
 }
 
-async fn message(client: &Client, user: &User, key: &str, to: u64, text: &str) -> Got {
+async fn message(client: &Client, user: &User, key: &str, to: u64, text: &str) -> TestResponse {
     let path = format!(
         "/douyin/message/action/?token={}&to_user_id={to}&action_type=1&content={text}",
         user.token
@@ -36,7 +36,13 @@ async fn message(client: &Client, user: &User, key: &str, to: u64, text: &str) -
     keyed(client, key, client.request(Method::POST, &path)).await
 }
 
-async fn upload(client: &Client, user: &User, key: &str, title: &str, clip: &'static [u8]) -> Got {
+async fn upload(
+    client: &Client,
+    user: &User,
+    key: &str,
+    title: &str,
+    clip: &'static [u8],
+) -> TestResponse {
     let form = Form::new()
         .text("token", user.token.clone())
         .text("title", title.to_owned())
@@ -46,15 +52,15 @@ async fn upload(client: &Client, user: &User, key: &str, title: &str, clip: &'st
 }
 
 #[tokio::test]
-async fn a_repeat_gets_the_first_answer_at_any_node() {
+async fn a_repeat_gets_the_first_response_at_any_node() {
     let cluster = cluster(3).await;
     let [one, other, third] = [0, 1, 2].map(|node: usize| cluster.nodes[node].client());
     let anna = one.register("anna").await;
     let berta = one.register("berta").await;
     let video = one.publish(&anna, "one").await;
 
-    // The URLs in the answers depend on the node.
-    let id = |got: Got| got.ok()["comment"]["id"].as_u64().unwrap();
+    // The URLs in the responses depend on the node.
+    let id = |got: TestResponse| got.ok()["comment"]["id"].as_u64().unwrap();
     let first = id(comment(&one, &anna, "a", video, "hi").await);
     assert_eq!(id(comment(&other, &anna, "a", video, "hi").await), first);
     // Both at once, at two nodes.
@@ -109,10 +115,10 @@ async fn a_key_belongs_to_one_request_that_was_done() {
     other.failed(422, 1009);
     for wrong in ["", &"x".repeat(256)] {
         let got = message(&client, &anna, wrong, berta.id, "hi").await;
-        got.refused(1008);
+        got.rejected(1008);
     }
 
-    // What was refused may succeed later, with the same key.
+    // What was rejected may succeed later, with the same key.
     let friends_only = |value: &str| {
         let seen = u64::from(value == "false");
         Operation::from(model::setting::ChangeSettings::one(
@@ -124,7 +130,7 @@ async fn a_key_belongs_to_one_request_that_was_done() {
     cluster.propose(friends_only("true")).await;
     message(&client, &anna, "b", berta.id, "hi")
         .await
-        .refused(3007);
+        .rejected(3007);
     cluster.propose(friends_only("false")).await;
     message(&client, &anna, "b", berta.id, "hi").await.ok();
     assert_eq!(client.chat(&anna, berta.id, "").await.len(), 2);
@@ -179,14 +185,14 @@ async fn a_retry_is_recognised_whatever_the_settings_are_by_then() {
     for (key, at_first) in [("1", WordAction::Pass), ("2", WordAction::Mask)] {
         configure(at_first, 1 << 30);
         let first = send_all(key).await;
-        for later in [WordAction::Pass, WordAction::Refuse, WordAction::Mask] {
+        for later in [WordAction::Pass, WordAction::Reject, WordAction::Mask] {
             configure(later, 1_000);
             assert_eq!(send_all(key).await, first);
         }
     }
     cluster
         .first()
-        .has_room
+        .has_capacity
         .store(false, std::sync::atomic::Ordering::Relaxed);
     send_all("1").await;
     // Both are masked alike, but they are different requests.

@@ -3,26 +3,26 @@ use api::{Rate, RateLimits};
 use reqwest::Method;
 use reqwest::multipart::{Form, Part};
 
-use crate::support::client::{Client, Got, User};
+use crate::support::client::{Client, TestResponse, User};
 use crate::support::clip::H264;
-use crate::support::node::{Cluster, WITHIN, options};
+use crate::support::node::{Cluster, TIMEOUT, options};
 
 const TIGHT: Rate = Rate {
     per_second: 1,
     burst: 2,
 };
 
-/// Asks until the answer is that this is too often. One more is allowed each second, and a request may take that
+/// Asks until the response is that this is too often. One more is allowed each second, and a request may take that
 /// long on a busy machine.
-async fn refused_soon(ask: impl AsyncFn(usize) -> Got) -> Got {
+async fn rejected_soon(send: impl AsyncFn(usize) -> TestResponse) -> TestResponse {
     // Concurrently, because a slow machine would stay within the rate otherwise.
-    let responses = futures_util::future::join_all((0..10).map(|number| ask(number))).await;
+    let responses = futures_util::future::join_all((0..10).map(|number| send(number))).await;
     let limited = responses.into_iter().find(|got| got.code() == 4004);
     limited.expect("ten more are allowed").failed(429, 4004)
 }
 
 #[tokio::test]
-async fn too_many_registrations_logins_writes_and_uploads_are_refused() {
+async fn too_many_registrations_logins_writes_and_uploads_are_rejected() {
     let mut options = options();
     options.limits = RateLimits {
         register_per_address: Rate {
@@ -39,25 +39,25 @@ async fn too_many_registrations_logins_writes_and_uploads_are_refused() {
     let anna = client.register("anna").await;
     let berta = client.register("berta").await;
     client.register("carla").await;
-    let refused = refused_soon(async |number| {
+    let rejected = rejected_soon(async |number| {
         let path = format!("/douyin/user/register/?username=dora{number}&password=x");
         client.post(&path).await
     });
-    let refused = refused.await;
-    assert_eq!(refused.header("x-yin-outcome"), Some("not_applied"));
-    let refused = refused.json();
+    let rejected = rejected.await;
+    assert_eq!(rejected.header("x-yin-outcome"), Some("not_applied"));
+    let rejected = rejected.json();
     assert_eq!(
-        (&refused["user_id"], &refused["token"]),
+        (&rejected["user_id"], &rejected["token"]),
         (&0.into(), &"".into())
     );
 
     let login = "/douyin/user/login/?username=anna&password=secret-anna";
-    refused_soon(async |_| client.post(login).await).await;
+    rejected_soon(async |_| client.post(login).await).await;
 
     for _ in 0..2 {
         client.follow(&anna, berta.id, 1).await.ok();
     }
-    refused_soon(async |_| client.tell(&anna, berta.id, "x").await).await;
+    rejected_soon(async |_| client.send_message(&anna, berta.id, "x").await).await;
     client.follow(&berta, anna.id, 1).await.ok();
     // Reads have no limit.
     client
@@ -74,12 +74,12 @@ async fn too_many_registrations_logins_writes_and_uploads_are_refused() {
     for _ in 0..2 {
         client.upload(form()).await.ok();
     }
-    refused_soon(async |_| client.upload(form()).await).await;
+    rejected_soon(async |_| client.upload(form()).await).await;
     assert_eq!(cluster.first().spooled(), 0);
 }
 
-/// Asks until a limit refuses. One more request is allowed each second, so that takes a few on a busy machine.
-async fn until_refused(client: &Client, path: &str) -> Got {
+/// Asks until a limit rejects. One more request is allowed each second, so that takes a few on a busy machine.
+async fn until_rejected(client: &Client, path: &str) -> TestResponse {
     for _ in 0..100 {
         let got = client.get(path).await;
         if got.status != 200 {
@@ -100,11 +100,11 @@ async fn reads_routes_and_the_whole_node_can_be_limited() {
     let berta = client.register("berta").await;
     let profile = |user: &User| format!("/douyin/user/?token={}", user.token);
     client.get(&profile(&anna)).await.ok();
-    let refused = until_refused(&client, &profile(&anna)).await;
-    let refused = refused.failed(429, 4004);
-    let policy = refused.header("ratelimit-policy");
+    let rejected = until_rejected(&client, &profile(&anna)).await;
+    let rejected = rejected.failed(429, 4004);
+    let policy = rejected.header("ratelimit-policy");
     assert_eq!(policy, Some("\"read_per_user\";q=2;w=2"));
-    let rest = refused.header("ratelimit");
+    let rest = rejected.header("ratelimit");
     assert_eq!(rest, Some("\"read_per_user\";r=0;t=1"));
     client.get(&profile(&berta)).await.ok();
 
@@ -114,20 +114,20 @@ async fn reads_routes_and_the_whole_node_can_be_limited() {
     let last = client.get(&comments).await;
     let rest = last.header("ratelimit");
     assert_eq!(rest, Some("\"/douyin/comment/list\";r=0"));
-    let refused = until_refused(&client, &comments).await;
-    // The client is not the cause, and may ask another node.
-    refused.failed(503, 5004);
+    let rejected = until_rejected(&client, &comments).await;
+    // The client is not the cause, and may query another node.
+    rejected.failed(503, 5004);
     client.get("/douyin/feed/").await.ok();
 }
 
 #[tokio::test]
-async fn a_node_takes_no_more_requests_a_second_than_it_should() {
+async fn a_node_enforces_its_request_rate() {
     let mut options = options();
     options.limits.requests = TIGHT;
     let cluster = Cluster::with(1, options).await;
     let client = cluster.client();
-    let refused = until_refused(&client, "/douyin/feed/").await;
-    refused.failed(503, 5004);
+    let rejected = until_rejected(&client, "/douyin/feed/").await;
+    rejected.failed(503, 5004);
     assert_eq!(client.get("/healthz").await.status, 200);
 }
 
@@ -143,20 +143,20 @@ async fn a_client_over_its_own_limit_uses_up_nothing_of_others() {
     let cluster = Cluster::with(1, options).await;
     let node = cluster.first();
     let flood = node.client_from([127, 0, 0, 9].into());
-    let mut refused = 0;
+    let mut rejected = 0;
     for _ in 0..100 {
         let login = flood.post("/douyin/user/login/?username=a&password=b");
         for got in [login.await, flood.get("/douyin/feed/").await] {
             assert_ne!(got.status, 503, "{}", got.text);
-            refused += usize::from(got.status == 429);
+            rejected += usize::from(got.status == 429);
         }
     }
-    assert!(refused > 0);
+    assert!(rejected > 0);
     cluster.client().get("/douyin/feed/").await.ok();
 }
 
 #[tokio::test]
-async fn addresses_behind_a_trusted_proxy_are_told_apart() {
+async fn addresses_behind_a_trusted_proxy_are_described_apart() {
     let mut options = options();
     options.limits.register_per_address = TIGHT;
     options.trusted_proxies = vec!["127.0.0.1".to_owned()];
@@ -171,12 +171,12 @@ async fn addresses_behind_a_trusted_proxy_are_told_apart() {
     };
     register("a", "1.1.1.1").await.ok();
     register("b", "1.1.1.1").await.ok();
-    refused_soon(async |number| register(&format!("c{number}"), "1.1.1.1").await).await;
+    rejected_soon(async |number| register(&format!("c{number}"), "1.1.1.1").await).await;
     register("d", "1.1.1.1, 2.2.2.2").await.ok();
 }
 
 #[tokio::test]
-async fn a_node_that_is_full_says_so_and_still_tells_how_it_is() {
+async fn a_node_that_is_full_reports_it_and_still_serves_health_checks() {
     let mut options = options();
     options.requests_max = 1;
     options.password.parallel_max = 1;
@@ -185,7 +185,7 @@ async fn a_node_that_is_full_says_so_and_still_tells_how_it_is() {
     let cluster = Cluster::with(1, options).await;
     let client = cluster.client();
     let load = cluster.first().load.clone();
-    let mut refused = None;
+    let mut rejected = None;
     // On a busy machine, the slow request may end before another one begins.
     for number in 0..5 {
         let slow = client.clone();
@@ -194,21 +194,21 @@ async fn a_node_that_is_full_says_so_and_still_tells_how_it_is() {
             tokio::task::yield_now().await;
         }
         // Others may succeed until this one has its place.
-        while refused.is_none() && !slow.is_finished() {
+        while rejected.is_none() && !slow.is_finished() {
             let got = client.get("/douyin/feed/").await;
-            refused = Some(got).filter(|got| got.status != 200);
+            rejected = Some(got).filter(|got| got.status != 200);
         }
-        if refused.is_some() {
+        if rejected.is_some() {
             assert_eq!(client.get("/healthz").await.status, 200);
         }
         slow.await.unwrap();
-        if refused.is_some() {
+        if rejected.is_some() {
             break;
         }
     }
-    refused.expect("one is refused").failed(503, 5004);
+    rejected.expect("one is rejected").failed(503, 5004);
     client.get("/douyin/feed/").await.ok();
-    tokio::time::timeout(WITHIN, async {
+    tokio::time::timeout(TIMEOUT, async {
         while load.in_flight() > 0 {
             tokio::task::yield_now().await;
         }
@@ -218,7 +218,7 @@ async fn a_node_that_is_full_says_so_and_still_tells_how_it_is() {
 }
 
 #[tokio::test]
-async fn what_takes_too_long_is_given_up_and_its_fate_told() {
+async fn a_timeout_reports_the_outcome() {
     let mut options = options();
     options.request_timeout_ms = 200;
     options.password.memory_kib = 64 * 1_024;

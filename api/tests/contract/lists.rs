@@ -63,7 +63,7 @@ async fn a_long_list_comes_whole_or_in_pages() {
     client
         .get(&format!("/douyin/comment/list/?video_id={video}&limit=0"))
         .await
-        .refused(1003);
+        .rejected(1003);
 }
 
 /// Returns two elements of a list of `user`, behind `cursor`.
@@ -76,9 +76,9 @@ async fn page(client: &Client, path: &str, user: &User, cursor: u64) -> Vec<u64>
     items.map(|it| it["id"].as_u64().unwrap()).collect()
 }
 
-/// The last element of a page is taken back before the next page is read.
+/// The last element of a page is revoked before the next page is read.
 #[tokio::test]
-async fn a_page_goes_on_behind_what_is_gone() {
+async fn a_page_continues_after_a_removed_element() {
     let cluster = Cluster::one().await;
     cluster.propose(level::raise(level::LATEST)).await;
     let client = cluster.client();
@@ -110,7 +110,7 @@ async fn a_page_goes_on_behind_what_is_gone() {
     }
     // With the first page again, such a client would go round in circles.
     let path = format!("/douyin/favorite/list/?user_id={}&cursor=77", anna.id);
-    client.get(&path).await.refused(1003);
+    client.get(&path).await.rejected(1003);
 }
 
 #[tokio::test]

@@ -5,60 +5,60 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 
-use crate::support::client::{Client, Got};
-use crate::support::node::{Cluster, WITHIN};
+use crate::support::client::{Client, TestResponse};
+use crate::support::node::{Cluster, TIMEOUT};
 
 /// An address that the node takes for another machine.
 const fn from(last: u8) -> IpAddr {
     IpAddr::V4(Ipv4Addr::new(127, 0, 0, last))
 }
 
-async fn login(client: &Client, name: &str, password: &str) -> Got {
+async fn login(client: &Client, name: &str, password: &str) -> TestResponse {
     let path = format!("/douyin/user/login/?username={name}&password={password}");
     client.post(&path).await
 }
 
-/// Tries wrong passwords until one is refused without a check. Returns how many were checked, and
-/// the last answer.
-async fn guess(client: &Client, name: &str) -> (usize, Got) {
+/// Tries wrong passwords until one is rejected without a check. Returns how many were checked, and
+/// the last response.
+async fn guess(client: &Client, name: &str) -> (usize, TestResponse) {
     let mut checked = 0;
     loop {
         let got = login(client, name, "wrong").await;
         if got.status != 200 {
             return (checked, got.failed(429, 4004));
         }
-        got.refused(2003);
+        got.rejected(2003);
         checked += 1;
     }
 }
 
 #[tokio::test]
-async fn wrong_passwords_make_strangers_wait_and_not_the_owner() {
+async fn wrong_passwords_make_outsiders_wait_and_not_the_owner() {
     let cluster = Cluster::one().await;
     let owner = cluster.first().client_from(from(2));
     owner.register("anna").await;
-    let stranger = cluster.first().client_from(from(3));
+    let outsider = cluster.first().client_from(from(3));
     // An unknown name behaves like a known one.
     for name in ["anna", "nobody"] {
-        let (checked, refused) = guess(&stranger, name).await;
+        let (checked, rejected) = guess(&outsider, name).await;
         // If the machine stands still for a second, one more try passes.
         assert!((10..13).contains(&checked), "{checked}");
-        assert_eq!(refused.header("x-yin-outcome"), Some("not_applied"));
-        let body = refused.json();
+        assert_eq!(rejected.header("x-yin-outcome"), Some("not_applied"));
+        let body = rejected.json();
         assert_eq!((&body["user_id"], &body["token"]), (&0.into(), &"".into()));
     }
     for _ in 0..20 {
         login(&owner, "ANNA", "secret-anna").await.ok();
     }
     let gets_in = async {
-        while login(&stranger, "anna", "secret-anna").await.status != 200 {
+        while login(&outsider, "anna", "secret-anna").await.status != 200 {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(WITHIN, gets_in)
+    timeout(TIMEOUT, gets_in)
         .await
         .expect("after the pause the right password lets in from everywhere");
-    login(&stranger, "anna", "secret-anna").await.ok();
+    login(&outsider, "anna", "secret-anna").await.ok();
 }
 
 #[tokio::test]

@@ -23,9 +23,9 @@ async fn a_chat_is_ascending_and_a_poll_brings_only_what_came_in() {
     let client = cluster.client();
     let anna = client.register("anna").await;
     let berta = client.register("berta").await;
-    client.tell(&anna, berta.id, "one").await.ok();
-    client.tell(&berta, anna.id, "two").await.ok();
-    client.tell(&anna, berta.id, "three").await.ok();
+    client.send_message(&anna, berta.id, "one").await.ok();
+    client.send_message(&berta, anna.id, "two").await.ok();
+    client.send_message(&anna, berta.id, "three").await.ok();
     let all = client.chat(&anna, berta.id, "").await;
     assert_eq!(contents(&all), ["one", "two", "three"]);
     assert_eq!(all, client.chat(&berta, anna.id, "0").await);
@@ -80,7 +80,7 @@ impl Clock for ManualClock {
     }
 }
 
-/// A client that cuts off the milliseconds cannot say which messages of a second it has.
+/// A client that cuts off the milliseconds cannot report which messages of a second it has.
 #[tokio::test]
 async fn a_poll_in_seconds_brings_each_message_once() {
     const COUNT: usize = 30;
@@ -94,7 +94,10 @@ async fn a_poll_in_seconds_brings_each_message_once() {
     let mut seen = Vec::new();
     for number in 0..2 * COUNT {
         if number < COUNT {
-            client.tell(&anna, berta.id, &number.to_string()).await.ok();
+            client
+                .send_message(&anna, berta.id, &number.to_string())
+                .await
+                .ok();
         }
         advance(70);
         let page = client.chat(&berta, anna.id, &after.to_string()).await;
@@ -109,7 +112,7 @@ async fn a_poll_in_seconds_brings_each_message_once() {
     // A poll that waits gets the message when its second is over, and not when its time is up.
     let poll = waiting_poll(cluster.first(), &berta, anna.id, after, LONG_MS);
     until_in_flight(cluster.first(), 1).await;
-    client.tell(&anna, berta.id, "last").await.ok();
+    client.send_message(&anna, berta.id, "last").await.ok();
     advance(2_000);
     assert_eq!(contents(&got(poll).await), ["last"]);
 }
@@ -120,11 +123,17 @@ async fn a_message_may_have_several_lines() {
     let client = cluster.client();
     let anna = client.register("anna").await;
     let berta = client.register("berta").await;
-    client.tell(&anna, berta.id, "one\r\ntwo\n").await.ok();
+    client
+        .send_message(&anna, berta.id, "one\r\ntwo\n")
+        .await
+        .ok();
     let got = client.chat(&berta, anna.id, "").await;
     assert_eq!(contents(&got), ["one\ntwo\n"]);
     for nothing in ["\r\n", "  ", "\u{200b}"] {
-        client.tell(&anna, berta.id, nothing).await.refused(1004);
+        client
+            .send_message(&anna, berta.id, nothing)
+            .await
+            .rejected(1004);
     }
 }
 
@@ -137,7 +146,10 @@ async fn polls_skip_nothing_when_they_are_capped() {
     let anna = client.register("anna").await;
     let berta = client.register("berta").await;
     for number in 0..150 {
-        client.tell(&anna, berta.id, &number.to_string()).await.ok();
+        client
+            .send_message(&anna, berta.id, &number.to_string())
+            .await
+            .ok();
     }
     let latest = client.chat(&berta, anna.id, "").await;
     assert_eq!(latest.len(), 60);
@@ -174,7 +186,7 @@ async fn a_cursor_leads_back_to_the_first_message() {
         .iter()
         .zip([(&anna, &berta), (&berta, &anna)].iter().cycle())
     {
-        client.tell(from, to.id, text).await.ok();
+        client.send_message(from, to.id, text).await.ok();
     }
     for (more, size) in [("", 60), ("&limit=7&wait_ms=60000", 7)] {
         let mut seen = client.chat(&anna, berta.id, more).await;
@@ -200,7 +212,7 @@ async fn a_poll_may_include_ones_own() {
     let client = cluster.client();
     let anna = client.register("anna").await;
     let berta = client.register("berta").await;
-    client.tell(&anna, berta.id, "one").await.ok();
+    client.send_message(&anna, berta.id, "one").await.ok();
     assert_eq!(client.chat(&anna, berta.id, "1").await.len(), 1);
 }
 
@@ -210,34 +222,43 @@ async fn messages_have_limits() {
     let client = cluster.client();
     let anna = client.register("anna").await;
     let berta = client.register("berta").await;
-    client.tell(&anna, berta.id, &"字".repeat(500)).await.ok();
     client
-        .tell(&anna, berta.id, &"字".repeat(501))
+        .send_message(&anna, berta.id, &"字".repeat(500))
         .await
-        .refused(1004);
-    client.tell(&anna, berta.id, "").await.refused(1001);
+        .ok();
     client
-        .tell(&anna, berta.id, "a\u{1b}[0m")
+        .send_message(&anna, berta.id, &"字".repeat(501))
         .await
-        .refused(1004);
-    client.tell(&anna, anna.id, "x").await.refused(3006);
-    client.tell(&anna, 4_711, "x").await.refused(3001);
+        .rejected(1004);
+    client
+        .send_message(&anna, berta.id, "")
+        .await
+        .rejected(1001);
+    client
+        .send_message(&anna, berta.id, "a\u{1b}[0m")
+        .await
+        .rejected(1004);
+    client
+        .send_message(&anna, anna.id, "x")
+        .await
+        .rejected(3006);
+    client.send_message(&anna, 4_711, "x").await.rejected(3001);
     let path = format!(
         "/douyin/message/action/?token={}&to_user_id={}&content=x&action_type=2",
         anna.token, berta.id
     );
-    client.post(&path).await.refused(1005);
+    client.post(&path).await.rejected(1005);
     client
         .get(&format!("/douyin/message/chat/?to_user_id={}", berta.id))
         .await
-        .refused(2001);
+        .rejected(2001);
     client
         .get(&format!(
             "/douyin/message/chat/?to_user_id=4711&token={}",
             anna.token
         ))
         .await
-        .refused(3001);
+        .rejected(3001);
 }
 
 #[tokio::test]
@@ -248,10 +269,13 @@ async fn a_cluster_may_want_friendship_first() {
     let berta = client.register("berta").await;
     let change = model::setting::ChangeSettings::one("chat.friends_only", "true", 0);
     cluster.propose(change.into()).await;
-    client.tell(&anna, berta.id, "x").await.refused(3007);
+    client
+        .send_message(&anna, berta.id, "x")
+        .await
+        .rejected(3007);
     client.follow(&anna, berta.id, 1).await.ok();
     client.follow(&berta, anna.id, 1).await.ok();
-    client.tell(&anna, berta.id, "x").await.ok();
+    client.send_message(&anna, berta.id, "x").await.ok();
 }
 
 /// Starts a poll in the background that waits for messages after a time.
@@ -286,7 +310,7 @@ const LONG_MS: u64 = 20_000;
 const SOON: Duration = Duration::from_secs(10);
 
 #[tokio::test]
-async fn a_waiting_poll_is_answered_when_a_message_arrives_on_its_node() {
+async fn a_waiting_poll_is_served_when_a_message_arrives_on_its_node() {
     let cluster = Cluster::with(3, options()).await;
     let (client, far) = (cluster.client(), &cluster.nodes[2]);
     let anna = client.register("anna").await;
@@ -299,9 +323,12 @@ async fn a_waiting_poll_is_answered_when_a_message_arrives_on_its_node() {
         if round % 2 == 0 {
             until_in_flight(far, 1).await;
         }
-        client.tell(&carla, berta.id, "not for this one").await.ok();
+        client
+            .send_message(&carla, berta.id, "not for this one")
+            .await
+            .ok();
         let text = format!("hello {round}");
-        client.tell(&anna, berta.id, &text).await.ok();
+        client.send_message(&anna, berta.id, &text).await.ok();
         let got = got(poll).await;
         assert_eq!(contents(&got), [text]);
         after = got[0]["create_time"].as_u64().unwrap();
@@ -323,18 +350,18 @@ async fn a_waiting_poll_ends_with_its_time_and_with_its_node() {
     client
         .get(&format!("{path}{}&wait_ms=soon", berta.id))
         .await
-        .refused(1003);
+        .rejected(1003);
     client
         .get(&format!("{path}99&wait_ms=9"))
         .await
-        .refused(3001);
+        .rejected(3001);
     // A waiting poll ends when its node drains. A message that is already there is returned at
     // once.
     let poll = waiting_poll(node, &anna, berta.id, 1, LONG_MS);
     until_in_flight(node, 1).await;
     node.draining.send_replace(true);
     assert!(got(poll).await.is_empty());
-    client.tell(&berta, anna.id, "one").await.ok();
+    client.send_message(&berta, anna.id, "one").await.ok();
     let poll = waiting_poll(node, &anna, berta.id, 1, LONG_MS);
     assert_eq!(contents(&got(poll).await), ["one"]);
 }
@@ -354,14 +381,14 @@ async fn a_waiting_poll_gets_no_message_after_its_session_has_ended() {
         let logout = client.request(reqwest::Method::DELETE, "/v1/me/sessions/current");
         let logout = client.send(logout.bearer_auth(&anna.token)).await;
         assert_eq!(logout.status, 204);
-        client.tell(&berta, anna.id, "private").await.ok();
+        client.send_message(&berta, anna.id, "private").await.ok();
     };
     let (poll, ()) = tokio::join!(client.get(&path), log_out_and_send);
-    poll.refused(2002);
+    poll.rejected(2002);
 }
 
 #[tokio::test]
-async fn only_so_many_polls_wait_and_who_goes_away_makes_room() {
+async fn waiting_polls_are_bounded_and_freed_on_disconnect() {
     let mut options = options();
     options.chat_waiting_max = 1;
     let cluster = Cluster::with(1, options).await;
@@ -370,7 +397,7 @@ async fn only_so_many_polls_wait_and_who_goes_away_makes_room() {
     let berta = client.register("berta").await;
     for _ in 0..3 {
         let first = waiting_poll(node, &anna, berta.id, 1, LONG_MS);
-        // The second poll to arrive is answered at once; it may be either.
+        // The second poll to arrive is served at once; it may be either.
         let second = waiting_poll(node, &berta, anna.id, 1, LONG_MS);
         until_in_flight(node, 1).await;
         let (done, waits) = if first.is_finished() {

@@ -6,9 +6,9 @@ use reqwest::Method;
 use reqwest::multipart::{Form, Part};
 use storage::breaker::BreakerRules;
 
-use crate::support::client::{Client, Got, User};
+use crate::support::client::{Client, TestResponse, User};
 use crate::support::clip::{H264, MOV, RECORDED, SOUND, WEBM};
-use crate::support::node::{Cluster, Node, WITHIN, options};
+use crate::support::node::{Cluster, Node, TIMEOUT, options};
 
 fn data(bytes: &'static [u8]) -> Part {
     Part::bytes(bytes)
@@ -138,7 +138,7 @@ async fn fields_come_in_any_order_and_the_token_from_anywhere() {
 }
 
 #[tokio::test]
-async fn what_is_refused_leaves_nothing_behind() {
+async fn what_is_rejected_leaves_nothing_behind() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let user = client.register("anna").await;
@@ -201,7 +201,7 @@ async fn what_is_refused_leaves_nothing_behind() {
         let got = client.upload(form).await;
         assert_eq!(got.code(), code, "{name}: {}", got.text);
         assert_eq!(got.header("x-yin-outcome"), Some("not_applied"), "{name}");
-        got.refused(code);
+        got.rejected(code);
     }
     assert_clean(&cluster);
     assert!(published(&client, &user).await.is_empty());
@@ -239,12 +239,12 @@ async fn a_title_may_be_a_hundred_characters_and_the_first_data_wins() {
     assert_eq!(published(&client, &user).await[0]["title"], title);
 }
 
-async fn too_large(client: &Client, request: reqwest::RequestBuilder) -> Got {
+async fn too_large(client: &Client, request: reqwest::RequestBuilder) -> TestResponse {
     client.send(request).await.failed(413, 4003)
 }
 
 #[tokio::test]
-async fn what_is_too_large_is_refused_said_or_not() {
+async fn what_is_too_large_is_rejected_with_or_without_content_length() {
     let mut options = options();
     options.upload.bytes_max = 100_000;
     let cluster = Cluster::with(1, options).await;
@@ -355,14 +355,14 @@ async fn a_bucket_that_restarts_costs_no_upload() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(WITHIN, begun).await.unwrap();
+    tokio::time::timeout(TIMEOUT, begun).await.unwrap();
     cluster.blobs.set_down(true);
     let failed = async {
         while cluster.blobs.open_uploads() > 0 {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(WITHIN, failed).await.unwrap();
+    tokio::time::timeout(TIMEOUT, failed).await.unwrap();
     cluster.blobs.set_slow(Duration::ZERO);
     cluster.blobs.set_down(false);
     upload.await.unwrap().ok();
@@ -375,7 +375,7 @@ async fn a_bucket_that_restarts_costs_no_upload() {
 
 /// In each round another request to the bucket fails.
 #[tokio::test]
-async fn a_bucket_that_stumbles_leaves_no_half_published_video() {
+async fn a_bucket_with_transient_errors_leaves_no_half_published_video() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let user = client.register("anna").await;
@@ -395,13 +395,13 @@ async fn a_bucket_that_stumbles_leaves_no_half_published_video() {
 }
 
 #[tokio::test]
-async fn a_full_disk_refuses_uploads_and_recovers() {
+async fn a_full_disk_rejects_uploads_and_recovers() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let user = client.register("anna").await;
     cluster
         .first()
-        .has_room
+        .has_capacity
         .store(false, std::sync::atomic::Ordering::Relaxed);
     client
         .upload(form(&user, "x", data(H264)))
@@ -409,7 +409,7 @@ async fn a_full_disk_refuses_uploads_and_recovers() {
         .failed(503, 5006);
     cluster
         .first()
-        .has_room
+        .has_capacity
         .store(true, std::sync::atomic::Ordering::Relaxed);
     client.publish(&user, "x").await;
 }
@@ -445,7 +445,7 @@ async fn a_finished_upload_waits_for_a_leader_that_is_too_slow_for_others() {
         ..BreakerRules::new(1_000, 1)
     };
     // A new leader closes the breaker, and has none itself.
-    let refused = async {
+    let rejected = async {
         loop {
             let is_follower = |node: &&Node| node.replica.status().role != Role::Leader;
             let node = cluster.nodes.iter().find(is_follower);
@@ -460,13 +460,13 @@ async fn a_finished_upload_waits_for_a_leader_that_is_too_slow_for_others() {
             }
         }
     };
-    let refused = tokio::time::timeout(WITHIN, refused).await;
-    let client = refused.expect("the breaker is open");
+    let rejected = tokio::time::timeout(TIMEOUT, rejected).await;
+    let client = rejected.expect("the breaker is open");
     client.publish(&anna, "patient").await;
 }
 
 #[tokio::test]
-async fn a_sender_that_falls_silent_is_let_go() {
+async fn a_stalled_sender_is_disconnected() {
     let mut options = options();
     options.upload.stall_ms = 1_000;
     let cluster = Cluster::with(1, options).await;

@@ -11,14 +11,14 @@ use crate::support::node::{Cluster, Node, options};
 const READY: &str = r#"{"ready":true}"#;
 const NOT_READY: &str = r#"{"ready":false}"#;
 
-async fn told_operators(node: &Node) -> Value {
+async fn admin_output(node: &Node) -> Value {
     serde_json::to_value(node.health.check().await).unwrap()
 }
 
 #[tokio::test]
-async fn a_ready_node_says_how_it_stands() {
+async fn a_ready_node_reports_its_status() {
     let cluster = Cluster::one().await;
-    let ready = told_operators(cluster.first()).await;
+    let ready = admin_output(cluster.first()).await;
     assert_eq!(ready["ready"], true);
     assert_eq!(ready["reasons"], json!([]));
     assert_eq!(
@@ -33,7 +33,7 @@ async fn a_draining_node_is_not_ready_and_still_serves() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     cluster.first().draining.send_replace(true);
-    let ready = told_operators(cluster.first()).await;
+    let ready = admin_output(cluster.first()).await;
     assert_eq!(ready["ready"], false);
     assert!(ready["reasons"][0].as_str().unwrap().contains("draining"));
     client.get("/douyin/feed/").await.ok();
@@ -41,7 +41,7 @@ async fn a_draining_node_is_not_ready_and_still_serves() {
 }
 
 #[tokio::test]
-async fn clients_are_told_ready_or_not_and_no_more() {
+async fn clients_are_described_ready_or_not_and_no_more() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     for (is_draining, status, body) in [(false, 200, READY), (true, 503, NOT_READY)] {
@@ -56,12 +56,12 @@ async fn clients_are_told_ready_or_not_and_no_more() {
 }
 
 #[tokio::test]
-async fn a_node_without_a_bucket_is_ready_and_says_so() {
+async fn a_node_without_a_bucket_is_ready_and_reports_it() {
     let cluster = Cluster::one().await;
     for is_usable in [true, false] {
         let has_bucket = &cluster.first().has_bucket;
         has_bucket.store(is_usable, Ordering::Relaxed);
-        let ready = told_operators(cluster.first()).await;
+        let ready = admin_output(cluster.first()).await;
         assert_eq!(ready["ready"], true, "{ready:#}");
         assert_eq!(ready["bucket_unusable"], !is_usable);
     }
@@ -75,17 +75,17 @@ async fn a_node_is_ready_when_it_uses_the_settings_of_the_cluster() {
     let cluster = Cluster::with(1, options).await;
     let node = cluster.first();
     node.health.set_settings_revision(None);
-    let ready = told_operators(node).await;
+    let ready = admin_output(node).await;
     assert_eq!(ready["ready"], false);
-    let why = ready["reasons"][0].as_str().unwrap();
-    assert!(why.contains("settings of the cluster"), "{why}");
+    let cause = ready["reasons"][0].as_str().unwrap();
+    assert!(cause.contains("settings of the cluster"), "{cause}");
     assert_eq!(cluster.client().get("/readyz").await.status, 503);
     // It does not know the sensitive words yet.
     let register = "/douyin/user/register/?username=spam&password=secret-1";
     assert_eq!(cluster.client().post(register).await.status, 503);
 
     // The check waits for them.
-    let (ready, ()) = tokio::join!(told_operators(node), async {
+    let (ready, ()) = tokio::join!(admin_output(node), async {
         node.health.set_settings_revision(Some(0));
     });
     assert_eq!(ready["ready"], true, "{ready:#}");
@@ -103,7 +103,7 @@ async fn a_node_is_ready_when_it_uses_the_settings_of_the_cluster() {
         reason: String::new(),
     };
     cluster.propose(Operation::ChangeSettings(change)).await;
-    assert_eq!(told_operators(node).await["ready"], true);
+    assert_eq!(admin_output(node).await["ready"], true);
 }
 
 /// When most nodes are gone, a balancer must still find the last ones for clients that only read.
@@ -129,9 +129,9 @@ async fn without_a_quorum_a_node_is_ready_for_reads_only() {
     assert!(nonsense.text.contains("reads"), "{}", nonsense.text);
 }
 
-/// Clients leave the connection after its next answer, so none is cut when the port closes.
+/// Clients leave the connection after its next response, so none is cut when the port closes.
 #[tokio::test]
-async fn a_draining_node_asks_its_clients_to_leave() {
+async fn a_draining_node_closes_client_connections() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     for is_draining in [false, true] {

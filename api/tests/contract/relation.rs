@@ -61,14 +61,14 @@ async fn oneself_and_nobody_cannot_be_followed() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let anna = client.register("anna").await;
-    client.follow(&anna, anna.id, 1).await.refused(3005);
-    client.follow(&anna, 4_711, 1).await.refused(3001);
-    client.follow(&anna, 4_711, 9).await.refused(1005);
+    client.follow(&anna, anna.id, 1).await.rejected(3005);
+    client.follow(&anna, 4_711, 1).await.rejected(3001);
+    client.follow(&anna, 4_711, 9).await.rejected(1005);
     for kind in ["follow", "follower"] {
         client
             .get(&format!("/douyin/relation/{kind}/list/?user_id=4711"))
             .await
-            .refused(3001);
+            .rejected(3001);
     }
 }
 
@@ -85,12 +85,15 @@ async fn friends_follow_each_other_and_only_the_owner_sees_messages() {
         client.follow(friend, anna.id, 1).await.ok();
     }
     client.follow(&anna, dora.id, 1).await.ok();
-    client.tell(&anna, berta.id, "to berta").await.ok();
-    client.tell(&carla, anna.id, "from carla").await.ok();
-    client.tell(&anna, berta.id, "last").await.ok();
+    client.send_message(&anna, berta.id, "to berta").await.ok();
+    client
+        .send_message(&carla, anna.id, "from carla")
+        .await
+        .ok();
+    client.send_message(&anna, berta.id, "last").await.ok();
 
     let own = list(&client, "friend", &anna, &anna.token).await;
-    let told: Vec<_> = own
+    let reported: Vec<_> = own
         .iter()
         .map(|friend| {
             (
@@ -100,7 +103,7 @@ async fn friends_follow_each_other_and_only_the_owner_sees_messages() {
             )
         })
         .collect();
-    assert_eq!(told, [("berta", "last", 1), ("carla", "from carla", 0)]);
+    assert_eq!(reported, [("berta", "last", 1), ("carla", "from carla", 0)]);
     assert!(own[0]["avatar"].as_str().unwrap().starts_with("http://"));
 
     let seen = list(&client, "friend", &anna, &dora.token).await;
@@ -115,14 +118,14 @@ async fn friends_follow_each_other_and_only_the_owner_sees_messages() {
             anna.id
         ))
         .await
-        .refused(2001);
+        .rejected(2001);
     client
         .get(&format!(
             "/douyin/relation/friend/list/?user_id=5&token={}",
             anna.token
         ))
         .await
-        .refused(3001);
+        .rejected(3001);
 }
 
 #[tokio::test]
@@ -140,7 +143,7 @@ async fn a_cursor_reaches_the_friends_beyond_the_limit() {
         friends.push(friend);
     }
     for at in [1, 4, 0] {
-        client.tell(&anna, friends[at].id, "hi").await.ok();
+        client.send_message(&anna, friends[at].id, "hi").await.ok();
     }
     for (viewer, expected) in [(&anna, "aebfdc"), (&friends[0], "fedcba")] {
         let mut seen = list(&client, "friend", &anna, &viewer.token).await;
@@ -161,5 +164,5 @@ async fn a_cursor_reaches_the_friends_beyond_the_limit() {
     }
     let (id, token) = (anna.id, &anna.token);
     let never = format!("/douyin/relation/friend/list/?user_id={id}&token={token}&cursor={id}");
-    client.get(&never).await.refused(1003);
+    client.get(&never).await.rejected(1003);
 }

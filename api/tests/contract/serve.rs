@@ -6,9 +6,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc;
 
 use crate::support::clip::H264;
-use crate::support::node::{CONNECTIONS_MAX, Cluster, WITHIN, options};
+use crate::support::node::{CONNECTIONS_MAX, Cluster, TIMEOUT, options};
 
-/// The stop comes during an upload. It is slow but not stalled, so it is finished and answered.
+/// The stop comes during an upload. It is slow but not stalled, so it is finished and responded.
 #[tokio::test]
 async fn a_stop_finishes_what_is_in_flight() {
     let mut cluster = Cluster::one().await;
@@ -34,13 +34,13 @@ async fn a_stop_finishes_what_is_in_flight() {
     }
     let address = cluster.first().address;
     let server = cluster.nodes[0].stop();
-    // New connections are refused.
-    let refused = async {
+    // New connections are rejected.
+    let rejected = async {
         while tokio::net::TcpStream::connect(address).await.is_ok() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(WITHIN, refused).await.unwrap();
+    tokio::time::timeout(TIMEOUT, rejected).await.unwrap();
     assert!(!server.is_finished());
     // The pauses are the speed of the line: this takes longer than a stalled connection may.
     for piece in rest.chunks(rest.len().div_ceil(50)) {
@@ -49,7 +49,7 @@ async fn a_stop_finishes_what_is_in_flight() {
     }
     drop(chunks);
     upload.await.unwrap().ok();
-    tokio::time::timeout(WITHIN, server)
+    tokio::time::timeout(TIMEOUT, server)
         .await
         .unwrap()
         .unwrap()
@@ -72,13 +72,13 @@ async fn a_connection_may_be_idle_for_a_time_that_can_be_set() {
         .write_all(b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n")
         .await
         .unwrap();
-    let mut answer = Vec::new();
-    let closed = stream.read_to_end(&mut answer);
+    let mut response = Vec::new();
+    let closed = stream.read_to_end(&mut response);
     tokio::time::timeout(Duration::from_secs(10), closed)
         .await
         .expect("the server closes it")
         .unwrap();
-    assert!(answer.starts_with(b"HTTP/1.1 200"));
+    assert!(response.starts_with(b"HTTP/1.1 200"));
     assert!(begun.elapsed() >= Duration::from_millis(700));
 }
 
@@ -106,11 +106,11 @@ async fn an_idle_connection_with_http_2_is_closed_as_well() {
             let mut payload = vec![0; length.into()];
             stream.read_exact(&mut payload).await.unwrap();
             kinds.push(head[3]);
-            // The server asks for an answer to its ping before it closes.
+            // The server requests a response to its ping before it closes.
             if head[3] == 6 && head[4] == 0 {
-                let mut answer = vec![0, 0, 8, 6, 1, 0, 0, 0, 0];
-                answer.extend(payload);
-                stream.write_all(&answer).await.unwrap();
+                let mut response = vec![0, 0, 8, 6, 1, 0, 0, 0, 0];
+                response.extend(payload);
+                stream.write_all(&response).await.unwrap();
             }
         }
     };
@@ -125,9 +125,9 @@ async fn an_idle_connection_with_http_2_is_closed_as_well() {
 }
 
 /// There are more idle connections than the limit, and one waiting poll. A new request still gets through,
-/// and the poll is answered.
+/// and the poll is served.
 #[tokio::test]
-async fn idle_connections_shut_no_client_out() {
+async fn idle_connections_block_no_client() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let (anna, berta) = (
@@ -147,7 +147,7 @@ async fn idle_connections_shut_no_client_out() {
         idle.push(tokio::net::TcpStream::connect(address).await.unwrap());
     }
     let another = reqwest::Client::new().get(format!("http://{address}/healthz"));
-    let answer = tokio::time::timeout(Duration::from_secs(10), another.send()).await;
-    assert!(answer.unwrap().unwrap().status().is_success());
+    let response = tokio::time::timeout(Duration::from_secs(10), another.send()).await;
+    assert!(response.unwrap().unwrap().status().is_success());
     assert!(polling.await.unwrap().is_empty());
 }

@@ -4,11 +4,11 @@ use std::time::Instant;
 use reqwest::Method;
 use transport::network::Network;
 
-use crate::support::client::{Got, with_form};
+use crate::support::client::{TestResponse, with_form};
 use crate::support::node::{Cluster, EPOCH, options};
 
 #[tokio::test]
-async fn every_answer_that_read_or_wrote_says_how_far_it_saw() {
+async fn every_response_that_read_or_wrote_reports_how_far_it_saw() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let user = client.register("anna").await;
@@ -32,7 +32,7 @@ async fn every_answer_that_read_or_wrote_says_how_far_it_saw() {
     assert_eq!(unread.header("x-yin-session"), None);
 }
 
-async fn with_position(cluster: &Cluster, position: &str) -> Got {
+async fn with_position(cluster: &Cluster, position: &str) -> TestResponse {
     let client = cluster.client();
     let request = client
         .request(Method::GET, "/douyin/feed/")
@@ -41,7 +41,7 @@ async fn with_position(cluster: &Cluster, position: &str) -> Got {
 }
 
 #[tokio::test]
-async fn positions_that_are_none_are_said_so() {
+async fn positions_that_are_none_are_reported() {
     let cluster = Cluster::one().await;
     let node = cluster.first();
     let good = cluster.client().get("/douyin/feed/").await;
@@ -55,18 +55,18 @@ async fn positions_that_are_none_are_said_so() {
         &node.position(EPOCH, 1)[1..],
         "v1.AAAAAwAAAAAAAAABAAAAAAAAAAAAAAAAAAAAAA",
     ] {
-        with_position(&cluster, forged).await.refused(2006);
+        with_position(&cluster, forged).await.rejected(2006);
     }
     with_position(&cluster, &node.position(EPOCH - 1, 1))
         .await
-        .refused(2007);
+        .rejected(2007);
     with_position(&cluster, &node.position(EPOCH, 1_000_000))
         .await
-        .refused(2008);
+        .rejected(2008);
 }
 
 #[tokio::test]
-async fn a_level_that_does_not_exist_is_said_so() {
+async fn a_level_that_does_not_exist_is_reported() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     for (level, code) in [
@@ -104,7 +104,7 @@ async fn tokens_come_from_query_form_or_header() {
     client
         .send(get(path).header("Authorization", "Basic abc"))
         .await
-        .refused(2001);
+        .rejected(2001);
     client
         .send(get("/douyin/user/?token=").bearer_auth(&user.token))
         .await
@@ -113,7 +113,7 @@ async fn tokens_come_from_query_form_or_header() {
     client
         .send(get("/douyin/user/?token=wrong").bearer_auth(&user.token))
         .await
-        .refused(2002);
+        .rejected(2002);
     for wrong in [
         "wrong",
         "%ff",
@@ -122,14 +122,14 @@ async fn tokens_come_from_query_form_or_header() {
         client
             .get(&format!("/douyin/user/?token={wrong}"))
             .await
-            .refused(2002);
+            .rejected(2002);
     }
     // A token from beyond the end of the log.
     let (_, secret) = user.token.rsplit_once('.').unwrap();
     client
         .get("/douyin/user/?token=yin1.99999999.AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA")
         .await
-        .refused(2002);
+        .rejected(2002);
     // The log index in a token is only a hint how long to wait.
     client
         .get(&format!("/douyin/user/?token=yin1.1.{secret}"))
@@ -192,7 +192,7 @@ async fn what_was_written_here_is_read_there() {
 }
 
 #[tokio::test]
-async fn a_client_that_stays_with_its_position_asks_nobody() {
+async fn a_client_that_stays_with_its_position_needs_no_other_node() {
     let cluster = Cluster::with(3, options()).await;
     let client = cluster.nodes[2].client();
     let user = client.register("anna").await;
@@ -210,18 +210,21 @@ async fn a_client_that_stays_with_its_position_asks_nobody() {
             .header("X-Yin-Session", &position);
         client.send(request).await.ok();
     }
-    let asked = cluster.nodes[2].network.sent().requests - before.requests;
-    assert!(asked < 20, "{asked} requests are not from the background");
+    let requested = cluster.nodes[2].network.sent().requests - before.requests;
+    assert!(
+        requested < 20,
+        "{requested} requests are not from the background"
+    );
 }
 
 #[tokio::test]
-async fn a_client_that_stays_with_its_token_asks_nobody() {
+async fn a_client_that_stays_with_its_token_needs_no_other_node() {
     let cluster = Cluster::with(3, options()).await;
     let node = &cluster.nodes[2];
     let client = node.client();
     let user = client.register("anna").await;
     let path = format!("/douyin/user/?token={}", user.token);
-    // Until the feature level has risen, every read asks the leader.
+    // Until the feature level has risen, every read queries the leader.
     let is_local = async || {
         let before = node.network.sent().requests;
         for _ in 0..20 {
@@ -230,7 +233,7 @@ async fn a_client_that_stays_with_its_token_asks_nobody() {
         node.network.sent().requests - before < 10
     };
     let stays = async { while !is_local().await {} };
-    tokio::time::timeout(crate::support::node::WITHIN, stays)
+    tokio::time::timeout(crate::support::node::TIMEOUT, stays)
         .await
         .unwrap();
     // What it writes elsewhere is there at once.
@@ -244,35 +247,35 @@ async fn a_client_that_stays_with_its_token_asks_nobody() {
 }
 
 #[tokio::test]
-async fn every_answer_says_how_old_it_can_be() {
+async fn every_response_reports_how_old_it_can_be() {
     let mut options = options();
     options.read_timeout_ms = 1_000;
     let cluster = Cluster::with(2, options).await;
     let client = cluster.client();
     let user = client.register("anna").await;
-    let age = |got: &Got| {
+    let age = |got: &TestResponse| {
         let age = got.header("x-yin-staleness-ms").unwrap();
         age.parse::<u64>().unwrap()
     };
-    let ask = async |level: &str| {
+    let send = async |level: &str| {
         let path = format!("/douyin/user/?token={}", user.token);
         let request = client.request(Method::GET, &path);
         client
             .send(request.header("X-Yin-Consistency", level))
             .await
     };
-    // If this machine stands still, an answer may be older when it arrives, but not each time.
+    // If this machine stands still, a response may be older when it arrives, but not each time.
     let young = async {
         loop {
-            let newest = ask("linearizable").await;
+            let newest = send("linearizable").await;
             let began = Instant::now();
             if newest.status == 200 && age(&newest) < 1_000 {
                 return began;
             }
         }
     };
-    let began = tokio::time::timeout(crate::support::node::WITHIN, young);
-    let began = began.await.expect("a young answer");
+    let began = tokio::time::timeout(crate::support::node::TIMEOUT, young);
+    let began = began.await.expect("a young response");
     assert!(
         client
             .get("/healthz")
@@ -282,19 +285,19 @@ async fn every_answer_says_how_old_it_can_be() {
     );
 
     cluster.cut(1, 2);
-    let refused = async { while ask("bounded;ms=500").await.status == 200 {} };
-    tokio::time::timeout(crate::support::node::WITHIN, refused)
+    let rejected = async { while send("bounded;ms=500").await.status == 200 {} };
+    tokio::time::timeout(crate::support::node::TIMEOUT, rejected)
         .await
         .unwrap();
-    let old = ask("local").await;
+    let old = send("local").await;
     let most = u64::try_from(began.elapsed().as_millis()).unwrap() + 1_000;
     assert!((500..=most).contains(&age(&old)), "{}", age(&old));
     old.ok();
-    ask("bounded;ms=3600000").await.ok();
+    send("bounded;ms=3600000").await.ok();
 
     cluster.hub.heal();
-    let fresh = async { while ask("bounded;ms=0").await.status != 200 {} };
-    tokio::time::timeout(crate::support::node::WITHIN, fresh)
+    let fresh = async { while send("bounded;ms=0").await.status != 200 {} };
+    tokio::time::timeout(crate::support::node::TIMEOUT, fresh)
         .await
         .unwrap();
 }
@@ -329,7 +332,7 @@ async fn without_a_quorum_nothing_is_promised() {
 
     // What needs a quorum fails clearly. For a moment, the node still holds the client's session.
     let is_held = async { while client.get(&path).await.status == 200 {} };
-    tokio::time::timeout(crate::support::node::WITHIN, is_held)
+    tokio::time::timeout(crate::support::node::TIMEOUT, is_held)
         .await
         .unwrap();
     client.get(&path).await.failed(503, 5001);
@@ -362,7 +365,7 @@ async fn without_a_quorum_nothing_is_promised() {
 }
 
 #[tokio::test]
-async fn a_replica_that_stopped_says_so() {
+async fn a_replica_that_stopped_reports_it() {
     let mut options = options();
     options.write_timeout_ms = 3_000;
     let cluster = Cluster::with(1, options).await;

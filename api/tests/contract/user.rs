@@ -8,7 +8,7 @@ use raft::interface::Consistency;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::support::node::{Cluster, WITHIN, options};
+use crate::support::node::{Cluster, TIMEOUT, options};
 
 #[tokio::test]
 async fn a_new_user_has_every_field() {
@@ -43,13 +43,13 @@ async fn a_new_user_has_every_field() {
 
 /// Strict decoders throw if a field is null or missing.
 #[tokio::test]
-async fn a_refusal_has_a_blank_user() {
+async fn a_rejection_has_a_blank_user() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let anna = client.register("anna").await;
     let profile = format!("/douyin/user/?token={}", anna.token);
     let known = client.get(&profile).await.ok();
-    let refused = client.get("/douyin/user/?token=old").await.refused(2002);
+    let rejected = client.get("/douyin/user/?token=old").await.rejected(2002);
     let fields = |user: &Value| {
         user.as_object()
             .unwrap()
@@ -57,8 +57,8 @@ async fn a_refusal_has_a_blank_user() {
             .cloned()
             .collect::<Vec<_>>()
     };
-    assert_eq!(fields(&refused["user"]), fields(&known["user"]));
-    for (name, value) in refused["user"].as_object().unwrap() {
+    assert_eq!(fields(&rejected["user"]), fields(&known["user"]));
+    for (name, value) in rejected["user"].as_object().unwrap() {
         let is_blank = [json!(0), json!(""), json!(false)].contains(value);
         assert!(is_blank, "{name}: {value}");
     }
@@ -79,9 +79,9 @@ async fn names_are_unique_however_they_are_written() {
         "\u{202e}strasse\u{2060}",
     ] {
         let path = format!("/douyin/user/register/?username={same}&password=x");
-        let refused = client.post(&path).await.refused(2004);
-        assert_eq!(refused["token"], "");
-        assert_eq!(refused["user_id"], 0);
+        let rejected = client.post(&path).await.rejected(2004);
+        assert_eq!(rejected["token"], "");
+        assert_eq!(rejected["user_id"], 0);
     }
     client
         .post("/douyin/user/login/?username=STRASSE&password=secret-Straße")
@@ -125,9 +125,9 @@ async fn names_and_passwords_have_limits() {
         ("a\nb", "x", 1004),
         ("x", "a\u{7}b", 1004),
     ] {
-        let refused = register(name, password).await.refused(code);
+        let rejected = register(name, password).await.rejected(code);
         assert_eq!(
-            (&refused["user_id"], &refused["token"]),
+            (&rejected["user_id"], &rejected["token"]),
             (&json!(0), &json!(""))
         );
     }
@@ -144,7 +144,7 @@ async fn unknown_users_and_wrong_passwords_look_the_same() {
         let path = format!("/douyin/user/login/?username={name}&password=wrong");
         let start = Instant::now();
         let got = client.post(&path).await;
-        (got.refused(2003).to_string(), start.elapsed())
+        (got.rejected(2003).to_string(), start.elapsed())
     };
     // Alternately, so that other load on this machine slows both.
     let (mut wrong_times, mut unknown_times) = (Vec::new(), Vec::new());
@@ -220,7 +220,7 @@ async fn a_hash_of_other_parameters_is_renewed_by_logins_at_the_same_time() {
         let reading = cluster
             .first()
             .replica
-            .read(Consistency::Local, WITHIN)
+            .read(Consistency::Local, TIMEOUT)
             .await
             .unwrap();
         model::user::account(&reading.view, "old")
@@ -232,7 +232,7 @@ async fn a_hash_of_other_parameters_is_renewed_by_logins_at_the_same_time() {
     client
         .post("/douyin/user/login/?username=old&password=wrong")
         .await
-        .refused(2003);
+        .rejected(2003);
     assert_eq!(stored().await, old);
     let login = async || {
         client
@@ -256,11 +256,11 @@ async fn profiles_of_others_need_a_token_and_show_what_the_viewer_follows() {
     client
         .get(&format!("/douyin/user/?user_id={}", anna.id))
         .await
-        .refused(2001);
+        .rejected(2001);
     client
         .get(&format!("/douyin/user/?user_id={}&token=x", anna.id))
         .await
-        .refused(2002);
+        .rejected(2002);
     client.follow(&anna, berta.id, 1).await.ok();
     let seen = async |viewer: &str, id: u64| {
         client
@@ -282,9 +282,9 @@ async fn profiles_of_others_need_a_token_and_show_what_the_viewer_follows() {
     client
         .get(&format!("/douyin/user/?user_id=1&token={}", anna.token))
         .await
-        .refused(3001);
+        .rejected(3001);
     client
         .get(&format!("/douyin/user/?user_id=0&token={}", anna.token))
         .await
-        .refused(3001);
+        .rejected(3001);
 }

@@ -37,13 +37,13 @@ fn escaped(text: &str) -> String {
 
 /// The response to a request.
 #[derive(Debug)]
-pub(crate) struct Got {
+pub(crate) struct TestResponse {
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) text: String,
 }
 
-impl Got {
+impl TestResponse {
     pub(crate) fn json(&self) -> Value {
         serde_json::from_str(&self.text).unwrap_or_else(|error| panic!("{error}: {}", self.text))
     }
@@ -66,9 +66,9 @@ impl Got {
         json
     }
 
-    /// It was refused, over HTTP 200, with this code and a message.
+    /// It was rejected, over HTTP 200, with this code and a message.
     #[track_caller]
-    pub(crate) fn refused(self, code: u64) -> Value {
+    pub(crate) fn rejected(self, code: u64) -> Value {
         assert_eq!(self.status, StatusCode::OK, "{}", self.text);
         assert_eq!(self.code(), code, "{}", self.text);
         let json = self.json();
@@ -129,7 +129,7 @@ impl Client {
         self.http.request(method, format!("{}{path}", self.base))
     }
 
-    pub(crate) async fn send(&self, request: RequestBuilder) -> Got {
+    pub(crate) async fn send(&self, request: RequestBuilder) -> TestResponse {
         let mut response = request.send().await.unwrap();
         let (status, headers) = (response.status(), response.headers().clone());
         // An event stream has no end.
@@ -141,18 +141,18 @@ impl Client {
         } else {
             response.text().await.unwrap()
         };
-        Got {
+        TestResponse {
             status,
             headers,
             text,
         }
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Got {
+    pub(crate) async fn get(&self, path: &str) -> TestResponse {
         self.send(self.request(Method::GET, path)).await
     }
 
-    pub(crate) async fn post(&self, path: &str) -> Got {
+    pub(crate) async fn post(&self, path: &str) -> TestResponse {
         self.send(self.request(Method::POST, path)).await
     }
 
@@ -165,7 +165,7 @@ impl Client {
         }
     }
 
-    pub(crate) async fn upload(&self, form: Form) -> Got {
+    pub(crate) async fn upload(&self, form: Form) -> TestResponse {
         let request = self
             .request(Method::POST, "/douyin/publish/action/")
             .multipart(form);
@@ -186,7 +186,7 @@ impl Client {
         list["video_list"][0]["id"].as_u64().unwrap()
     }
 
-    pub(crate) async fn like(&self, user: &User, video: u64, action: impl Display) -> Got {
+    pub(crate) async fn like(&self, user: &User, video: u64, action: impl Display) -> TestResponse {
         let token = &user.token;
         self.post(&format!(
             "/douyin/favorite/action/?token={token}&video_id={video}&action_type={action}"
@@ -194,7 +194,12 @@ impl Client {
         .await
     }
 
-    pub(crate) async fn follow(&self, user: &User, other: u64, action: impl Display) -> Got {
+    pub(crate) async fn follow(
+        &self,
+        user: &User,
+        other: u64,
+        action: impl Display,
+    ) -> TestResponse {
         let token = &user.token;
         self.post(&format!(
             "/douyin/relation/action/?token={token}&to_user_id={other}&action_type={action}"
@@ -202,7 +207,7 @@ impl Client {
         .await
     }
 
-    pub(crate) async fn comment(&self, user: &User, video: u64, text: &str) -> Got {
+    pub(crate) async fn comment(&self, user: &User, video: u64, text: &str) -> TestResponse {
         let token = &user.token;
         let request = self
             .request(
@@ -213,7 +218,7 @@ impl Client {
         self.send(request).await
     }
 
-    pub(crate) async fn tell(&self, user: &User, other: u64, text: &str) -> Got {
+    pub(crate) async fn send_message(&self, user: &User, other: u64, text: &str) -> TestResponse {
         let token = &user.token;
         let request = self
             .request(

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use api::logins::Tally;
-use api::seam::{SystemRandom, ThreadPool};
+use api::runtime::{SystemRandom, ThreadPool};
 use media::worker::CoverWorker;
-use model::cluster::{Found, Identity, NodeInfo};
+use model::cluster::{Bootstrap, Identity, NodeInfo};
 use model::command::{Operation, RequestId};
 use model::id::NodeId;
 use raft::clock::{Clock, SystemClock};
@@ -31,7 +31,7 @@ use super::client::Client;
 pub(crate) const CLUSTER: &str = "0123456789abcdef0123456789abcdef";
 pub(crate) const EPOCH: u32 = 3;
 pub(crate) const POSITION_KEY: [u8; 32] = [7; 32];
-pub(crate) const WITHIN: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) const CONNECTIONS_MAX: usize = 256;
 const GRACE: Duration = Duration::from_secs(10);
 
@@ -76,7 +76,7 @@ pub(crate) struct Node {
     pub(crate) tuner: api::Tuner,
     pub(crate) views: api::ViewRecorder,
     pub(crate) draining: watch::Sender<bool>,
-    pub(crate) has_room: Arc<AtomicBool>,
+    pub(crate) has_capacity: Arc<AtomicBool>,
     pub(crate) has_bucket: Arc<AtomicBool>,
     stop: Option<oneshot::Sender<()>>,
     server: JoinHandle<std::io::Result<()>>,
@@ -127,7 +127,10 @@ impl Cluster {
             let mut status = node.replica.watch();
             let is_voter = |role| matches!(role, Role::Leader | Role::Voter);
             let voting = status.wait_for(|status| is_voter(status.role));
-            tokio::time::timeout(WITHIN, voting).await.unwrap().unwrap();
+            tokio::time::timeout(TIMEOUT, voting)
+                .await
+                .unwrap()
+                .unwrap();
         }
         cluster
     }
@@ -146,17 +149,21 @@ impl Cluster {
         self.hub.cut(PeerId(one), PeerId(other));
     }
 
-    /// Proposes an operation that no client can ask for.
+    /// Proposes an operation that no client can request.
     pub(crate) async fn propose(&self, operation: Operation) -> Written {
         let mut request = [0; 16];
-        api::seam::Random::fill(&SystemRandom, &mut request);
+        api::runtime::Random::fill(&SystemRandom, &mut request);
         let proposal = Proposal {
             request: RequestId(request),
             issued: None,
             actor: None,
             operation,
         };
-        self.nodes[0].replica.write(proposal, WITHIN).await.unwrap()
+        self.nodes[0]
+            .replica
+            .write(proposal, TIMEOUT)
+            .await
+            .unwrap()
     }
 }
 
@@ -174,8 +181,8 @@ impl Node {
         let replica = start_replica(id, level, &network, &log, clock).await;
         let spool = tempfile::tempdir().unwrap();
         let (draining, is_draining) = watch::channel(false);
-        let has_room = Arc::new(AtomicBool::new(true));
-        let room = Arc::clone(&has_room);
+        let has_capacity = Arc::new(AtomicBool::new(true));
+        let capacity = Arc::clone(&has_capacity);
         let has_bucket = Arc::new(AtomicBool::new(true));
         let is_usable = Arc::clone(&has_bucket);
         let load = api::Load::default();
@@ -195,7 +202,7 @@ impl Node {
             logins: Arc::new(Tally::default()),
             cover_worker: CoverWorker::new(env!("CARGO_BIN_EXE_api-cover-child"), None::<&str>),
             spool: spool.path().to_owned(),
-            space: Arc::new(move || match room.load(Ordering::Relaxed) {
+            space: Arc::new(move || match capacity.load(Ordering::Relaxed) {
                 true => api::UploadSpace::UNLIMITED,
                 false => api::UploadSpace {
                     spare_bytes: 0,
@@ -232,7 +239,7 @@ impl Node {
             tuner: tuner.clone(),
             views: tuner.views(),
             draining,
-            has_room,
+            has_capacity,
             has_bucket,
             stop: Some(stop),
             server,
@@ -280,7 +287,7 @@ async fn start_replica(
         log: Arc::new(log.clone()),
         state: Arc::new(MemoryState::new()),
         clock: Arc::clone(clock),
-        room: None,
+        space: None,
         metadata: Arc::new(MemoryMetadata::default()),
         start: 1,
     };
@@ -294,7 +301,7 @@ async fn start_replica(
 }
 
 fn found() -> Operation {
-    Operation::Found(Found {
+    Operation::Bootstrap(Bootstrap {
         identity: Identity {
             cluster_id: CLUSTER.to_owned(),
             epoch: EPOCH,

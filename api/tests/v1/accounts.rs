@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{Api, id, start};
-use crate::support::client::{Got, User};
+use crate::support::client::{TestResponse, User};
 
 impl Api {
     /// Returns a client with the token in `session`, a response to a registration or a login.
@@ -29,7 +29,7 @@ impl Api {
         )
     }
 
-    async fn log_in(&self, password: &str) -> Got {
+    async fn log_in(&self, password: &str) -> TestResponse {
         let body = json!({"name": "Anna", "password": password}).to_string();
         let request = self
             .request("POST /sessions")
@@ -37,12 +37,12 @@ impl Api {
         self.client.send(request.body(body)).await
     }
 
-    async fn reset(&self, name: &str, code: &Value, password: &str) -> Got {
+    async fn reset(&self, name: &str, code: &Value, password: &str) -> TestResponse {
         let body = json!({"name": name, "code": code, "new_password": password});
         self.send("POST /password-resets", body).await
     }
 
-    async fn put_avatar(&self, image: Vec<u8>) -> Got {
+    async fn put_avatar(&self, image: Vec<u8>) -> TestResponse {
         self.client
             .send(self.request("PUT /me/avatar").body(image))
             .await

@@ -271,7 +271,7 @@ async fn errors_outside_of_handlers_are_problems() {
             got = api.call("PATCH /videos/1").await;
         }
     }
-    got.problem(429, "too_often", "");
+    got.problem(429, "rate_limited", "");
     assert!(
         got.header("retry-after")
             .and(got.header("ratelimit"))

@@ -4,7 +4,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{Api, id, start};
-use crate::support::node::{Node, WITHIN};
+use crate::support::node::{Node, TIMEOUT};
 
 /// A client of `GET /v1/events`.
 struct Events {
@@ -39,7 +39,7 @@ impl Api {
         self.call(&format!("PUT {path}")).await.is(204);
     }
 
-    async fn say(&self, to: &Api, body: Value) -> Value {
+    async fn send_message(&self, to: &Api, body: Value) -> Value {
         let route = format!("POST /conversations/{}/messages", to.id());
         self.send(&route, body).await.is(201)
     }
@@ -60,14 +60,14 @@ impl Events {
                 id.clone_into(&mut self.last_id);
                 return Ok(data);
             }
-            let chunk = timeout(WITHIN, self.response.chunk()).await.unwrap();
+            let chunk = timeout(TIMEOUT, self.response.chunk()).await.unwrap();
             self.buffer.extend(chunk.map_err(|_| true)?.ok_or(false)?);
         }
     }
 
     /// Skips to the next event of a kind, or to the end of the stream.
     async fn until(&mut self, kind: &str) -> Result<Value, bool> {
-        let deadline = Instant::now() + 2 * WITHIN;
+        let deadline = Instant::now() + 2 * TIMEOUT;
         loop {
             let event = timeout_at(deadline, self.any()).await.expect(kind)?;
             if event["kind"] == kind {
@@ -127,7 +127,9 @@ async fn a_shared_video_is_shown_while_it_is_visible_and_the_sender_sees_the_rea
     let audience = |name| json!({"audience": name});
     let video = ann.send(&edit, audience("unlisted")).await.is(200);
     let (mut anns, mut bobs) = (ann.events("", "ping").await, bob.events("", "ping").await);
-    let sent = ann.say(&bob, json!({"video_id": id(&video)})).await;
+    let sent = ann
+        .send_message(&bob, json!({"video_id": id(&video)}))
+        .await;
     assert_eq!(anns.until("message").await.unwrap()["user_id"], bob.id());
     assert_eq!(bobs.next("message").await["video"]["title"], "one");
     assert_eq!(bobs.next("unread").await["messages"], 1);
@@ -159,7 +161,7 @@ async fn a_stream_resumes_after_every_event_at_any_node() {
     let mut expected = Vec::new();
     // More than one batch, in two conversations and both directions.
     for (from, to) in [(&bob, &ann), (&cat, &ann), (&ann, &bob)].repeat(12) {
-        expected.push(from.say(to, json!({"text": "hi"})).await["id"].take());
+        expected.push(from.send_message(to, json!({"text": "hi"})).await["id"].take());
     }
     let route = format!("POST {video}/comments");
     for text in ["@ann 1", "@ann 2", "@ann 3"] {
@@ -203,7 +205,7 @@ async fn a_stream_ends_with_its_session_at_a_drain_and_in_a_partition() {
     let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
     let mut revoked = ann.events("", "ping").await;
     ann.call("DELETE /me/sessions/current").await.is(204);
-    bob.say(&ann, json!({"text": "secret"})).await;
+    bob.send_message(&ann, json!({"text": "secret"})).await;
     assert_eq!(revoked.until("message").await, Err(false));
 
     let mut isolated = bob.at(&cluster.nodes[2]).events("", "ping").await;
@@ -214,7 +216,9 @@ async fn a_stream_ends_with_its_session_at_a_drain_and_in_a_partition() {
         open.push(bob.events("", "ping").await);
     }
     assert_eq!(cluster.first().load.in_flight(), 0);
-    bob.call("GET /events").await.problem(429, "too_often", "");
+    bob.call("GET /events")
+        .await
+        .problem(429, "rate_limited", "");
     cluster.first().draining.send_replace(true);
     for mut events in open {
         assert_eq!(events.until("message").await, Err(true));
@@ -237,11 +241,12 @@ async fn a_client_that_does_not_read_is_disconnected() {
     let head = format!("GET /v1/events HTTP/1.1\r\nAuthorization: Bearer {token}\r\n\r\n");
     socket.write_all(head.as_bytes()).await.unwrap();
     for _ in 0..200 {
-        bob.say(&ann, json!({"text": "😀".repeat(500)})).await;
+        bob.send_message(&ann, json!({"text": "😀".repeat(500)}))
+            .await;
     }
     // Writing to a closed connection fails, even though its data is still unread.
-    let mut ticks = tokio::time::interval(WITHIN / 100);
-    let deadline = Instant::now() + 2 * WITHIN;
+    let mut ticks = tokio::time::interval(TIMEOUT / 100);
+    let deadline = Instant::now() + 2 * TIMEOUT;
     while socket.write_all(b"\r\n").await.is_ok() {
         assert!(ticks.tick().await < deadline, "it is still open");
     }

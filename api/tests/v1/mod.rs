@@ -20,7 +20,7 @@ use reqwest::multipart::{Form, Part};
 use reqwest::{Method, RequestBuilder};
 use serde_json::Value;
 
-use crate::support::client::{Client, Got, User};
+use crate::support::client::{Client, TestResponse, User};
 use crate::support::clip::H264;
 use crate::support::node::{Cluster, options};
 
@@ -67,11 +67,11 @@ impl Api {
         }
     }
 
-    async fn call(&self, route: &str) -> Got {
+    async fn call(&self, route: &str) -> TestResponse {
         self.client.send(self.request(route)).await
     }
 
-    async fn send(&self, route: &str, body: Value) -> Got {
+    async fn send(&self, route: &str, body: Value) -> TestResponse {
         self.client
             .send(self.request(route).body(body.to_string()))
             .await
@@ -81,7 +81,7 @@ impl Api {
         self.call(&format!("GET {path}")).await.is(200)
     }
 
-    async fn upload(&self, form: Form) -> Got {
+    async fn upload(&self, form: Form) -> TestResponse {
         self.client
             .send(self.request("POST /videos").multipart(form))
             .await
@@ -127,7 +127,7 @@ fn id(object: &Value) -> &str {
     object["id"].as_str().unwrap()
 }
 
-impl Got {
+impl TestResponse {
     /// Asserts the status, and returns the body; null for 204.
     #[track_caller]
     fn is(&self, status: u16) -> Value {

@@ -8,7 +8,7 @@ use reqwest::multipart::{Form, Part};
 use serde_json::{Value, json};
 
 use super::{Api, id, start};
-use crate::support::client::{Got, User};
+use crate::support::client::{TestResponse, User};
 use crate::support::clip::H264;
 use crate::support::node::Cluster;
 
@@ -34,7 +34,7 @@ impl Api {
         cluster.propose(decide.into()).await;
     }
 
-    async fn act(&self, kind: &str, mut body: Value) -> Got {
+    async fn act(&self, kind: &str, mut body: Value) -> TestResponse {
         (body["kind"], body["reason"]) = (kind.into(), "rule 3".into());
         self.send("POST /moderation/actions", body).await
     }
@@ -44,7 +44,7 @@ impl Api {
     }
 
     async fn service(&self, cluster: &Cluster) -> Self {
-        let (issue, token) = api::service_token("robot".to_owned(), &api::seam::SystemRandom);
+        let (issue, token) = api::service_token("robot".to_owned(), &api::runtime::SystemRandom);
         let token = token(cluster.propose(issue.into()).await.position.index);
         let user = Some(User { id: 0, token });
         Self {
@@ -222,7 +222,7 @@ async fn guests_are_limited_by_address() {
     guest
         .send("POST /reports", report.clone())
         .await
-        .problem(429, "too_often", "");
+        .problem(429, "rate_limited", "");
     let other = Api::new(cluster.first().client_from([127, 0, 0, 2].into()));
     other.send("POST /reports", report).await.is(201);
 }

@@ -165,13 +165,13 @@ async fn only_its_author_sees_a_failed_video_in_lists() {
         FinishJob {
             job,
             lease: 1,
-            result: JobResult::Failed("why".to_owned()),
+            result: JobResult::Failed("reason".to_owned()),
         },
     )
     .await;
     assert_eq!(
         anna.get(&format!("/videos/{}", id(&video))).await["failure_reason"],
-        "why"
+        "reason"
     );
     assert_eq!(listed(&anna, &anna).await[0], "failed");
     assert_eq!(listed(&anonymous, &anna).await.len(), 0);

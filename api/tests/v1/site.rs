@@ -8,7 +8,7 @@ use reqwest::multipart::{Form, Part};
 use serde_json::json;
 
 use super::{Api, id, start};
-use crate::support::client::Got;
+use crate::support::client::TestResponse;
 use crate::support::clip::H264;
 use crate::support::node::Cluster;
 
@@ -31,7 +31,7 @@ async fn set(cluster: &Cluster, values: &[(&str, &str)]) {
         .await;
 }
 
-async fn sign_up(api: &Api, name: &str, invite: &str) -> Got {
+async fn sign_up(api: &Api, name: &str, invite: &str) -> TestResponse {
     let body = json!({"name": name, "password": "password", "invite": invite});
     api.send("POST /users", body).await
 }
@@ -69,7 +69,7 @@ async fn registration_checks_names_and_invitations() {
     api.client
         .post("/douyin/user/register/?username=bob&password=password")
         .await
-        .refused(2061);
+        .rejected(2061);
 
     let promote = Decide {
         subject: Some(Subject::User(UserId(ana.id().parse().unwrap()))),
@@ -153,5 +153,5 @@ async fn a_rejection_names_its_quota_and_when_to_retry() {
         let until_midnight = 86_400 - crate::support::client::now_ms() / 1_000 % 86_400;
         assert!(seconds.abs_diff(until_midnight) < 60, "{seconds}");
     }
-    spam.refused(3062);
+    spam.rejected(3062);
 }

@@ -212,7 +212,7 @@ async fn comments_have_one_level_of_replies() {
 }
 
 #[tokio::test]
-async fn a_strangers_messages_are_unread_until_marked() {
+async fn an_outsiders_messages_are_unread_until_marked() {
     let (_cluster, anonymous) = start(1).await;
     let anna = anonymous.register("anna").await;
     let send = format!("POST /conversations/{}/messages", anna.id());

@@ -8,9 +8,9 @@ use tokio::net::TcpStream;
 
 use super::{Api, start};
 use crate::contract::sweep::sweeper;
-use crate::support::client::{Got, now_ms};
+use crate::support::client::{TestResponse, now_ms};
 use crate::support::clip::H264;
-use crate::support::node::{Cluster, WITHIN};
+use crate::support::node::{Cluster, TIMEOUT};
 
 const USUAL: &str = "Tus-Resumable: 1.0.0; Content-Type: application/offset+octet-stream";
 
@@ -28,7 +28,7 @@ impl Tus {
         tus
     }
 
-    async fn send(&self, node: usize, route: &str, headers: &str, body: &[u8]) -> Got {
+    async fn send(&self, node: usize, route: &str, headers: &str, body: &[u8]) -> TestResponse {
         let (mut api, mut all) = (self.1.clone(), HeaderMap::new());
         api.client = self.0.nodes[node % 3].client();
         let lines = USUAL.split("; ").chain(headers.split("; "));
@@ -39,7 +39,7 @@ impl Tus {
         api.client.send(request.body(body.to_vec())).await
     }
 
-    async fn patch(&self, node: usize, offset: usize, body: &[u8]) -> Got {
+    async fn patch(&self, node: usize, offset: usize, body: &[u8]) -> TestResponse {
         let offset = format!("Upload-Offset: {offset}");
         self.send(node, "PATCH /uploads/ID", &offset, body).await
     }
@@ -53,9 +53,9 @@ impl Tus {
     async fn has(&self, expected: &[u8]) {
         let offset = expected.len().to_string();
         let head = || self.send(1, "HEAD /uploads/ID", "", b"");
-        let is_there = |got: Got| got.header("upload-offset") == Some(&offset);
+        let is_there = |got: TestResponse| got.header("upload-offset") == Some(&offset);
         let settled = async { while !is_there(head().await) || self.pieces().len() > 1 {} };
-        tokio::time::timeout(WITHIN, settled).await.unwrap();
+        tokio::time::timeout(TIMEOUT, settled).await.unwrap();
         let piece = self.0.blobs.read(&self.pieces()[0], ByteRange::Whole).await;
         let stored = piece.unwrap().stream.map(|it| it.unwrap().to_vec());
         assert_eq!(stored.concat().await, expected);

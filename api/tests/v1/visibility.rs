@@ -9,7 +9,7 @@ use reqwest::multipart::{Form, Part};
 use serde_json::{Value, json};
 
 use super::{Api, id, start};
-use crate::support::client::Got;
+use crate::support::client::TestResponse;
 use crate::support::clip::H264;
 use crate::support::node::{Cluster, options};
 
@@ -30,7 +30,7 @@ struct Case {
 }
 
 impl Case {
-    /// Returns who may see it there: Author, Follower, Stranger, Blocked, Guest, Moderator.
+    /// Returns who may see it there: Author, Follower, Outsider, Blocked, Guest, Moderator.
     fn viewers(&self, place: &str) -> &'static str {
         match (self.author, self.state, self.audience, place) {
             ("deleted", ..) | (_, "deleted", ..) => "",
@@ -56,7 +56,7 @@ struct Scene {
 }
 
 impl Api {
-    async fn fetch(&self, path: &str) -> Got {
+    async fn fetch(&self, path: &str) -> TestResponse {
         let request = self.client.request(Method::GET, path);
         let token = self.user.as_ref().map(|user| &user.token);
         let request = token
@@ -223,17 +223,17 @@ fn is_about_a_video(route: &str) -> bool {
 }
 
 /// Returns the status and the body, without what differs between any two responses.
-fn outcome(got: &Got) -> (u16, String) {
+fn outcome(got: &TestResponse) -> (u16, String) {
     let mut body: Value =
         serde_json::from_str(&got.text).unwrap_or_else(|_| got.text.contains("og:").into());
     body.as_object_mut().map(|it| it.remove("request_id"));
     (got.status.as_u16(), body.to_string())
 }
 
-async fn check_lists(scene: &Scene, viewer: &Api, letter: char) {
+async fn check_lists(scene: &Scene, viewer: &Api, character: char) {
     let (author, kind) = (scene.author.id(), scene.cases[0].author);
     let is_hidden =
-        kind == "deleted" || letter == 'B' || (kind == "suspended" && !"AM".contains(letter));
+        kind == "deleted" || character == 'B' || (kind == "suspended" && !"AM".contains(character));
     for route in api::read_routes().filter(|route| !is_about_a_video(route)) {
         let is_liked = route.ends_with("/likes") || route.contains("/favorite/");
         let user = if is_liked {
@@ -241,10 +241,10 @@ async fn check_lists(scene: &Scene, viewer: &Api, letter: char) {
         } else {
             author.clone()
         };
-        let Some(asked) = path(route, &user, &format!("author-{kind}"), "", "") else {
+        let Some(requested) = path(route, &user, &format!("author-{kind}"), "", "") else {
             continue;
         };
-        let got = viewer.fetch(&asked).await;
+        let got = viewer.fetch(&requested).await;
         let place = match route {
             "/v1/feeds/latest" | "/douyin/feed/" => Some("feed"),
             "/v1/feeds/trending" => Some("feed"),
@@ -255,10 +255,10 @@ async fn check_lists(scene: &Scene, viewer: &Api, letter: char) {
         };
         for case in &scene.cases {
             let is_shown = got.text.contains(&case.name);
-            let may_see = case.viewers(place.unwrap_or("direct")).contains(letter);
+            let may_see = case.viewers(place.unwrap_or("direct")).contains(character);
             assert!(
                 is_shown == may_see || (may_see && place.is_none()),
-                "{letter} {route} {}",
+                "{character} {route} {}",
                 case.name
             );
         }
@@ -269,7 +269,7 @@ async fn check_lists(scene: &Scene, viewer: &Api, letter: char) {
         {
             assert!(
                 !got.text.contains(&format!("author-{kind}")),
-                "{letter} {route} {kind}"
+                "{character} {route} {kind}"
             );
             if !is_liked
                 && (route.contains("user") || route.contains("/relation/") || is_guest_page)
@@ -277,26 +277,30 @@ async fn check_lists(scene: &Scene, viewer: &Api, letter: char) {
                 let missing = viewer
                     .fetch(&path(route, MISSING, "nobody", "", "").unwrap())
                     .await;
-                assert_eq!(outcome(&got), outcome(&missing), "{letter} {route} {kind}");
+                assert_eq!(
+                    outcome(&got),
+                    outcome(&missing),
+                    "{character} {route} {kind}"
+                );
             }
         }
     }
 }
 
-async fn check_video(case: &Case, viewer: &Api, letter: char) {
-    let what = format!("{letter} {}", case.name);
+async fn check_video(case: &Case, viewer: &Api, character: char) {
+    let what = format!("{character} {}", case.name);
     for route in api::read_routes().filter(|route| is_about_a_video(route)) {
-        let ask = async |video| {
+        let send = async |video| {
             viewer
                 .fetch(&path(route, "", "", video, &case.comment).unwrap())
                 .await
         };
-        let got = ask(id(&case.video)).await;
-        let letter = if route == "/v/{id}" { 'G' } else { letter };
-        if !case.viewers("direct").contains(letter) {
+        let got = send(id(&case.video)).await;
+        let character = if route == "/v/{id}" { 'G' } else { character };
+        if !case.viewers("direct").contains(character) {
             assert_eq!(
                 outcome(&got),
-                outcome(&ask(MISSING).await),
+                outcome(&send(MISSING).await),
                 "{what} {route}"
             );
             continue;
@@ -307,7 +311,7 @@ async fn check_video(case: &Case, viewer: &Api, letter: char) {
             "{what} {route}"
         );
         if route == "/v1/videos/{id}" {
-            let may_play = case.viewers("media").contains(letter);
+            let may_play = case.viewers("media").contains(character);
             assert_eq!(viewer.gets_files(&got.json()).await, may_play, "{what}");
         }
     }
@@ -323,7 +327,7 @@ async fn every_route_shows_each_video_to_its_audience_only() {
         guest.register("follower").await,
         guest.register("blocked").await,
     );
-    let stranger = guest.register("stranger").await;
+    let outsider = guest.register("outsider").await;
     let moderator = guest.register_as(&cluster, "warden", Role::Moderator).await;
     for kind in AUTHORS {
         let scene = scene(kind, [&follower, &blocked, &moderator]).await;
@@ -331,26 +335,26 @@ async fn every_route_shows_each_video_to_its_audience_only() {
         let viewers = [
             &scene.author,
             &follower,
-            &stranger,
+            &outsider,
             &blocked,
             &guest,
             &moderator,
         ];
         // A deleted author has no session.
-        for (letter, viewer) in "AFSBGM"
+        for (character, viewer) in "AFSBGM"
             .chars()
             .zip(viewers)
             .skip(usize::from(kind == "deleted"))
         {
-            check_lists(&scene, viewer, letter).await;
+            check_lists(&scene, viewer, character).await;
             for case in &scene.cases {
-                check_video(case, viewer, letter).await;
+                check_video(case, viewer, character).await;
             }
         }
     }
 }
 
-async fn upload(api: &Api, audience: &'static str) -> Got {
+async fn upload(api: &Api, audience: &'static str) -> TestResponse {
     let form = Form::new()
         .part("file", Part::bytes(H264))
         .text("title", "t");

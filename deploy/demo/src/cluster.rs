@@ -13,20 +13,20 @@ use harness::cluster::{hide_settings, s3, serve};
 use harness::process::{last_lines, run_within};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::http::{Api, why_not_ready};
+use crate::http::{Api, unready_reason};
 use crate::layout::{Layout, NODES, Part, loopback};
 use crate::process::{Running, spawn};
-use crate::progress::say;
+use crate::progress::print_line;
 use crate::state::State;
 
 /// Time limit until a node is ready. Electing a leader and joining take a few seconds.
-const READY_WITHIN: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause between two checks of a port.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// A stopping node finishes running requests and hands over leadership.
-const STOP_PATIENCE: Duration = Duration::from_secs(15);
-/// `yin init` and `yin token` answer at once or never.
-const COMMAND_WITHIN: Duration = Duration::from_secs(30);
+const STOP_TIMEOUT: Duration = Duration::from_secs(15);
+/// `yin init` and `yin token` response at once or never.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 const BUCKET: &str = "yin";
 
 pub(crate) struct Cluster {
@@ -91,7 +91,7 @@ impl Cluster {
     }
 
     /// Starts the S3 server and all nodes that are members, and waits until they are ready. On the
-    /// first start, this founds the cluster with one node.
+    /// first start, this bootstraps the cluster with one node.
     pub(crate) async fn start_members(&self, api: &Api) -> anyhow::Result<()> {
         // Check all ports first, so that nothing has to be stopped again.
         for part in Part::ALL {
@@ -127,7 +127,7 @@ impl Cluster {
     pub(crate) async fn start(&self, node: usize) -> anyhow::Result<()> {
         let part = Part::Node(node);
         if let Some(running) = self.running(part)? {
-            say(format_args!(
+            print_line(format_args!(
                 "{} is already running (process {})",
                 part.name(),
                 running.pid()
@@ -151,7 +151,7 @@ impl Cluster {
             .running(part)?
             .with_context(|| format!("{} is not running", part.name()))?;
         running.kill().await?;
-        say(format_args!(
+        print_line(format_args!(
             "{} (process {}) was killed",
             part.name(),
             running.pid()
@@ -161,7 +161,7 @@ impl Cluster {
 
     /// Stops the nodes, then the S3 server, which they use.
     pub(crate) async fn stop(&self) -> anyhow::Result<()> {
-        self.end_all(STOP_PATIENCE).await
+        self.end_all(STOP_TIMEOUT).await
     }
 
     pub(crate) async fn stop_at_once(&self) -> anyhow::Result<()> {
@@ -183,12 +183,12 @@ impl Cluster {
                 match (alive.get(&name).copied(), running) {
                     (before, Some(pid)) if before != Some(pid) => {
                         if before.is_some() {
-                            say(format_args!("{name} was restarted (process {pid})"));
+                            print_line(format_args!("{name} was restarted (process {pid})"));
                         }
                         alive.insert(name, pid);
                     }
                     (Some(pid), None) => {
-                        say(format_args!(
+                        print_line(format_args!(
                             "{name} (process {pid}) exited; the other processes keep running"
                         ));
                         alive.remove(&name);
@@ -205,28 +205,28 @@ impl Cluster {
         }
     }
 
-    async fn end_all(&self, patience: Duration) -> anyhow::Result<()> {
+    async fn end_all(&self, timeout: Duration) -> anyhow::Result<()> {
         let mut nodes = Vec::new();
         for node in 0..NODES {
-            nodes.push(self.end(Part::Node(node), patience));
+            nodes.push(self.end(Part::Node(node), timeout));
         }
         let [first, second, third] = <[_; NODES]>::try_from(nodes)
             .ok()
             .context("there are as many futures as nodes")?;
         let ended = tokio::join!(first, second, third);
         ended.0.and(ended.1).and(ended.2)?;
-        self.end(Part::S3, patience).await
+        self.end(Part::S3, timeout).await
     }
 
-    async fn end(&self, part: Part, patience: Duration) -> anyhow::Result<()> {
+    async fn end(&self, part: Part, timeout: Duration) -> anyhow::Result<()> {
         let pid_file = self.layout.pid_file_of(part);
         if let Some(running) = self.running(part)? {
-            let how = if running.stop(patience).await? {
+            let how = if running.stop(timeout).await? {
                 "stopped"
             } else {
                 "killed"
             };
-            say(format_args!(
+            print_line(format_args!(
                 "{} (process {}) {how}",
                 part.name(),
                 running.pid()
@@ -288,7 +288,7 @@ impl Cluster {
         let mut command = self.command()?;
         command.args(["user", "role", name, "admin", "--data"]);
         command.arg(self.layout.data_of(Part::Node(0)));
-        run_within(COMMAND_WITHIN, command).await.map(drop)
+        run_within(COMMAND_TIMEOUT, command).await.map(drop)
     }
 
     /// Makes the first node's identity, once per cluster.
@@ -299,7 +299,7 @@ impl Cluster {
         let mut command = self.command()?;
         command.args(["init", "--zone", "zone1", "--data"]);
         command.arg(self.layout.data_of(Part::Node(0)));
-        run_within(COMMAND_WITHIN, command).await.map(drop)
+        run_within(COMMAND_TIMEOUT, command).await.map(drop)
     }
 
     /// Returns whether the node is a member. Otherwise it has to join first.
@@ -324,7 +324,7 @@ impl Cluster {
             "--data",
         ]);
         command.arg(self.layout.data_of(Part::Node(0)));
-        let printed = run_within(COMMAND_WITHIN, command).await?;
+        let printed = run_within(COMMAND_TIMEOUT, command).await?;
         let made: serde_json::Value = serde_json::from_str(&printed)
             .with_context(|| format!("`yin token` printed: {printed}"))?;
         let token = made["token"].as_str();
@@ -365,7 +365,7 @@ impl Cluster {
             &self.layout.log_of(part),
             &self.layout.pid_file_of(part),
         )?;
-        say(format_args!("{} started", part.name()));
+        print_line(format_args!("{} started", part.name()));
         // Wait for the process, so that it does not stay a zombie. Its log shows how it ended.
         tokio::spawn(async move { child.wait().await });
         Ok(())
@@ -377,13 +377,13 @@ impl Cluster {
         let data = self.layout.data_of(Part::Node(node));
         self.wait_for(Part::Node(node), || async {
             match client.get(&url).send().await {
-                Ok(answer) if answer.status().is_success() => Ok(()),
-                Ok(_) => Err(why_not_ready(&data).await),
+                Ok(response) if response.status().is_success() => Ok(()),
+                Ok(_) => Err(unready_reason(&data).await),
                 Err(error) => Err(error.to_string()),
             }
         })
         .await?;
-        say(format_args!(
+        print_line(format_args!(
             "node{} is ready at {}",
             node + 1,
             self.layout.http_url(node)
@@ -396,7 +396,7 @@ impl Cluster {
     where
         F: Future<Output = Result<(), String>>,
     {
-        let deadline = Instant::now() + READY_WITHIN;
+        let deadline = Instant::now() + READY_TIMEOUT;
         loop {
             let Some(running) = self.running(part)? else {
                 bail!(
@@ -405,13 +405,13 @@ impl Cluster {
                     last_lines(&self.layout.log_of(part))
                 );
             };
-            let reason = match timeout(READY_WITHIN, is_there()).await {
+            let reason = match timeout(READY_TIMEOUT, is_there()).await {
                 Ok(Ok(())) => return Ok(()),
                 Ok(Err(reason)) => reason,
                 Err(_) => "no answer".to_owned(),
             };
             if Instant::now() >= deadline {
-                let waited = READY_WITHIN.as_secs();
+                let waited = READY_TIMEOUT.as_secs();
                 let log = last_lines(&self.layout.log_of(part));
                 bail!(
                     "{} is not ready after {waited} s: {reason}. {log}",

@@ -1,7 +1,7 @@
 //! Prints the URLs and example commands once the demo is ready.
 use crate::cluster::Cluster;
 use crate::layout::{NODES, Part};
-use crate::progress::say;
+use crate::progress::print_line;
 use crate::sample::{ADMIN, PASSWORD, PEOPLE};
 
 /// Prints the guide. `in_background` means that the cluster continues after this program.
@@ -21,7 +21,7 @@ pub(crate) fn print(cluster: &Cluster, in_background: bool) {
     } else {
         "Ctrl-C stops them; the data is kept."
     };
-    say(format_args!(
+    print_line(format_args!(
         r#"
 Three nodes and an S3 server are running. {ending}
 

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use harness::client::{ask_admin, upload};
+use harness::client::{admin_request, upload};
 use reqwest::header::RETRY_AFTER;
 use reqwest::multipart::Part;
 use reqwest::{Client, Method, RequestBuilder, Response, StatusCode};
@@ -13,13 +13,13 @@ use serde_json::Value;
 use crate::layout::{Layout, NODES};
 
 /// A phone waits five seconds. This is longer, because the machine may be busy with a build.
-const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often a request is repeated after "try again later" (429, 503).
 const TRIES_MAX: u32 = 5;
 
 pub(crate) fn client() -> anyhow::Result<Client> {
     Client::builder()
-        .timeout(ANSWER_WITHIN)
+        .timeout(RESPONSE_TIMEOUT)
         // Only loopback addresses, so ignore a proxy in the environment.
         .no_proxy()
         .build()
@@ -28,9 +28,9 @@ pub(crate) fn client() -> anyhow::Result<Client> {
 
 /// Returns why the node with this data directory is not ready. Only its admin socket gives the
 /// reason.
-pub(crate) async fn why_not_ready(data: &Path) -> String {
-    let asked = ask_admin(data, "readyz", ANSWER_WITHIN).await;
-    asked.map_or_else(|error| format!("{error:#}"), |(_, reason)| reason)
+pub(crate) async fn unready_reason(data: &Path) -> String {
+    let requested = admin_request(data, "readyz", RESPONSE_TIMEOUT).await;
+    requested.map_or_else(|error| format!("{error:#}"), |(_, reason)| reason)
 }
 
 /// The nodes as one service. Only nodes that were added with [`Api::use_node`] get requests.
@@ -41,20 +41,20 @@ pub(crate) struct Api {
     next: AtomicUsize,
 }
 
-/// The answer of the service: its code was 0 or not.
+/// The response of the service: its code was 0 or not.
 #[derive(Debug)]
-pub(crate) enum Answer {
+pub(crate) enum ApiResponse {
     Done(Value),
-    /// The service refused. The text is its message.
-    Refused(String),
+    /// The service rejected. The text is its message.
+    Rejected(String),
 }
 
-impl Answer {
-    /// Returns the body, or an error after a refusal.
+impl ApiResponse {
+    /// Returns the body, or an error after a rejection.
     pub(crate) fn done(self) -> anyhow::Result<Value> {
         match self {
             Self::Done(body) => Ok(body),
-            Self::Refused(message) => bail!("refused: {message}"),
+            Self::Rejected(message) => bail!("refused: {message}"),
         }
     }
 }
@@ -96,7 +96,7 @@ impl Api {
     ) -> anyhow::Result<Value> {
         let url = self.url(node, path, parameters)?;
         let request = || self.client.request(Method::GET, url.clone());
-        self.answer(path, request).await?.done()
+        self.execute(path, request).await?.done()
     }
 
     /// Posts to the next node. The parameters are in the query, as existing apps send them.
@@ -104,9 +104,9 @@ impl Api {
         &self,
         path: &str,
         parameters: &[(&str, &str)],
-    ) -> anyhow::Result<Answer> {
+    ) -> anyhow::Result<ApiResponse> {
         let url = self.url(self.next_node(), path, parameters)?;
-        self.answer(path, || self.client.request(Method::POST, url.clone()))
+        self.execute(path, || self.client.request(Method::POST, url.clone()))
             .await
     }
 
@@ -116,7 +116,7 @@ impl Api {
         title: &str,
         file_name: &str,
         clip: &[u8],
-    ) -> anyhow::Result<Answer> {
+    ) -> anyhow::Result<ApiResponse> {
         let path = "/douyin/publish/action/";
         let url = self.url(self.next_node(), path, &[])?;
         let request = || {
@@ -124,26 +124,26 @@ impl Api {
             let request = self.client.request(Method::POST, url.clone());
             request.multipart(upload(token, title, data))
         };
-        self.answer(path, request).await
+        self.execute(path, request).await
     }
 
     /// Posts a JSON body to `/v1` at the next node.
     pub(crate) async fn submit(&self, path: &str, token: &str, body: &Value) -> anyhow::Result<()> {
         let url = self.url(self.next_node(), path, &[])?;
         let post = || self.client.post(url.clone()).bearer_auth(token);
-        let answer = self.answer(path, || post().body(body.to_string()));
-        answer.await.map(drop)
+        let response = self.execute(path, || post().body(body.to_string()));
+        response.await.map(drop)
     }
 
     /// Returns whether the absolute `url` (of a clip or cover) can be fetched.
     pub(crate) async fn is_there(&self, url: &str) -> anyhow::Result<bool> {
-        let answer = self
+        let response = self
             .client
             .head(url)
             .send()
             .await
             .with_context(|| format!("requesting {url}"))?;
-        Ok(answer.status().is_success())
+        Ok(response.status().is_success())
     }
 
     /// Returns the next node in use, or the first node if none is in use yet.
@@ -168,25 +168,25 @@ impl Api {
 
     /// Sends a request, waits and repeats it on "try again later", and checks the status code in
     /// the body.
-    async fn answer(
+    async fn execute(
         &self,
         path: &str,
         request: impl Fn() -> RequestBuilder,
-    ) -> anyhow::Result<Answer> {
+    ) -> anyhow::Result<ApiResponse> {
         for _ in 0..TRIES_MAX {
-            let answer = request()
+            let response = request()
                 .send()
                 .await
                 .with_context(|| format!("asking {path}"))?;
-            let status = answer.status();
-            if is_put_off(&answer) {
-                tokio::time::sleep(retry_after(&answer)).await;
+            let status = response.status();
+            if is_put_off(&response) {
+                tokio::time::sleep(retry_after(&response)).await;
                 continue;
             }
             if matches!(status, StatusCode::CREATED | StatusCode::ACCEPTED) {
-                return Ok(Answer::Done(Value::Null));
+                return Ok(ApiResponse::Done(Value::Null));
             }
-            let body = answer
+            let body = response
                 .text()
                 .await
                 .with_context(|| format!("reading the response to {path}"))?;
@@ -194,8 +194,10 @@ impl Api {
             let body: Value =
                 serde_json::from_str(&body).with_context(|| format!("{path} returned: {body}"))?;
             return Ok(match body["status_code"].as_i64() {
-                Some(0) => Answer::Done(body),
-                _ => Answer::Refused(body["status_msg"].as_str().unwrap_or_default().to_owned()),
+                Some(0) => ApiResponse::Done(body),
+                _ => ApiResponse::Rejected(
+                    body["status_msg"].as_str().unwrap_or_default().to_owned(),
+                ),
             });
         }
         bail!("{path} is still unavailable after {TRIES_MAX} attempts")
@@ -204,20 +206,20 @@ impl Api {
 
 /// Returns `true` if the request certainly had no effect and may be repeated. After an unknown
 /// outcome, a repeated message could appear twice.
-fn is_put_off(answer: &Response) -> bool {
-    let is_unknown = answer
+fn is_put_off(response: &Response) -> bool {
+    let is_unknown = response
         .headers()
         .get("x-yin-outcome")
         .is_some_and(|outcome| outcome == "unknown");
     matches!(
-        answer.status(),
+        response.status(),
         StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE
     ) && !is_unknown
 }
 
-/// Returns the wait that the service asks for, limited to 1 to 10 s.
-fn retry_after(answer: &Response) -> Duration {
-    let header = answer.headers().get(RETRY_AFTER);
+/// Returns the wait that the service requests, limited to 1 to 10 s.
+fn retry_after(response: &Response) -> Duration {
+    let header = response.headers().get(RETRY_AFTER);
     let seconds: Option<u64> = header.and_then(|value| value.to_str().ok()?.parse().ok());
     Duration::from_secs(seconds.unwrap_or(1).clamp(1, 10))
 }

@@ -20,7 +20,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cluster::Cluster;
 use crate::layout::{Layout, NODES, Ports};
-use crate::progress::{Progress, say};
+use crate::progress::{Progress, print_line};
 
 #[derive(Parser)]
 #[command(
@@ -147,11 +147,11 @@ async fn run(command: Command) -> anyhow::Result<()> {
 
 /// Starts everything. After an error or Ctrl-C it stops what it started.
 async fn up(mut cluster: Cluster, clips: PathBuf, detach: bool) -> anyhow::Result<()> {
-    let mut stop_asked = StopSignals::new()?;
+    let mut stop_requested = StopSignals::new()?;
     let was_running = cluster.is_all_running()?;
     let made_ready = tokio::select! {
         made = make_ready(&mut cluster, clips) => made,
-        () = stop_asked.received() => Err(anyhow::anyhow!("interrupted")),
+        () = stop_requested.received() => Err(anyhow::anyhow!("interrupted")),
     };
     if let Err(error) = made_ready {
         if !was_running {
@@ -167,12 +167,12 @@ async fn up(mut cluster: Cluster, clips: PathBuf, detach: bool) -> anyhow::Resul
         return Ok(());
     }
     tokio::select! {
-        () = stop_asked.received() => say("\nstopping (press Ctrl-C again to force)"),
-        () = cluster.report_ends() => say("all processes have exited"),
+        () = stop_requested.received() => print_line("\nstopping (press Ctrl-C again to force)"),
+        () = cluster.report_ends() => print_line("all processes have exited"),
     }
     tokio::select! {
         stopped = cluster.stop() => stopped,
-        () = stop_asked.received() => cluster.stop_at_once().await,
+        () = stop_requested.received() => cluster.stop_at_once().await,
     }
 }
 

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use tokio::process::{Child, Command};
 
 /// SIGKILL always works, but a process may first have to finish a system call.
-const KILLED_WITHIN: Duration = Duration::from_secs(30);
+const KILLED_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Identifies a process until the machine is restarted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,25 +128,25 @@ impl Running {
         self.record.pid
     }
 
-    /// Waits at most `patience` for the end of the process. Returns whether it has ended.
-    pub(crate) async fn ended_within(&self, patience: Duration) -> anyhow::Result<bool> {
+    /// Waits at most `timeout` for the end of the process. Returns whether it has ended.
+    pub(crate) async fn ended_within(&self, timeout: Duration) -> anyhow::Result<bool> {
         let pidfd = Arc::clone(&self.pidfd);
         // A pidfd becomes readable when its process ends. This blocks a thread, but the wait is
         // short or the last step of the program.
         let wait = move || {
-            let patience = Timespec::try_from(patience)?;
+            let timeout = Timespec::try_from(timeout)?;
             let mut fds = [PollFd::new(&*pidfd, PollFlags::IN)];
-            let ready = poll(&mut fds, Some(&patience)).context("waiting on a pidfd")?;
+            let ready = poll(&mut fds, Some(&timeout)).context("waiting on a pidfd")?;
             anyhow::Ok(ready > 0)
         };
         tokio::task::spawn_blocking(wait).await?
     }
 
-    /// Asks the process to stop, and kills it after `patience`. Returns `true` if it stopped on its
+    /// Asks the process to stop, and kills it after `timeout`. Returns `true` if it stopped on its
     /// own.
-    pub(crate) async fn stop(&self, patience: Duration) -> anyhow::Result<bool> {
+    pub(crate) async fn stop(&self, timeout: Duration) -> anyhow::Result<bool> {
         self.send(Signal::TERM)?;
-        if self.ended_within(patience).await? {
+        if self.ended_within(timeout).await? {
             return Ok(true);
         }
         self.kill().await?;
@@ -155,7 +155,7 @@ impl Running {
 
     pub(crate) async fn kill(&self) -> anyhow::Result<()> {
         self.send(Signal::KILL)?;
-        let has_ended = self.ended_within(KILLED_WITHIN).await?;
+        let has_ended = self.ended_within(KILLED_TIMEOUT).await?;
         ensure!(
             has_ended,
             "process {} did not exit after SIGKILL; it may be blocked on disk I/O",
@@ -227,9 +227,9 @@ mod tests {
             executable: PathBuf::from("/bin/other"),
             ..honest.clone()
         };
-        for stranger in [younger, other] {
-            fs::write(&pid_file, serde_json::to_vec(&stranger).unwrap()).unwrap();
-            assert!(Running::find(&pid_file).unwrap().is_none(), "{stranger:?}");
+        for outsider in [younger, other] {
+            fs::write(&pid_file, serde_json::to_vec(&outsider).unwrap()).unwrap();
+            assert!(Running::find(&pid_file).unwrap().is_none(), "{outsider:?}");
         }
         assert!(child.try_wait().unwrap().is_none(), "nobody signalled it");
 

@@ -11,7 +11,7 @@ static BAR: Mutex<Option<ProgressBar>> = Mutex::new(None);
 
 /// Prints a line. Errors of a closed terminal are ignored: the program must still stop its processes, and
 /// `println!` would panic.
-pub(crate) fn say(line: impl Display) {
+pub(crate) fn print_line(line: impl Display) {
     let print = || drop(writeln!(std::io::stdout(), "{line}"));
     match &*shown_bar() {
         Some(bar) => bar.suspend(print),
@@ -46,7 +46,7 @@ impl Progress {
     pub(crate) fn begin(&self, phase: &'static str, steps: usize) {
         match &self.bar {
             Some(bar) => bar.set_message(phase),
-            None => say(format_args!("sample data: {phase} ({steps})")),
+            None => print_line(format_args!("sample data: {phase} ({steps})")),
         }
     }
 
@@ -59,7 +59,7 @@ impl Progress {
     pub(crate) fn finish(self) {
         match &self.bar {
             Some(bar) => bar.finish_with_message("sample data loaded"),
-            None => say("sample data: loaded"),
+            None => print_line("sample data: loaded"),
         }
     }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 use serde_json::{Value, json};
 
-use crate::http::{Answer, Api};
+use crate::http::{Api, ApiResponse};
 use crate::layout::NODES;
 use crate::progress::Progress;
 
@@ -210,9 +210,9 @@ pub(crate) async fn verify(api: &Api) -> anyhow::Result<()> {
 async fn register(api: &Api, name: &str) -> anyhow::Result<Person> {
     let credentials = [("username", name), ("password", PASSWORD)];
     match api.post("/douyin/user/register/", &credentials).await? {
-        Answer::Done(body) => Ok(person(&body)),
+        ApiResponse::Done(body) => Ok(person(&body)),
         // The name is taken: by an earlier run, or by another user. In that case the login fails.
-        Answer::Refused(_) => login(api, name).await,
+        ApiResponse::Rejected(_) => login(api, name).await,
     }
 }
 

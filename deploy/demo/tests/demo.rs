@@ -14,7 +14,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 /// Long, because this may be a debug build on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
@@ -73,8 +73,8 @@ impl Demo {
     fn succeeds(&self, words: &[&str]) -> String {
         let output = self.run(words);
         let printed = String::from_utf8_lossy(&output.stdout).into_owned();
-        let complaint = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{words:?}\n{printed}\n{complaint}");
+        let violation = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{words:?}\n{printed}\n{violation}");
         printed
     }
 
@@ -84,7 +84,7 @@ impl Demo {
         let feed: Value = block_on(async {
             let client = reqwest::Client::builder()
                 .no_proxy()
-                .timeout(PATIENCE)
+                .timeout(TIMEOUT)
                 .build()
                 .unwrap();
             client.get(url).send().await.unwrap().json().await.unwrap()
@@ -98,10 +98,10 @@ impl Demo {
             .collect()
     }
 
-    /// Waits until a node shows `count` videos, and returns them. Without a login, a node answers with what it
+    /// Waits until a node shows `count` videos, and returns them. Without a login, a node responds with what it
     /// has applied.
     fn shows(&self, node: usize, count: usize) -> Vec<(u64, String)> {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
             let shown = self.feed(node);
             if shown.len() == count {
@@ -188,7 +188,7 @@ fn a_demo_starts_survives_and_stops() {
         "{printed}"
     );
 
-    // One node dies. The others give the same answers, and it returns.
+    // One node dies. The others give the same responses, and it returns.
     demo.succeeds(&["kill", "1"]);
     assert_eq!(demo.shows(1, 12), shown);
     assert_eq!(demo.shows(2, 12), shown);
@@ -266,7 +266,7 @@ fn the_documented_examples_work() {
         };
         block_on(harness::wait::until(
             "the lanterns to be first",
-            PATIENCE,
+            TIMEOUT,
             || async { is_first() },
         ));
     }
@@ -301,24 +301,24 @@ fn the_documented_examples_work() {
 }
 
 #[test]
-fn a_taken_port_is_said_before_anything_starts() {
+fn a_taken_port_is_reported_before_anything_starts() {
     // Another program may have taken a port that was free a moment ago.
-    let (demo, stranger) = (0..20)
+    let (demo, outsider) = (0..20)
         .find_map(|_| {
             let demo = Demo::new();
-            let stranger = TcpListener::bind(at(demo.http[2])).ok()?;
-            Some((demo, stranger))
+            let outsider = TcpListener::bind(at(demo.http[2])).ok()?;
+            Some((demo, outsider))
         })
         .expect("one of twenty ports is free");
     let output = demo.run(&["up", "--detach"]);
     assert!(!output.status.success());
-    let complaint = String::from_utf8_lossy(&output.stderr);
+    let violation = String::from_utf8_lossy(&output.stderr);
     assert!(
-        complaint.contains(&format!("port {}", demo.http[2])),
-        "{complaint}"
+        violation.contains(&format!("port {}", demo.http[2])),
+        "{violation}"
     );
     assert_eq!(demo.pid_files(), 0);
-    drop(stranger);
+    drop(outsider);
     demo.assert_nothing_runs();
 }
 
@@ -341,12 +341,12 @@ fn the_example_configuration_is_understood() {
         assert!(!output.status.success(), "there is nothing to serve");
         String::from_utf8_lossy(&output.stderr).into_owned()
     };
-    let complaint = serve(&example);
-    assert!(complaint.contains("new data directory"), "{complaint}");
+    let violation = serve(&example);
+    assert!(violation.contains("new data directory"), "{violation}");
 
     let misspelt = folder.path().join("misspelt.toml");
     let text = std::fs::read_to_string(&example).unwrap();
     std::fs::write(&misspelt, text.replace("zone =", "zoen =")).unwrap();
-    let complaint = serve(&misspelt);
-    assert!(complaint.contains("zoen"), "{complaint}");
+    let violation = serve(&misspelt);
+    assert!(violation.contains("zoen"), "{violation}");
 }

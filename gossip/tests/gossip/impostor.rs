@@ -34,9 +34,9 @@ impl Network for Impostor {
         peer: PeerId,
         service: Service,
         body: Bytes,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<Bytes, Error> {
-        self.endpoint.request(peer, service, body, within).await
+        self.endpoint.request(peer, service, body, timeout).await
     }
     async fn transfer(
         &self,

@@ -181,7 +181,7 @@ async fn three_nodes_find_each_other_through_one() {
 }
 
 #[tokio::test]
-async fn what_a_node_tells_is_heard_by_five() {
+async fn node_state_reaches_five_peers() {
     let cluster = Cluster::new();
     let mut nodes = vec![cluster.node(1, &[]).await];
     for peer in 2..=5 {
@@ -212,7 +212,7 @@ async fn what_a_node_tells_is_heard_by_five() {
 }
 
 #[tokio::test]
-async fn a_dead_node_is_seen_in_time_and_its_next_start_too() {
+async fn a_dead_node_is_detected_in_time_and_its_next_start_too() {
     let cluster = Cluster::new();
     let one = cluster.node(1, &[]).await;
     let two = cluster.node(2, &[&one]).await;
@@ -367,13 +367,13 @@ async fn nobody_passes_for_another() {
 }
 
 #[tokio::test]
-async fn another_clusters_node_is_not_heard() {
+async fn another_clusters_node_is_ignored() {
     let one = Cluster::new().node(1, &[]).await;
     // Same cluster id, but another CA.
-    let stranger = Cluster::new().node(9, &[&one]).await;
-    stranger.gossip.report(report(666));
-    until(&stranger.gossip, "itself", |members| living(members) == [9]).await;
-    // While the node reads twenty of its own reports, the stranger sends many messages.
+    let outsider = Cluster::new().node(9, &[&one]).await;
+    outsider.gossip.report(report(666));
+    until(&outsider.gossip, "itself", |members| living(members) == [9]).await;
+    // While the node reads twenty of its own reports, the outsider sends many messages.
     for applied in 1..=20 {
         one.gossip.report(report(applied));
         let members = until(&one.gossip, "itself", |members| {

@@ -9,7 +9,7 @@ use crate::verdict::Verdict;
 /// This part must have the digest of the upload. Other parts must exist and stay the same.
 pub const PLAY: &str = "play";
 
-/// Judges uploads, listings ([`Action::ReadSet`]) and downloads of a history.
+/// Evaluates uploads, listings ([`Action::ReadSet`]) and downloads of a history.
 pub fn check(calls: &[Call]) -> Verdict {
     check_listings(calls).and(check_bytes(calls))
 }
@@ -47,10 +47,10 @@ fn check_bytes(calls: &[Call]) -> Verdict {
             continue;
         };
         let upload = uploads.get(&(key.as_str(), name.as_str()));
-        let invalid = |why: String, other: Option<&Call>| {
+        let invalid = |reason: String, other: Option<&Call>| {
             let mut operations: Vec<usize> = other.iter().map(|call| call.invoked).collect();
             operations.push(fetch.invoked);
-            Verdict::Invalid { why, operations }
+            Verdict::Invalid { reason, operations }
         };
         let Some((stored, upload)) = upload else {
             return invalid(format!("{name} was downloaded but never uploaded"), None);
@@ -60,13 +60,13 @@ fn check_bytes(calls: &[Call]) -> Verdict {
             return invalid(format!("{name} is listed without its {part}"), Some(upload));
         }
         if part == PLAY && digest != stored {
-            let why = format!("{name}: the content differs from the upload");
-            return invalid(why, Some(upload));
+            let reason = format!("{name}: the content differs from the upload");
+            return invalid(reason, Some(upload));
         }
         let first = firsts.entry((key, name, part)).or_insert((digest, fetch));
         if first.0 != digest {
-            let why = format!("the {part} of {name} has changed");
-            return invalid(why, Some(first.1));
+            let reason = format!("the {part} of {name} has changed");
+            return invalid(reason, Some(first.1));
         }
     }
     Verdict::Valid
@@ -101,7 +101,7 @@ mod tests {
         }
     }
 
-    fn judge(history: Builder) -> Verdict {
+    fn evaluate(history: Builder) -> Verdict {
         check(&calls(&history.build()).unwrap())
     }
 
@@ -113,30 +113,30 @@ mod tests {
             .ok(2, fetched(PLAY, "d"))
             .ok(2, fetched("cover", "c"))
             .ok(3, fetched("cover", "c"));
-        assert_eq!(judge(history), Verdict::Valid);
+        assert_eq!(evaluate(history), Verdict::Valid);
     }
 
     #[test]
     fn lost_torn_dangling_and_changed_ones_are_found() {
         let base = || Builder::default().ok(1, upload()).ok(2, listed(&["a"]));
-        assert!(judge(base().ok(2, listed(&[]))).is_invalid(), "lost");
+        assert!(evaluate(base().ok(2, listed(&[]))).is_invalid(), "lost");
         assert!(
-            judge(base().ok(2, fetched(PLAY, ABSENT))).is_invalid(),
+            evaluate(base().ok(2, fetched(PLAY, ABSENT))).is_invalid(),
             "dangling"
         );
         assert!(
-            judge(base().ok(2, fetched(PLAY, "x"))).is_invalid(),
+            evaluate(base().ok(2, fetched(PLAY, "x"))).is_invalid(),
             "changed"
         );
         let cover = base().ok(2, fetched("cover", "c"));
         assert!(
-            judge(cover.ok(2, fetched("cover", "x"))).is_invalid(),
+            evaluate(cover.ok(2, fetched("cover", "x"))).is_invalid(),
             "another cover"
         );
         let torn = Builder::default()
             .event(1, Kind::Invoke, upload())
             .event(1, Kind::Fail, upload())
             .ok(2, listed(&["a"]));
-        assert!(judge(torn).is_invalid(), "broke off and is listed");
+        assert!(evaluate(torn).is_invalid(), "broke off and is listed");
     }
 }

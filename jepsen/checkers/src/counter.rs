@@ -8,7 +8,7 @@ use crate::verdict::Verdict;
 /// Limit on the writes that are named beside a wrong count.
 const NAMED_MAX: usize = 5;
 
-/// Judges every `ReadCount` against the additions to and removals from the set of the same key.
+/// Evaluates every `ReadCount` against the additions to and removals from the set of the same key.
 ///
 /// Elements may be added and removed many times. A count must lie between the number of elements
 /// that are certainly in the set and the number that may be.
@@ -43,7 +43,7 @@ pub fn check(calls: &[Call]) -> Verdict {
             let mut operations = latest(set, until);
             operations.push(read.invoked);
             return Verdict::Invalid {
-                why: format!("{key} was counted as {count}, expected {lower} to {upper}"),
+                reason: format!("{key} was counted as {count}, expected {lower} to {upper}"),
                 operations,
             };
         }
@@ -51,7 +51,7 @@ pub fn check(calls: &[Call]) -> Verdict {
     Verdict::Valid
 }
 
-/// Two counts in a row differ at most by the changes that were under way in between. So a change
+/// Two counts in a row differ at most by the changes that were in progress in between. So a change
 /// with an unknown outcome stays counted once it was counted.
 fn check_steps(calls: &[Call]) -> Verdict {
     let mut keys: BTreeMap<&str, Steps<'_>> = BTreeMap::new();
@@ -100,7 +100,7 @@ impl Steps<'_> {
             );
             if !(lower..=upper).contains(count) {
                 return Some(Verdict::Invalid {
-                    why: format!(
+                    reason: format!(
                         "{key} was counted as {known}, then as {count}: expected {lower} to {upper}"
                     ),
                     operations: vec![before.invoked, read.invoked],
@@ -144,7 +144,7 @@ mod tests {
         }
     }
 
-    fn judge(history: Builder) -> Verdict {
+    fn evaluate(history: Builder) -> Verdict {
         check(&calls(&history.build()).unwrap())
     }
 
@@ -156,19 +156,19 @@ mod tests {
                 .ok(1, add("b"))
                 .ok(1, remove("a"))
         };
-        assert!(judge(base().ok(2, count(1))).is_valid());
+        assert!(evaluate(base().ok(2, count(1))).is_valid());
         for wrong in [0, 2, 3] {
-            assert!(judge(base().ok(2, count(wrong))).is_invalid(), "{wrong}");
+            assert!(evaluate(base().ok(2, count(wrong))).is_invalid(), "{wrong}");
         }
     }
 
     #[test]
-    fn what_is_under_way_may_or_may_not_count() {
+    fn what_is_in_progress_may_or_may_not_count() {
         for (seen, is_fine) in [(0, true), (1, true), (2, false), (-1, false)] {
             let history = Builder::default()
                 .event(1, Kind::Invoke, add("a"))
                 .ok(2, count(seen));
-            assert_eq!(judge(history).is_valid(), is_fine, "{seen}");
+            assert_eq!(evaluate(history).is_valid(), is_fine, "{seen}");
         }
     }
 
@@ -179,8 +179,8 @@ mod tests {
             let reads = counts.iter();
             reads.fold(begun, |history, seen| history.ok(2, count(*seen)))
         };
-        assert!(judge(counted(&[0, 0, 1, 1])).is_valid());
-        assert!(judge(counted(&[0, 1, 0])).is_invalid());
+        assert!(evaluate(counted(&[0, 0, 1, 1])).is_valid());
+        assert!(evaluate(counted(&[0, 1, 0])).is_invalid());
     }
 
     #[test]
@@ -189,7 +189,7 @@ mod tests {
             .event(1, Kind::Invoke, add("a"))
             .event(1, Kind::Fail, add("a"))
             .ok(2, count(1));
-        assert!(judge(history).is_invalid());
+        assert!(evaluate(history).is_invalid());
     }
 
     #[test]
@@ -201,8 +201,8 @@ mod tests {
                 .ok(1, remove("a"))
                 .ok(1, add("a"))
         };
-        assert!(judge(base().ok(3, count(1))).is_valid());
-        assert!(judge(base().ok(3, count(2))).is_invalid());
-        assert!(judge(base().ok(1, remove("a")).ok(3, count(1))).is_invalid());
+        assert!(evaluate(base().ok(3, count(1))).is_valid());
+        assert!(evaluate(base().ok(3, count(2))).is_invalid());
+        assert!(evaluate(base().ok(1, remove("a")).ok(3, count(1))).is_invalid());
     }
 }

@@ -13,7 +13,7 @@ use crate::verdict::Verdict;
 /// The follower and the followed user.
 type Edge<'a> = (&'a str, &'a str);
 
-/// Judges the graph. It begins without edges.
+/// Evaluates the graph. It begins without edges.
 pub fn check(calls: &[Call]) -> Verdict {
     let graph = Graph::of(calls);
     let mut edges: BTreeMap<Edge<'_>, Vec<Operation>> = BTreeMap::new();
@@ -67,9 +67,9 @@ struct Graph<'a> {
     from: BTreeMap<&'a str, BTreeSet<&'a str>>,
 }
 
-fn invalid(why: String, mut operations: Vec<usize>, call: &Call) -> Verdict {
+fn invalid(reason: String, mut operations: Vec<usize>, call: &Call) -> Verdict {
     operations.push(call.invoked);
-    Verdict::Invalid { why, operations }
+    Verdict::Invalid { reason, operations }
 }
 
 /// Limit on the writes of each edge that are named beside a wrong list or count.
@@ -128,8 +128,8 @@ impl<'a> Graph<'a> {
         let mut there = BTreeSet::new();
         for user in users {
             if !there.insert(user.as_str()) {
-                let why = format!("{user} appears twice in the {view:?} of {of}");
-                return invalid(why, Vec::new(), call);
+                let reason = format!("{user} appears twice in the {view:?} of {of}");
+                return invalid(reason, Vec::new(), call);
             }
             let edges: &[Edge<'_>] = match view {
                 View::Follows => &[(of, user)],
@@ -137,8 +137,8 @@ impl<'a> Graph<'a> {
                 View::Friends => &[(of, user), (user, of)],
             };
             if edges.iter().any(|edge| !self.flags.contains_key(edge)) {
-                let why = format!("{user} is in the {view:?} of {of} without a matching follow");
-                return invalid(why, Vec::new(), call);
+                let reason = format!("{user} is in the {view:?} of {of} without a matching follow");
+                return invalid(reason, Vec::new(), call);
             }
         }
         if view != View::Friends {
@@ -154,10 +154,10 @@ impl<'a> Graph<'a> {
                 flag.is_some_and(|flag| !flag.between(call.invoked, until).is_out)
             };
             if both.iter().all(is_certain) {
-                let why = format!("{of} and {user} follow each other but are not friends");
+                let reason = format!("{of} and {user} follow each other but are not friends");
                 let named = both.iter().flatten();
                 let named = named.flat_map(|flag| flag.latest(until, NAMED_MAX));
-                return invalid(why, named.collect(), call);
+                return invalid(reason, named.collect(), call);
             }
         }
         Verdict::Valid
@@ -184,13 +184,14 @@ impl<'a> Graph<'a> {
             let flags = || edges.iter().filter_map(|edge| self.flags.get(edge));
             let (lower, upper) = possible::bounds(flags(), call.invoked, until);
             if !(lower..=upper).contains(count) {
-                let why = format!("{of}: {view:?} counted as {count}, expected {lower} to {upper}");
+                let reason =
+                    format!("{of}: {view:?} counted as {count}, expected {lower} to {upper}");
                 let mut named: Vec<usize> = flags()
                     .flat_map(|flag| flag.latest(until, NAMED_MAX))
                     .collect();
                 named.sort_unstable();
                 let few = named.split_off(named.len().saturating_sub(5));
-                return invalid(why, few, call);
+                return invalid(reason, few, call);
             }
         }
         Verdict::Valid
@@ -225,7 +226,7 @@ mod tests {
         }
     }
 
-    fn judge(history: Builder) -> Verdict {
+    fn evaluate(history: Builder) -> Verdict {
         check(&calls(&history.build()).unwrap())
     }
 
@@ -242,7 +243,7 @@ mod tests {
             .ok(2, list("b", View::Followers, &["a"]))
             .ok(2, list("a", View::Friends, &["b"]))
             .ok(2, degree("a", 1, 1));
-        assert_eq!(judge(history), Verdict::Valid);
+        assert_eq!(evaluate(history), Verdict::Valid);
     }
 
     #[test]
@@ -252,7 +253,7 @@ mod tests {
             .event(1, Kind::Info, follow("a", "b"))
             .ok(2, list("a", View::Follows, &["b"]))
             .ok(2, list("b", View::Followers, &[]));
-        assert!(judge(half).is_invalid());
+        assert!(evaluate(half).is_invalid());
     }
 
     #[test]
@@ -267,7 +268,7 @@ mod tests {
             degree("a", 1, 2),
         ] {
             assert!(
-                judge(mutual().ok(2, wrong.clone())).is_invalid(),
+                evaluate(mutual().ok(2, wrong.clone())).is_invalid(),
                 "{wrong:?}"
             );
         }

@@ -15,7 +15,7 @@ pub enum Kind {
     Info,
 }
 
-/// An operation. Fields that only the answer fills are `None` until then.
+/// An operation. Fields that only the response fills are `None` until then.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
@@ -99,7 +99,7 @@ pub enum Action {
         follows: Option<i64>,
         followers: Option<i64>,
     },
-    /// Registers a unique name with a password. `granted` is the answer.
+    /// Registers a unique name with a password. `granted` is the response.
     Register {
         name: String,
         password: String,
@@ -191,14 +191,14 @@ pub enum View {
     Friends,
 }
 
-/// The answer to a registration or a login.
+/// The response to a registration or a login.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Grant {
     /// Accepted, as the user with this id.
     To(String),
-    /// Refused: the name is taken, or name and password do not match.
-    Refused,
+    /// Rejected: the name is taken, or name and password do not match.
+    Rejected,
 }
 
 impl Action {

@@ -13,7 +13,7 @@
 //! - [`blob`]: every listed file has the right content;
 //! - [`visibility`]: a deleted, private or blocked video is not returned;
 //! - [`newest_first`]: the order of a list;
-//! - [`refusals`]: no valid request is rejected.
+//! - [`rejections`]: no valid request is rejected.
 pub mod blob;
 pub mod counter;
 pub mod graph;
@@ -23,8 +23,8 @@ pub mod newest_first;
 pub mod ordered_log;
 pub mod pages;
 mod possible;
-pub mod refusals;
 pub mod register;
+pub mod rejections;
 pub mod session;
 pub mod set_full;
 mod shrink;

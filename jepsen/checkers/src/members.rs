@@ -7,7 +7,7 @@ use crate::history::{Action, Call, Outcome};
 use crate::register;
 use crate::verdict::Verdict;
 
-/// Judges all sets of a history. Each set begins empty.
+/// Evaluates all sets of a history. Each set begins empty.
 pub fn check(calls: &[Call]) -> Verdict {
     let elements = elements(calls);
     let mut registers = Vec::new();
@@ -78,8 +78,8 @@ fn members(
 ) -> Result<Vec<Call>, Verdict> {
     let empty = BTreeSet::new();
     let known = known.unwrap_or(&empty);
-    let invalid = |why| Verdict::Invalid {
-        why,
+    let invalid = |reason| Verdict::Invalid {
+        reason,
         operations: vec![call.invoked],
     };
     let mut there = BTreeSet::new();
@@ -123,7 +123,7 @@ mod tests {
         }
     }
 
-    fn judge(history: Builder) -> Verdict {
+    fn evaluate(history: Builder) -> Verdict {
         check(&calls(&history.build()).unwrap())
     }
 
@@ -137,21 +137,21 @@ mod tests {
             .ok(2, set(&[]))
             .ok(1, add())
             .ok(2, set(&["a"]));
-        assert_eq!(judge(history), Verdict::Valid);
+        assert_eq!(evaluate(history), Verdict::Valid);
     }
 
     #[test]
     fn the_stale_the_doubled_and_the_unknown_are_found() {
         let base = || Builder::default().ok(1, add()).ok(1, remove());
-        assert!(judge(base().ok(2, set(&["a"]))).is_invalid());
-        assert!(judge(base().ok(1, add()).ok(2, set(&[]))).is_invalid());
-        assert!(judge(base().ok(1, add()).ok(2, set(&["a", "a"]))).is_invalid());
-        assert!(judge(base().ok(2, set(&["x"]))).is_invalid());
+        assert!(evaluate(base().ok(2, set(&["a"]))).is_invalid());
+        assert!(evaluate(base().ok(1, add()).ok(2, set(&[]))).is_invalid());
+        assert!(evaluate(base().ok(1, add()).ok(2, set(&["a", "a"]))).is_invalid());
+        assert!(evaluate(base().ok(2, set(&["x"]))).is_invalid());
         let member = Action::ReadMember {
             key: "s".into(),
             element: "a".into(),
             is_in: Some(true),
         };
-        assert!(judge(base().ok(2, member)).is_invalid());
+        assert!(evaluate(base().ok(2, member)).is_invalid());
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::history::{Action, Call, Outcome};
 use crate::verdict::Verdict;
 
-/// Judges every `ReadSet` as a list. Each element is added once.
+/// Evaluates every `ReadSet` as a list. Each element is added once.
 pub fn check(calls: &[Call]) -> Verdict {
     let mut adds: BTreeMap<(&str, &str), &Call> = BTreeMap::new();
     for call in calls {
@@ -30,7 +30,7 @@ pub fn check(calls: &[Call]) -> Verdict {
                 && add.ended.is_some_and(|ended| ended < below.invoked)
             {
                 return Verdict::Invalid {
-                    why: format!("{key} lists an element above one that was sent after it"),
+                    reason: format!("{key} lists an element above one that was sent after it"),
                     operations: vec![add.invoked, below.invoked, read.invoked],
                 };
             }
@@ -54,7 +54,7 @@ mod tests {
         }
     }
 
-    fn judge(history: Builder, listed: &[&str]) -> Verdict {
+    fn evaluate(history: Builder, listed: &[&str]) -> Verdict {
         let elements = listed.iter().map(|it| (*it).to_owned()).collect();
         let read = Action::ReadSet {
             key: "v".into(),
@@ -71,10 +71,10 @@ mod tests {
                 .ok(1, add("b"))
                 .ok(1, add("c"))
         };
-        assert!(judge(history(), &["c", "b", "a"]).is_valid());
-        assert!(judge(history(), &["c", "a"]).is_valid());
+        assert!(evaluate(history(), &["c", "b", "a"]).is_valid());
+        assert!(evaluate(history(), &["c", "a"]).is_valid());
         for wrong in [&["a", "b", "c"][..], &["b", "c", "a"], &["a", "c"]] {
-            assert!(judge(history(), wrong).is_invalid(), "{wrong:?}");
+            assert!(evaluate(history(), wrong).is_invalid(), "{wrong:?}");
         }
     }
 
@@ -87,7 +87,7 @@ mod tests {
                 .event(1, Kind::Ok, add("a"))
                 .event(2, Kind::Ok, add("b"))
         };
-        assert!(judge(history(), &["a", "b"]).is_valid());
-        assert!(judge(history(), &["b", "a"]).is_valid());
+        assert!(evaluate(history(), &["a", "b"]).is_valid());
+        assert!(evaluate(history(), &["b", "a"]).is_valid());
     }
 }

@@ -13,12 +13,12 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use crate::history::{Action, Call, Level, Outcome};
 use crate::verdict::Verdict;
 
-/// Judges all logs of a history. Texts are unique. Each read shows all texts that it asks for.
+/// Evaluates all logs of a history. Texts are unique. Each read shows all texts that it requests.
 pub fn check(calls: &[Call]) -> Verdict {
     check_limited(calls, UNLIMITED)
 }
 
-/// Does the same where one answer has at most `most` texts. A read of the whole log shows the
+/// Does the same where one response has at most `most` texts. A read of the whole log shows the
 /// latest ones. One with a cursor or a sender shows the first ones.
 pub fn check_limited(calls: &[Call], most: usize) -> Verdict {
     logs(calls)
@@ -27,7 +27,7 @@ pub fn check_limited(calls: &[Call], most: usize) -> Verdict {
         .fold(Verdict::Valid, Verdict::and)
 }
 
-/// The limit of an answer that always has everything.
+/// The limit of a response that always has everything.
 pub(crate) const UNLIMITED: usize = usize::MAX;
 
 #[derive(Default)]
@@ -46,7 +46,7 @@ struct Read<'a> {
     call: &'a Call,
     /// The text at the cursor.
     after: Option<&'a str>,
-    /// The only sender that the read asks for.
+    /// The only sender that the read requests.
     from: Option<&'a str>,
     texts: &'a [String],
     /// It must have everything that was acknowledged before it began.
@@ -54,7 +54,7 @@ struct Read<'a> {
 }
 
 impl Read<'_> {
-    /// It asks for the whole log.
+    /// It requests the whole log.
     fn is_whole(&self) -> bool {
         self.after.is_none() && self.from.is_none()
     }
@@ -121,17 +121,17 @@ pub(crate) fn logs(calls: &[Call]) -> BTreeMap<&str, Log<'_>> {
     logs
 }
 
-fn invalid(why: String, mut operations: Vec<usize>) -> Verdict {
+fn invalid(reason: String, mut operations: Vec<usize>) -> Verdict {
     operations.sort_unstable();
     operations.dedup();
-    Verdict::Invalid { why, operations }
+    Verdict::Invalid { reason, operations }
 }
 
 impl<'a> Log<'a> {
     fn check(&self, key: &str, most: usize) -> Verdict {
         if self.reads.is_empty() && !self.appends.is_empty() {
             return Verdict::Unknown {
-                why: format!("{key} was never read"),
+                reason: format!("{key} was never read"),
             };
         }
         match self.order(most) {
@@ -168,8 +168,9 @@ impl<'a> Log<'a> {
                 Some((n, *position))
             });
             let Some((n, position)) = known else {
-                let why = "more texts were sent between two reads than one read returns".to_owned();
-                return Err(Verdict::Unknown { why });
+                let reason =
+                    "more texts were sent between two reads than one read returns".to_owned();
+                return Err(Verdict::Unknown { reason });
             };
             // Unknown texts before that one contradict the order, which `join` reports.
             self.join(&mut order, position.saturating_sub(n), read)?;
@@ -184,16 +185,16 @@ impl<'a> Log<'a> {
             match order.texts.get(position).copied() {
                 Some(known) if known == text => {}
                 Some(known) => {
-                    let why =
+                    let reason =
                         format!("position {position} is {text} to one reader, {known} to another");
                     let mut operations = self.named(&[text, known]);
                     operations.extend([read.call.invoked, order.reads[position].invoked]);
-                    return Err(invalid(why, operations));
+                    return Err(invalid(reason, operations));
                 }
                 None => {
                     if let Some(first) = order.position.insert(text, position) {
-                        let why = format!("{text} appears twice, at {first} and at {position}");
-                        return Err(invalid(why, vec![read.call.invoked]));
+                        let reason = format!("{text} appears twice, at {first} and at {position}");
+                        return Err(invalid(reason, vec![read.call.invoked]));
                     }
                     order.texts.push(text);
                     order.reads.push(read.call);
@@ -256,26 +257,26 @@ impl<'a> Log<'a> {
             let mut got = read.texts.iter().map(String::as_str);
             for (due, got) in due.copied().zip(&mut got) {
                 if due != got {
-                    let why = format!("expected {due} after {after}, but got {got}");
+                    let reason = format!("expected {due} after {after}, but got {got}");
                     let mut operations = self.named(&[due, got]);
                     operations.push(read.call.invoked);
                     operations.extend(order.read_of(due));
-                    return invalid(why, operations);
+                    return invalid(reason, operations);
                 }
             }
             if let Some(known) = got.find(|text| order.position.contains_key(*text)) {
-                let why =
+                let reason =
                     format!("{known} was returned after {after}, which contradicts another read");
                 let mut operations = self.named(&[known]);
                 operations.push(read.call.invoked);
                 operations.extend(order.read_of(known));
-                return invalid(why, operations);
+                return invalid(reason, operations);
             }
         }
         Verdict::Valid
     }
 
-    /// Every fresh read has all texts that were acknowledged before it began. Only a full answer
+    /// Every fresh read has all texts that were acknowledged before it began. Only a full response
     /// that shows the first ones may end earlier.
     fn check_losses(&self, order: &Order<'_>, most: usize) -> Verdict {
         let mut senders: BTreeMap<Option<&str>, Due<'_>> = BTreeMap::new();
@@ -311,8 +312,9 @@ impl<'a> Log<'a> {
                     Action::Append { text, .. } | Action::SessionAppend { text, .. } => text,
                     _ => continue,
                 };
-                let why = format!("{text} was acknowledged before this read began but is missing");
-                return invalid(why, vec![append.invoked, read.call.invoked]);
+                let reason =
+                    format!("{text} was acknowledged before this read began but is missing");
+                return invalid(reason, vec![append.invoked, read.call.invoked]);
             }
         }
         Verdict::Valid
@@ -350,11 +352,11 @@ impl<'a> Log<'a> {
             if let Some((ended, later)) = earliest
                 && ended < call.invoked
             {
-                let why =
+                let reason =
                     format!("{text} precedes a text that was acknowledged before it was sent");
                 let mut operations = vec![later.invoked, call.invoked];
                 operations.extend(order.read_of(text));
-                return invalid(why, operations);
+                return invalid(reason, operations);
             }
             if let Some(ended) = call.ended.filter(|_| call.outcome == Outcome::Ok)
                 && earliest.is_none_or(|(known, _)| ended < known)
@@ -419,7 +421,7 @@ mod tests {
             .ok(1, append("c"))
     }
 
-    fn judge(history: Builder) -> Verdict {
+    fn evaluate(history: Builder) -> Verdict {
         check(&calls(&history.build()).unwrap())
     }
 
@@ -428,7 +430,7 @@ mod tests {
         let history = abc()
             .ok(3, read(&["a", "b", "c"]))
             .ok(3, read_after(Some("a"), &["b", "c"]));
-        assert_eq!(judge(history), Verdict::Valid);
+        assert_eq!(evaluate(history), Verdict::Valid);
     }
 
     #[test]
@@ -440,7 +442,7 @@ mod tests {
             &["b", "a", "c"],
             &["a", "b", "x", "c"],
         ] {
-            assert!(judge(abc().ok(3, read(texts))).is_invalid(), "{texts:?}");
+            assert!(evaluate(abc().ok(3, read(texts))).is_invalid(), "{texts:?}");
         }
         let diverging = Builder::default()
             .event(1, crate::history::Kind::Invoke, append("a"))
@@ -449,11 +451,11 @@ mod tests {
             .event(2, crate::history::Kind::Ok, append("b"))
             .ok(3, read(&["a", "b"]))
             .ok(4, read(&["b", "a"]));
-        assert!(judge(diverging).is_invalid());
+        assert!(evaluate(diverging).is_invalid());
     }
 
-    /// Five texts in a row. At most three are in one answer.
-    fn judge_long(reads: &[Action]) -> Verdict {
+    /// Five texts in a row. At most three are in one response.
+    fn evaluate_long(reads: &[Action]) -> Verdict {
         let texts = ["a", "b", "c", "d", "e"];
         let mut history = Builder::default();
         for until in 1..=texts.len() {
@@ -470,7 +472,7 @@ mod tests {
     fn a_full_read_shows_the_latest_texts() {
         let first = read_after(Some("a"), &["b", "c", "d"]);
         let right = [read(&["c", "d", "e"]), first, read_after(Some("d"), &["e"])];
-        assert_eq!(judge_long(&right), Verdict::Valid);
+        assert_eq!(evaluate_long(&right), Verdict::Valid);
         let wrong = [
             // Not the latest ones.
             read(&["b", "c", "d"]),
@@ -486,7 +488,7 @@ mod tests {
             read_after(Some("b"), &["c", "d"]),
         ];
         for read in wrong {
-            let verdict = judge_long(std::slice::from_ref(&read));
+            let verdict = evaluate_long(std::slice::from_ref(&read));
             assert!(verdict.is_invalid(), "{read:?}: {verdict:?}");
         }
     }
@@ -511,9 +513,9 @@ mod tests {
             from: Some(String::new()),
             texts: Some(texts.iter().map(|text| (*text).to_owned()).collect()),
         };
-        assert_eq!(judge_long(&[from(&["a", "b", "c"])]), Verdict::Valid);
+        assert_eq!(evaluate_long(&[from(&["a", "b", "c"])]), Verdict::Valid);
         for texts in [&["b", "c", "d"][..], &["a", "c", "d"], &["a", "b"], &[]] {
-            assert!(judge_long(&[from(texts)]).is_invalid(), "{texts:?}");
+            assert!(evaluate_long(&[from(texts)]).is_invalid(), "{texts:?}");
         }
     }
 
@@ -522,6 +524,6 @@ mod tests {
         let history = abc()
             .ok(3, read(&["a", "b", "c"]))
             .ok(3, read_after(Some("a"), &["c"]));
-        assert!(judge(history).is_invalid());
+        assert!(evaluate(history).is_invalid());
     }
 }

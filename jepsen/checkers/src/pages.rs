@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use crate::history::{Action, Call, Outcome};
 use crate::verdict::Verdict;
 
-/// Judges all walks of a history (reads page by page). Elements are unique. A walk may miss an
+/// Evaluates all walks of a history (reads page by page). Elements are unique. A walk may miss an
 /// element that is removed at any time.
 pub fn check(calls: &[Call]) -> Verdict {
     let mut lists: BTreeMap<&str, List<'_>> = BTreeMap::new();
@@ -53,15 +53,15 @@ struct Walk<'a> {
     is_whole: bool,
 }
 
-fn invalid(why: String, operations: Vec<usize>) -> Verdict {
-    Verdict::Invalid { why, operations }
+fn invalid(reason: String, operations: Vec<usize>) -> Verdict {
+    Verdict::Invalid { reason, operations }
 }
 
 impl List<'_> {
     fn check(&self, key: &str) -> Verdict {
         if self.walks.is_empty() && !self.adds.is_empty() {
             return Verdict::Unknown {
-                why: format!("no client paged through {key}"),
+                reason: format!("no client paged through {key}"),
             };
         }
         let mut acknowledged: Vec<(usize, &str, &Call)> = Vec::new();
@@ -126,8 +126,9 @@ impl List<'_> {
             if let (Some(ended), Some(latest)) = (ended, latest)
                 && ended < latest.invoked
             {
-                let why = format!("{element} is older than an element that was returned after it");
-                return invalid(why, vec![add.invoked, latest.invoked, walk.call.invoked]);
+                let reason =
+                    format!("{element} is older than an element that was returned after it");
+                return invalid(reason, vec![add.invoked, latest.invoked, walk.call.invoked]);
             }
             if latest.is_none_or(|latest| add.invoked > latest.invoked) {
                 latest = Some(add);
@@ -182,8 +183,9 @@ impl List<'_> {
         for walk in &self.walks {
             for pair in walk.shown.windows(2) {
                 if let Some(other) = pairs.get(&(pair[1], pair[0])) {
-                    let why = format!("{} and {} were returned in both orders", pair[0], pair[1]);
-                    return invalid(why, vec![*other, walk.call.invoked]);
+                    let reason =
+                        format!("{} and {} were returned in both orders", pair[0], pair[1]);
+                    return invalid(reason, vec![*other, walk.call.invoked]);
                 }
                 pairs.insert((pair[0], pair[1]), walk.call.invoked);
             }
@@ -221,7 +223,7 @@ mod tests {
             .ok(1, add("c"))
     }
 
-    fn judge(history: Builder) -> Verdict {
+    fn evaluate(history: Builder) -> Verdict {
         check(&calls(&history.build()).unwrap())
     }
 
@@ -233,7 +235,11 @@ mod tests {
             walk(false, true, &[&["b", "a"]]),
             walk(false, false, &[&["b"]]),
         ] {
-            assert_eq!(judge(abc().ok(2, fine.clone())), Verdict::Valid, "{fine:?}");
+            assert_eq!(
+                evaluate(abc().ok(2, fine.clone())),
+                Verdict::Valid,
+                "{fine:?}"
+            );
         }
     }
 
@@ -248,12 +254,15 @@ mod tests {
             walk(true, true, &[&["b", "c"], &["a"]]),
             walk(true, true, &[&["c", "b"], &["a", "x"]]),
         ] {
-            assert!(judge(abc().ok(2, wrong.clone())).is_invalid(), "{wrong:?}");
+            assert!(
+                evaluate(abc().ok(2, wrong.clone())).is_invalid(),
+                "{wrong:?}"
+            );
         }
     }
 
     #[test]
-    fn who_is_taken_out_may_be_missed_and_nobody_else() {
+    fn only_removed_elements_may_be_missing() {
         let base = || {
             abc().ok(
                 1,
@@ -264,19 +273,19 @@ mod tests {
             )
         };
         assert_eq!(
-            judge(base().ok(2, walk(true, true, &[&["c", "a"]]))),
+            evaluate(base().ok(2, walk(true, true, &[&["c", "a"]]))),
             Verdict::Valid
         );
-        assert!(judge(base().ok(2, walk(true, true, &[&["c"]]))).is_invalid());
+        assert!(evaluate(base().ok(2, walk(true, true, &[&["c"]]))).is_invalid());
     }
 
     #[test]
-    fn what_failed_is_not_shown_and_places_are_kept() {
+    fn what_failed_is_not_shown_and_order_is_kept() {
         let failed = Builder::default()
             .event(1, Kind::Invoke, add("a"))
             .event(1, Kind::Fail, add("a"))
             .ok(2, walk(true, true, &[&["a"]]));
-        assert!(judge(failed).is_invalid());
+        assert!(evaluate(failed).is_invalid());
         let moved = Builder::default()
             .event(1, Kind::Invoke, add("a"))
             .event(2, Kind::Invoke, add("b"))
@@ -284,6 +293,6 @@ mod tests {
             .event(2, Kind::Ok, add("b"))
             .ok(3, walk(true, true, &[&["a", "b"]]))
             .ok(3, walk(true, true, &[&["b", "a"]]));
-        assert!(judge(moved).is_invalid());
+        assert!(evaluate(moved).is_invalid());
     }
 }

@@ -41,7 +41,7 @@ pub(crate) struct Operation {
     pub(crate) is_write: bool,
 }
 
-/// Judges all registers. Every register begins at `initial`.
+/// Evaluates all registers. Every register begins at `initial`.
 pub fn check(calls: &[Call], initial: i64) -> Verdict {
     let mut keys: BTreeMap<&str, Vec<Operation>> = BTreeMap::new();
     for call in calls.iter().filter(|call| call.outcome != Outcome::Fail) {
@@ -76,19 +76,19 @@ impl Operation {
     }
 }
 
-/// Judges one register. `operations` must not contain failed ones.
+/// Evaluates one register. `operations` must not contain failed ones.
 pub(crate) fn check_key(key: &str, operations: &[Operation], initial: i64) -> Verdict {
     match is_linearizable(operations, initial) {
         Some(true) => Verdict::Valid,
         Some(false) => {
             let few = shrink::shrink(operations, initial);
             Verdict::Invalid {
-                why: format!("{key}: no linearization explains {}", in_words(&few)),
+                reason: format!("{key}: no linearization explains {}", in_words(&few)),
                 operations: few.iter().map(|operation| operation.invoked).collect(),
             }
         }
         None => Verdict::Unknown {
-            why: format!("{key}: not decided after {STEPS_MAX} steps"),
+            reason: format!("{key}: not decided after {STEPS_MAX} steps"),
         },
     }
 }
@@ -96,13 +96,13 @@ pub(crate) fn check_key(key: &str, operations: &[Operation], initial: i64) -> Ve
 fn in_words(operations: &[Operation]) -> String {
     const WORDS_MAX: usize = 8;
     let words = operations.iter().take(WORDS_MAX).map(|operation| {
-        let deed = if operation.is_write { "write" } else { "read" };
+        let action = if operation.is_write { "write" } else { "read" };
         let fate = if operation.ended == NEVER {
             " (outcome unknown)"
         } else {
             ""
         };
-        format!("{deed} {}{fate}", operation.value)
+        format!("{action} {}{fate}", operation.value)
     });
     let mut words = words.collect::<Vec<_>>().join(", ");
     if operations.len() > WORDS_MAX {
@@ -380,16 +380,16 @@ mod tests {
         }
     }
 
-    fn judge(history: &[Event]) -> Verdict {
+    fn evaluate(history: &[Event]) -> Verdict {
         check(&calls(history).unwrap(), 0)
     }
 
     #[test]
     fn a_stale_read_is_found() {
         let fresh = Builder::default().ok(1, write(1)).ok(2, read(1)).build();
-        assert!(judge(&fresh).is_valid());
+        assert!(evaluate(&fresh).is_valid());
         let stale = Builder::default().ok(1, write(1)).ok(2, read(0)).build();
-        assert!(judge(&stale).is_invalid());
+        assert!(evaluate(&stale).is_invalid());
     }
 
     #[test]
@@ -400,14 +400,14 @@ mod tests {
                 .event(1, Kind::Info, write(1))
                 .ok(2, read(0))
         };
-        assert!(judge(&base().build()).is_valid());
-        assert!(judge(&base().ok(2, read(1)).build()).is_valid());
+        assert!(evaluate(&base().build()).is_valid());
+        assert!(evaluate(&base().ok(2, read(1)).build()).is_valid());
         let back = base().ok(2, read(1)).ok(2, read(0)).build();
-        assert!(judge(&back).is_invalid(), "once seen it stays");
+        assert!(evaluate(&back).is_invalid(), "once seen it stays");
     }
 
     #[test]
-    fn thirty_writes_of_unknown_fate_are_no_trouble() {
+    fn thirty_writes_of_unknown_outcome_are_checked() {
         let mut history = Builder::default();
         for n in 0..30 {
             let action = write(i64::from(n % 2 == 0));
@@ -422,7 +422,10 @@ mod tests {
                 history = history.ok(process, write(i64::from(n % 2 == 0)));
             }
         }
-        assert!(!matches!(judge(&history.build()), Verdict::Unknown { .. }));
+        assert!(!matches!(
+            evaluate(&history.build()),
+            Verdict::Unknown { .. }
+        ));
         let mut flips = Builder::default();
         for n in 0..30 {
             flips = flips
@@ -434,22 +437,23 @@ mod tests {
         }
         let flips = flips.ok(99, write(0));
         assert!(
-            judge(&flips.ok(97, read(1)).build()).is_invalid(),
+            evaluate(&flips.ok(97, read(1)).build()).is_invalid(),
             "the 31st has no cause"
         );
     }
 
     #[test]
-    fn a_contradiction_is_told_in_few_operations() {
+    fn a_contradiction_is_reported_in_few_operations() {
         let mut history = Builder::default();
         for n in 0..100 {
             history = history.ok(1, write(n % 2)).ok(2, read(n % 2));
         }
-        let Verdict::Invalid { why, operations } = judge(&history.ok(3, read(0)).build()) else {
+        let Verdict::Invalid { reason, operations } = evaluate(&history.ok(3, read(0)).build())
+        else {
             panic!("a stale read");
         };
         assert!(operations.len() <= 3, "{operations:?}");
-        assert!(why.contains("write 1, read 0"), "{why}");
+        assert!(reason.contains("write 1, read 0"), "{reason}");
     }
 
     /// Returns the history of a correct register with overlapping operations.
@@ -487,7 +491,7 @@ mod tests {
     proptest! {
         #[test]
         fn clean_histories_pass(steps in prop::collection::vec((0u64..4, any::<bool>()), 0..60)) {
-            prop_assert!(judge(&clean(&steps)).is_valid());
+            prop_assert!(evaluate(&clean(&steps)).is_valid());
         }
 
         #[test]
@@ -495,13 +499,13 @@ mod tests {
             steps in prop::collection::vec((0u64..4, any::<bool>()), 1..40),
         ) {
             let mut history = clean(&steps);
-            let damaged = history.iter_mut().rev().find_map(|event| match &mut event.action {
+            let corrupted = history.iter_mut().rev().find_map(|event| match &mut event.action {
                 Action::Read { value: Some(value), .. } => Some(value),
                 _ => None,
             });
-            if let Some(value) = damaged {
+            if let Some(value) = corrupted {
                 *value = -7;
-                prop_assert!(judge(&history).is_invalid());
+                prop_assert!(evaluate(&history).is_invalid());
             }
         }
     }

@@ -13,28 +13,28 @@ use crate::history::{Action, Call, Level, Outcome};
 use crate::ordered_log::{self, Order, UNLIMITED};
 use crate::verdict::Verdict;
 
-/// Judges all sessions of a history. A session has one operation under way at a time.
+/// Evaluates all sessions of a history. A session has one operation in progress at a time.
 pub fn check(calls: &[Call]) -> Verdict {
     let orders = ordered_log::check(calls);
     if orders.is_invalid() {
         return orders;
     }
     let logs = ordered_log::logs(calls);
-    let mut judge = Judge::default();
+    let mut checker = Checker::default();
     for call in calls {
         let (Action::SessionAppend { key, .. } | Action::SessionRead { key, .. }) = &call.action
         else {
             continue;
         };
-        if !judge.numbers.contains_key(key.as_str())
+        if !checker.numbers.contains_key(key.as_str())
             && let Some(log) = logs.get(key.as_str())
             && let Ok(order) = log.order(UNLIMITED)
         {
-            judge.numbers.insert(key, judge.logs.len());
-            judge.logs.push(Known::new(order));
+            checker.numbers.insert(key, checker.logs.len());
+            checker.logs.push(Known::new(order));
         }
     }
-    orders.and(judge.run(calls))
+    orders.and(checker.run(calls))
 }
 
 /// The length that a session must see of one log, with the operations that prove it.
@@ -91,7 +91,7 @@ impl<'a> Known<'a> {
 }
 
 #[derive(Default)]
-struct Judge<'a> {
+struct Checker<'a> {
     logs: Vec<Known<'a>>,
     numbers: HashMap<&'a str, usize>,
     sessions: HashMap<&'a str, Needs>,
@@ -99,7 +99,7 @@ struct Judge<'a> {
     sent: HashMap<&'a str, (Needs, usize)>,
 }
 
-impl<'a> Judge<'a> {
+impl<'a> Checker<'a> {
     fn run(&mut self, calls: &'a [Call]) -> Verdict {
         for (is_end, call) in moments(calls) {
             let verdict = match &call.action {
@@ -145,9 +145,9 @@ impl<'a> Judge<'a> {
             } else {
                 "writes follow reads"
             };
-            let why =
+            let reason =
                 format!("{promise}: {text} precedes a text that its session had already seen");
-            return broken(why, &need, call);
+            return broken(reason, &need, call);
         }
         self.sent.insert(text, (needs, call.invoked));
         Verdict::Valid
@@ -185,11 +185,11 @@ impl<'a> Judge<'a> {
                 (false, false) => "monotonic reads",
                 (false, true) => "writes follow reads",
             };
-            let why = format!(
+            let reason = format!(
                 "{promise}: session {session} had seen {} texts in {key} but then read {length}",
                 need.length
             );
-            return broken(why, &need, call);
+            return broken(reason, &need, call);
         }
         let carried = self.carried(number, length, call);
         let needs = self.needs(session);
@@ -242,12 +242,12 @@ impl<'a> Judge<'a> {
 /// Limit on the operations in one report.
 const OPERATIONS_MAX: usize = 6;
 
-fn broken(why: String, need: &Need, call: &Call) -> Verdict {
+fn broken(reason: String, need: &Need, call: &Call) -> Verdict {
     let mut operations = need.because.clone();
     operations.push(call.invoked);
     operations.sort_unstable();
     operations.dedup();
-    Verdict::Invalid { why, operations }
+    Verdict::Invalid { reason, operations }
 }
 
 /// Returns the invocations and the successful ends in the order of time.
@@ -269,7 +269,7 @@ mod tests {
     use super::*;
     use crate::history::{Builder, calls};
 
-    fn say(session: &str, key: &str, text: &str) -> Action {
+    fn append(session: &str, key: &str, text: &str) -> Action {
         Action::SessionAppend {
             session: session.into(),
             key: key.into(),
@@ -290,66 +290,69 @@ mod tests {
         }
     }
 
-    fn why(history: Builder) -> String {
+    fn reason(history: Builder) -> String {
         match check(&calls(&history.build()).unwrap()) {
             Verdict::Valid => "valid".into(),
-            Verdict::Invalid { why, operations } => {
+            Verdict::Invalid {
+                reason: cause,
+                operations,
+            } => {
                 assert!((2..=6).contains(&operations.len()), "{operations:?}");
-                why
+                cause
             }
-            Verdict::Unknown { why } => panic!("{why}"),
+            Verdict::Unknown { reason: cause } => panic!("{cause}"),
         }
     }
 
     #[test]
     fn others_may_lag_but_not_oneself() {
-        let base = || Builder::default().ok(1, say("s", "k", "a"));
+        let base = || Builder::default().ok(1, append("s", "k", "a"));
         let whole = |history: Builder| history.ok(9, hear("z", "k", &["a"]));
-        assert_eq!(why(whole(base().ok(2, hear("t", "k", &[])))), "valid");
-        let own = why(whole(base().ok(1, hear("s", "k", &[]))));
+        assert_eq!(reason(whole(base().ok(2, hear("t", "k", &[])))), "valid");
+        let own = reason(whole(base().ok(1, hear("s", "k", &[]))));
         assert!(own.starts_with("read your writes"), "{own}");
         let back = base()
             .ok(2, hear("t", "k", &["a"]))
             .ok(2, hear("t", "k", &[]));
-        assert!(why(back).starts_with("monotonic reads"));
+        assert!(reason(back).starts_with("monotonic reads"));
     }
 
     #[test]
-    fn levels_are_judged_at_what_they_promise() {
-        let base = || Builder::default().ok(1, say("s", "k", "a"));
+    fn levels_are_evaluated_at_what_they_promise() {
+        let base = || Builder::default().ok(1, append("s", "k", "a"));
         let whole = |history: Builder| history.ok(9, hear("z", "k", &["a"]));
         let local = whole(base().ok(1, at(Level::Local, "s", "k", &[])));
-        assert_eq!(why(local), "valid");
+        assert_eq!(reason(local), "valid");
         let fresh = whole(base().ok(2, at(Level::Fresh, "t", "k", &[])));
-        assert!(why(fresh).contains("acknowledged before this read"));
+        assert!(reason(fresh).contains("acknowledged before this read"));
     }
 
     #[test]
     fn what_a_writer_knew_its_readers_must_be_shown() {
         let base = || {
             Builder::default()
-                .ok(1, say("s", "x", "a"))
-                .ok(1, say("s", "y", "b"))
+                .ok(1, append("s", "x", "a"))
+                .ok(1, append("s", "y", "b"))
                 .ok(2, hear("t", "y", &["b"]))
         };
         let shown = base().ok(2, hear("t", "x", &["a"]));
-        assert_eq!(why(shown), "valid");
+        assert_eq!(reason(shown), "valid");
         let hidden = base()
             .ok(2, hear("t", "x", &[]))
             .ok(9, hear("z", "x", &["a"]));
-        assert!(why(hidden).starts_with("writes follow reads"));
+        assert!(reason(hidden).starts_with("writes follow reads"));
     }
 
     #[test]
     fn a_write_is_never_before_what_its_session_saw() {
         let overlapping = |order: &[&str]| {
             Builder::default()
-                .event(1, crate::history::Kind::Invoke, say("s", "k", "a"))
+                .event(1, crate::history::Kind::Invoke, append("s", "k", "a"))
                 .ok(2, hear("t", "k", &order[..1]))
-                .ok(2, say("t", "k", "b"))
-                .event(1, crate::history::Kind::Ok, say("s", "k", "a"))
+                .ok(2, append("t", "k", "b"))
+                .event(1, crate::history::Kind::Ok, append("s", "k", "a"))
                 .ok(3, hear("u", "k", order))
         };
-        assert_eq!(why(overlapping(&["a", "b"])), "valid");
+        assert_eq!(reason(overlapping(&["a", "b"])), "valid");
     }
 }

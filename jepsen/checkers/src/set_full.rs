@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use crate::history::{Action, Call, Outcome};
 use crate::verdict::Verdict;
 
-/// Judges all sets of a history. An element may be added once, and removed several times.
+/// Evaluates all sets of a history. An element may be added once, and removed several times.
 pub fn check(calls: &[Call]) -> Verdict {
     let mut sets: BTreeMap<&str, Set<'_>> = BTreeMap::new();
     for call in calls {
@@ -43,11 +43,11 @@ pub fn check(calls: &[Call]) -> Verdict {
     let has_reads = sets.values().any(|set| !set.reads.is_empty());
     if !has_reads && !sets.is_empty() {
         return Verdict::Unknown {
-            why: "no set was ever read".into(),
+            reason: "no set was ever read".into(),
         };
     }
-    let judged = sets.values_mut().map(Set::check);
-    judged.fold(Verdict::Valid, Verdict::and)
+    let evaluated = sets.values_mut().map(Set::check);
+    evaluated.fold(Verdict::Valid, Verdict::and)
 }
 
 #[derive(Default)]
@@ -75,12 +75,12 @@ struct Read<'a> {
     start: usize,
 }
 
-fn invalid(why: String, read: &Call, others: &[&Call]) -> Verdict {
+fn invalid(reason: String, read: &Call, others: &[&Call]) -> Verdict {
     let mut operations: Vec<usize> = others.iter().map(|call| call.invoked).collect();
     operations.push(read.invoked);
     operations.sort_unstable();
     operations.dedup();
-    Verdict::Invalid { why, operations }
+    Verdict::Invalid { reason, operations }
 }
 
 /// Keeps the earlier proof.
@@ -194,13 +194,13 @@ impl<'a> Set<'a> {
             let ((less, before), (more, after)) = (&less[n - 1], &mut more[0]);
             if let Some(missing) = less.difference(more).next() {
                 let other = more.difference(less).next().copied().unwrap_or_default();
-                let why =
+                let reason =
                     format!("one reader sees {missing} but not {other}, and another the reverse");
                 let adds = [*missing, other].into_iter();
                 let adds = adds.filter_map(|one| self.elements.get(one)?.adds.first());
                 let mut others: Vec<&Call> = adds.copied().collect();
                 others.push(before.call);
-                return invalid(why, after.call, &others);
+                return invalid(reason, after.call, &others);
             }
             if more.len() > less.len() {
                 after.start = after.start.max(before.start);
@@ -282,15 +282,16 @@ impl Element<'_> {
         let until = read.call.ended.unwrap_or(usize::MAX);
         let mut begun = self.adds.iter().filter(|add| add.invoked < until);
         if !begun.any(|add| add.outcome != Outcome::Fail) {
-            let why = format!("{element} is present although its addition failed or began later");
-            return invalid(why, read.call, &self.adds);
+            let reason =
+                format!("{element} is present although its addition failed or began later");
+            return invalid(reason, read.call, &self.adds);
         }
         match self.gone {
             Some((from, by)) if from < read.start => {
-                let why = format!("{element} reappeared after it was removed");
+                let reason = format!("{element} reappeared after it was removed");
                 let mut others = vec![by];
                 others.extend(self.there.map(|(_, call)| call));
-                invalid(why, read.call, &others)
+                invalid(reason, read.call, &others)
             }
             _ => Verdict::Valid,
         }
@@ -342,16 +343,16 @@ mod tests {
         }
     }
 
-    fn judge(history: &[Event]) -> Verdict {
+    fn evaluate(history: &[Event]) -> Verdict {
         check(&calls(history).unwrap())
     }
 
     #[test]
     fn what_was_acknowledged_must_be_read() {
         let history = Builder::default().ok(1, add("a"));
-        assert!(judge(&history.ok(2, read(&["a"])).build()).is_valid());
+        assert!(evaluate(&history.ok(2, read(&["a"])).build()).is_valid());
         let lost = Builder::default().ok(1, add("a")).ok(2, read(&[])).build();
-        assert!(judge(&lost).is_invalid());
+        assert!(evaluate(&lost).is_invalid());
     }
 
     #[test]
@@ -362,7 +363,7 @@ mod tests {
                 .event(1, Kind::Info, add("a"))
                 .ok(2, read(seen))
                 .build();
-            assert!(judge(&history).is_valid());
+            assert!(evaluate(&history).is_valid());
         }
     }
 
@@ -373,18 +374,18 @@ mod tests {
             .event(1, Kind::Fail, add("a"))
             .ok(2, read(&["a"]))
             .build();
-        assert!(judge(&history).is_invalid());
+        assert!(evaluate(&history).is_invalid());
     }
 
     #[test]
     fn doubles_phantoms_and_the_resurrected_are_found() {
         let base = || Builder::default().ok(1, add("a"));
-        assert!(judge(&base().ok(2, read(&["a", "a"])).build()).is_invalid());
-        assert!(judge(&base().ok(2, read(&["a", "x"])).build()).is_invalid());
+        assert!(evaluate(&base().ok(2, read(&["a", "a"])).build()).is_invalid());
+        assert!(evaluate(&base().ok(2, read(&["a", "x"])).build()).is_invalid());
         let removed = base().ok(1, remove("a"));
-        assert!(judge(&removed.ok(2, read(&["a"])).build()).is_invalid());
+        assert!(evaluate(&removed.ok(2, read(&["a"])).build()).is_invalid());
         let gone = base().ok(1, remove("a")).ok(2, read(&[]));
-        assert!(judge(&gone.build()).is_valid());
+        assert!(evaluate(&gone.build()).is_valid());
     }
 
     #[test]
@@ -395,13 +396,13 @@ mod tests {
                 .ok(1, add("a"))
                 .event(2, Kind::Ok, read(seen))
                 .build();
-            assert!(judge(&history).is_valid());
+            assert!(evaluate(&history).is_valid());
         }
     }
 
     #[test]
     fn a_set_that_nobody_read_is_no_pass() {
         let history = Builder::default().ok(1, add("a")).build();
-        assert!(matches!(judge(&history), Verdict::Unknown { .. }));
+        assert!(matches!(evaluate(&history), Verdict::Unknown { .. }));
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::history::{Action, Call, Grant, Outcome};
 use crate::verdict::Verdict;
 
-/// Judges all names of a history. Each claim has its own password, which only its retries repeat.
+/// Evaluates all names of a history. Each claim has its own password, which only its retries repeat.
 pub fn check(calls: &[Call]) -> Verdict {
     let mut names: BTreeMap<&str, Name<'_>> = BTreeMap::new();
     for call in calls {
@@ -15,7 +15,7 @@ pub fn check(calls: &[Call]) -> Verdict {
                 password,
                 granted,
             } => {
-                let claim = Ask::of(call, password, granted.as_ref());
+                let claim = Attempt::of(call, password, granted.as_ref());
                 names.entry(name).or_default().claims.push(claim);
             }
             Action::Login {
@@ -23,7 +23,7 @@ pub fn check(calls: &[Call]) -> Verdict {
                 password,
                 granted,
             } => {
-                let login = Ask::of(call, password, granted.as_ref());
+                let login = Attempt::of(call, password, granted.as_ref());
                 names.entry(name).or_default().logins.push(login);
             }
             _ => {}
@@ -31,25 +31,25 @@ pub fn check(calls: &[Call]) -> Verdict {
     }
     names
         .iter()
-        .map(|(name, asked)| asked.check(name))
+        .map(|(name, requested)| requested.check(name))
         .fold(Verdict::Valid, Verdict::and)
 }
 
 #[derive(Default)]
 struct Name<'a> {
-    claims: Vec<Ask<'a>>,
-    logins: Vec<Ask<'a>>,
+    claims: Vec<Attempt<'a>>,
+    logins: Vec<Attempt<'a>>,
 }
 
 /// A registration or a login.
-struct Ask<'a> {
+struct Attempt<'a> {
     call: &'a Call,
     password: &'a str,
-    /// The answer, if the call succeeded.
+    /// The response, if the call succeeded.
     granted: Option<&'a Grant>,
 }
 
-impl<'a> Ask<'a> {
+impl<'a> Attempt<'a> {
     fn of(call: &'a Call, password: &'a str, granted: Option<&'a Grant>) -> Self {
         Self {
             call,
@@ -61,12 +61,12 @@ impl<'a> Ask<'a> {
     fn user(&self) -> Option<&'a str> {
         match self.granted {
             Some(Grant::To(user)) => Some(user),
-            Some(Grant::Refused) | None => None,
+            Some(Grant::Rejected) | None => None,
         }
     }
 
-    fn is_refused(&self) -> bool {
-        self.granted == Some(&Grant::Refused)
+    fn is_rejected(&self) -> bool {
+        self.granted == Some(&Grant::Rejected)
     }
 
     /// It won the name, or may have won it with an unknown outcome.
@@ -80,37 +80,40 @@ impl<'a> Ask<'a> {
     }
 }
 
-fn invalid(why: String, asks: &[&Ask<'_>]) -> Verdict {
-    let mut operations: Vec<usize> = asks.iter().map(|ask| ask.call.invoked).collect();
+fn invalid(reason: String, requests: &[&Attempt<'_>]) -> Verdict {
+    let mut operations: Vec<usize> = requests
+        .iter()
+        .map(|request| request.call.invoked)
+        .collect();
     operations.sort_unstable();
     operations.dedup();
-    Verdict::Invalid { why, operations }
+    Verdict::Invalid { reason, operations }
 }
 
 impl Name<'_> {
     fn check(&self, name: &str) -> Verdict {
         self.check_winners(name)
-            .and(self.check_refusals(name))
+            .and(self.check_rejections(name))
             .and(self.check_logins(name))
     }
 
     /// All accepted claims and logins must be of one user with one password.
     fn check_winners(&self, name: &str) -> Verdict {
-        let mut winner: Option<&Ask<'_>> = None;
-        for ask in self.claims.iter().chain(&self.logins) {
-            let Some(user) = ask.user() else { continue };
+        let mut winner: Option<&Attempt<'_>> = None;
+        for request in self.claims.iter().chain(&self.logins) {
+            let Some(user) = request.user() else { continue };
             match winner {
                 Some(first) if first.user() != Some(user) => {
                     let other = first.user().unwrap_or_default();
-                    let why = format!("{name} belongs to {other} and to {user}");
-                    return invalid(why, &[first, ask]);
+                    let reason = format!("{name} belongs to {other} and to {user}");
+                    return invalid(reason, &[first, request]);
                 }
-                Some(first) if first.password != ask.password => {
-                    let why = format!("{name} accepts two passwords");
-                    return invalid(why, &[first, ask]);
+                Some(first) if first.password != request.password => {
+                    let reason = format!("{name} accepts two passwords");
+                    return invalid(reason, &[first, request]);
                 }
                 Some(_) => {}
-                None => winner = Some(ask),
+                None => winner = Some(request),
             }
         }
         let mut won = self.claims.iter().filter(|claim| claim.user().is_some());
@@ -120,20 +123,20 @@ impl Name<'_> {
         Verdict::Valid
     }
 
-    /// A name may be refused only if another claim may have won it.
-    fn check_refusals(&self, name: &str) -> Verdict {
-        for refused in self.claims.iter().filter(|claim| claim.is_refused()) {
+    /// A name may be rejected only if another claim may have won it.
+    fn check_rejections(&self, name: &str) -> Verdict {
+        for rejected in self.claims.iter().filter(|claim| claim.is_rejected()) {
             let mut others = self.claims.iter().filter(|claim| {
                 claim.may_have_won()
-                    && refused
+                    && rejected
                         .call
                         .ended
                         .is_none_or(|end| claim.call.invoked < end)
             });
             if others.next().is_none() {
-                let why =
+                let reason =
                     format!("{name} was rejected as taken, but nobody can have registered it");
-                return invalid(why, &[refused]);
+                return invalid(reason, &[rejected]);
             }
         }
         Verdict::Valid
@@ -151,22 +154,24 @@ impl Name<'_> {
                     claim.may_have_won() && is_begun
                 });
                 if !is_possible {
-                    let why = format!("{name} accepts the password of a failed registration");
-                    let mut asks: Vec<&Ask<'_>> = claims().collect();
-                    asks.push(login);
-                    return invalid(why, &asks);
+                    let reason = format!("{name} accepts the password of a failed registration");
+                    let mut requests: Vec<&Attempt<'_>> = claims().collect();
+                    requests.push(login);
+                    return invalid(reason, &requests);
                 }
             }
             // An accepted claim or a successful login shows the winner.
-            let asks = claims().chain(self.logins.iter());
-            let mut winners = asks.filter(|ask| {
-                ask.user().is_some() && ask.password == login.password && ask.precedes(login)
+            let requests = claims().chain(self.logins.iter());
+            let mut winners = requests.filter(|request| {
+                request.user().is_some()
+                    && request.password == login.password
+                    && request.precedes(login)
             });
-            if login.is_refused()
+            if login.is_rejected()
                 && let Some(winner) = winners.next()
             {
-                let why = format!("{name} no longer accepts its owner's password");
-                return invalid(why, &[winner, login]);
+                let reason = format!("{name} no longer accepts its owner's password");
+                return invalid(reason, &[winner, login]);
             }
         }
         Verdict::Valid
@@ -198,7 +203,7 @@ mod tests {
         }
     }
 
-    fn judge(history: Builder) -> Verdict {
+    fn evaluate(history: Builder) -> Verdict {
         check(&calls(&history.build()).unwrap())
     }
 
@@ -208,39 +213,42 @@ mod tests {
 
     #[test]
     fn one_winner_passes_also_after_a_lost_reply() {
-        let refused = || Some(Grant::Refused);
+        let rejected = || Some(Grant::Rejected);
         let plain = won()
-            .ok(2, register("q", refused()))
+            .ok(2, register("q", rejected()))
             .ok(1, login("p", to("7")))
-            .ok(2, login("q", refused()));
-        assert_eq!(judge(plain), Verdict::Valid);
+            .ok(2, login("q", rejected()));
+        assert_eq!(evaluate(plain), Verdict::Valid);
         let lost = Builder::default()
             .event(1, Kind::Invoke, register("p", None))
             .event(1, Kind::Info, register("p", None))
-            .ok(2, register("p", refused()))
+            .ok(2, register("p", rejected()))
             .ok(2, login("p", to("7")));
-        assert_eq!(judge(lost), Verdict::Valid);
+        assert_eq!(evaluate(lost), Verdict::Valid);
     }
 
     #[test]
-    fn two_winners_and_wrong_doors_are_found() {
-        let refused = || Some(Grant::Refused);
+    fn two_winners_and_wrong_logins_are_found() {
+        let rejected = || Some(Grant::Rejected);
         for wrong in [
             register("q", to("8")),
             register("q", to("7")),
             register("p", to("7")),
             login("p", to("8")),
             login("q", to("7")),
-            login("p", refused()),
+            login("p", rejected()),
         ] {
-            assert!(judge(won().ok(2, wrong.clone())).is_invalid(), "{wrong:?}");
+            assert!(
+                evaluate(won().ok(2, wrong.clone())).is_invalid(),
+                "{wrong:?}"
+            );
         }
-        let nobody = Builder::default().ok(1, register("p", refused()));
-        assert!(judge(nobody).is_invalid());
+        let nobody = Builder::default().ok(1, register("p", rejected()));
+        assert!(evaluate(nobody).is_invalid());
         let failed = Builder::default()
             .event(1, Kind::Invoke, register("p", None))
             .event(1, Kind::Fail, register("p", None))
             .ok(2, login("p", to("7")));
-        assert!(judge(failed).is_invalid());
+        assert!(evaluate(failed).is_invalid());
     }
 }

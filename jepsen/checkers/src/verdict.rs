@@ -1,16 +1,19 @@
 //! The result of a checker.
 use serde::{Deserialize, Serialize};
 
-/// The judgement of one history.
+/// The evaluation of one history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "verdict")]
 pub enum Verdict {
     /// No violation found.
     Valid,
     /// A promise was broken. `operations` are indexes into the history.
-    Invalid { why: String, operations: Vec<usize> },
+    Invalid {
+        reason: String,
+        operations: Vec<usize>,
+    },
     /// Too little happened, or the check took too long. This never counts as a pass.
-    Unknown { why: String },
+    Unknown { reason: String },
 }
 
 impl Verdict {

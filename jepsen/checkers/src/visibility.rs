@@ -24,7 +24,7 @@ pub fn check(calls: &[Call]) -> Verdict {
         }
     }
     let mut verdict = Verdict::Unknown {
-        why: "no read followed a restriction".into(),
+        reason: "no read followed a restriction".into(),
     };
     for read in calls.iter().filter(|call| call.outcome == Outcome::Ok) {
         let Action::ReadVideo {
@@ -41,7 +41,7 @@ pub fn check(calls: &[Call]) -> Verdict {
         let flags = flags.filter(|(by, _)| !(*is_guest && **by == Restriction::Block));
         let possible = |flag: &Flag| flag.between(read.invoked, until);
         let certain = flags.clone().find(|(_, flag)| !possible(flag).is_out);
-        let why = match certain {
+        let reason = match certain {
             Some((by, _)) if *is_shown => {
                 format!(
                     "{route} returned video {video} despite an acknowledged restriction: {by:?}"
@@ -57,7 +57,7 @@ pub fn check(calls: &[Call]) -> Verdict {
         let writes = flags.flat_map(|(_, flag)| flag.latest(until, LISTED_MAX));
         let mut operations: Vec<usize> = writes.chain([read.invoked]).collect();
         operations.sort_unstable();
-        return Verdict::Invalid { why, operations };
+        return Verdict::Invalid { reason, operations };
     }
     verdict
 }

@@ -12,27 +12,27 @@ const HELD_BACK_MAX: Duration = Duration::from_millis(12);
 
 /// What happens to one packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum Decision {
     Cut,
     Oversized,
     Lost,
     Passes {
-        /// How long the packet is under way.
+        /// How long the packet is in progress.
         takes: Duration,
         /// It lets later packets overtake.
         is_reordered: bool,
-        /// How long its copy is under way, if there is one.
+        /// How long its copy is in progress, if there is one.
         copy_takes: Option<Duration>,
     },
 }
 
 /// The random numbers of one packet.
 #[derive(Clone, Copy)]
-pub(crate) struct Dice(u64);
+pub(crate) struct PacketRng(u64);
 
 /// Each decision gets its own random number, so that they are independent.
 #[derive(Clone, Copy)]
-enum Question {
+enum Purpose {
     Lost = 1,
     Duplicated = 2,
     Reordered = 3,
@@ -41,54 +41,54 @@ enum Question {
     HeldBack = 6,
 }
 
-impl Dice {
+impl PacketRng {
     pub(crate) fn new(seed: u64, from: Member, to: Member, number: u64) -> Self {
         let link = u64::from(from.host()) << 8 | u64::from(to.host());
         Self(mix(mix(mix(seed) ^ link) ^ number))
     }
 
     /// Returns what `link` does to a packet of `bytes`.
-    pub(crate) fn fate(self, link: &Link, bytes: usize) -> Fate {
+    pub(crate) fn decision(self, link: &Link, bytes: usize) -> Decision {
         if link.is_cut {
-            return Fate::Cut;
+            return Decision::Cut;
         }
         if link.largest_packet.is_some_and(|largest| bytes > largest) {
-            return Fate::Oversized;
+            return Decision::Oversized;
         }
-        if self.is(Question::Lost, link.loss) {
-            return Fate::Lost;
+        if self.is(Purpose::Lost, link.loss) {
+            return Decision::Lost;
         }
-        let is_reordered = self.is(Question::Reordered, link.reorder);
-        let mut takes = self.delay(Question::Jitter, link);
+        let is_reordered = self.is(Purpose::Reordered, link.reorder);
+        let mut takes = self.delay(Purpose::Jitter, link);
         if is_reordered {
             let more = HELD_BACK_MAX - HELD_BACK_MIN;
-            takes += HELD_BACK_MIN + more.mul_f64(self.throw(Question::HeldBack));
+            takes += HELD_BACK_MIN + more.mul_f64(self.throw(Purpose::HeldBack));
         }
         let copy_takes = self
-            .is(Question::Duplicated, link.duplicate)
-            .then(|| self.delay(Question::JitterOfCopy, link));
-        Fate::Passes {
+            .is(Purpose::Duplicated, link.duplicate)
+            .then(|| self.delay(Purpose::JitterOfCopy, link));
+        Decision::Passes {
             takes,
             is_reordered,
             copy_takes,
         }
     }
 
-    fn is(self, question: Question, probability: f64) -> bool {
-        self.throw(question) < probability
+    fn is(self, purpose: Purpose, probability: f64) -> bool {
+        self.throw(purpose) < probability
     }
 
-    fn delay(self, question: Question, link: &Link) -> Duration {
+    fn delay(self, purpose: Purpose, link: &Link) -> Duration {
         let least = link.delay.saturating_sub(link.jitter);
         let most = link.delay + link.jitter;
-        least + (most - least).mul_f64(self.throw(question))
+        least + (most - least).mul_f64(self.throw(purpose))
     }
 
     /// Returns a uniform number from 0 to below 1.
-    fn throw(self, question: Question) -> f64 {
+    fn throw(self, purpose: Purpose) -> f64 {
         /// A double holds 53 bits exactly.
         const BITS: u32 = 53;
-        let bits = mix(self.0 ^ question as u64) >> (u64::BITS - BITS);
+        let bits = mix(self.0 ^ purpose as u64) >> (u64::BITS - BITS);
         bits as f64 / (1_u64 << BITS) as f64
     }
 }
@@ -107,13 +107,13 @@ mod tests {
 
     const PACKETS: u64 = 100_000;
 
-    fn fates(seed: u64, from: Member, to: Member, link: Link) -> Vec<Fate> {
-        let dice = |number| Dice::new(seed, from, to, number);
-        (0..PACKETS).map(|n| dice(n).fate(&link, 100)).collect()
+    fn decisions(seed: u64, from: Member, to: Member, link: Link) -> Vec<Decision> {
+        let rng = |number| PacketRng::new(seed, from, to, number);
+        (0..PACKETS).map(|n| rng(n).decision(&link, 100)).collect()
     }
 
-    fn share(fates: &[Fate], is: impl Fn(&Fate) -> bool) -> f64 {
-        fates.iter().filter(|fate| is(fate)).count() as f64 / PACKETS as f64
+    fn share(decisions: &[Decision], is: impl Fn(&Decision) -> bool) -> f64 {
+        decisions.iter().filter(|decision| is(decision)).count() as f64 / PACKETS as f64
     }
 
     fn assert_near(found: f64, expected: f64, what: &str) {
@@ -125,13 +125,13 @@ mod tests {
 
     #[test]
     fn a_perfect_wire_does_nothing() {
-        let untouched = Fate::Passes {
+        let untouched = Decision::Passes {
             takes: Duration::ZERO,
             is_reordered: false,
             copy_takes: None,
         };
-        let fates = fates(7, Member::Node(0), Member::Clients, Link::default());
-        assert!(fates.iter().all(|fate| *fate == untouched));
+        let decisions = decisions(7, Member::Node(0), Member::Clients, Link::default());
+        assert!(decisions.iter().all(|decision| *decision == untouched));
     }
 
     #[test]
@@ -142,29 +142,35 @@ mod tests {
             reorder: 0.1,
             ..Link::default()
         };
-        let fates = fates(1, Member::Node(0), Member::Node(1), link);
-        assert_near(share(&fates, |fate| *fate == Fate::Lost), 0.2, "lost");
-        let is_copied = |fate: &Fate| {
+        let decisions = decisions(1, Member::Node(0), Member::Node(1), link);
+        assert_near(
+            share(&decisions, |decision| *decision == Decision::Lost),
+            0.2,
+            "lost",
+        );
+        let is_copied = |decision: &Decision| {
             matches!(
-                fate,
-                Fate::Passes {
+                decision,
+                Decision::Passes {
                     copy_takes: Some(_),
                     ..
                 }
             )
         };
-        let is_late = |fate: &Fate| {
+        let is_late = |decision: &Decision| {
             matches!(
-                fate,
-                Fate::Passes {
+                decision,
+                Decision::Passes {
                     is_reordered: true,
                     ..
                 }
             )
         };
-        assert_near(share(&fates, is_copied), 0.8 * 0.3, "duplicated");
-        assert_near(share(&fates, is_late), 0.8 * 0.1, "reordered");
-        let both = share(&fates, |fate| is_copied(fate) && is_late(fate));
+        assert_near(share(&decisions, is_copied), 0.8 * 0.3, "duplicated");
+        assert_near(share(&decisions, is_late), 0.8 * 0.1, "reordered");
+        let both = share(&decisions, |decision| {
+            is_copied(decision) && is_late(decision)
+        });
         assert_near(both, 0.8 * 0.3 * 0.1, "both");
     }
 
@@ -176,24 +182,27 @@ mod tests {
             ..Link::default()
         };
         assert_near(
-            share(&fates(1, pair.0, pair.1, always), |fate| {
-                *fate == Fate::Lost
+            share(&decisions(1, pair.0, pair.1, always), |decision| {
+                *decision == Decision::Lost
             }),
             1.0,
             "lost",
         );
-        let dice = Dice::new(1, pair.0, pair.1, 1);
+        let rng = PacketRng::new(1, pair.0, pair.1, 1);
         let cut = Link {
             is_cut: true,
             ..Link::default()
         };
-        assert_eq!(dice.fate(&cut, 100), Fate::Cut);
+        assert_eq!(rng.decision(&cut, 100), Decision::Cut);
         let narrow = Link {
             largest_packet: Some(600),
             ..Link::default()
         };
-        assert_eq!(dice.fate(&narrow, 601), Fate::Oversized);
-        assert!(matches!(dice.fate(&narrow, 600), Fate::Passes { .. }));
+        assert_eq!(rng.decision(&narrow, 601), Decision::Oversized);
+        assert!(matches!(
+            rng.decision(&narrow, 600),
+            Decision::Passes { .. }
+        ));
     }
 
     #[test]
@@ -203,10 +212,10 @@ mod tests {
             jitter: Duration::from_millis(10),
             ..Link::default()
         };
-        let takes: Vec<Duration> = fates(3, Member::Clients, Member::Node(2), link)
+        let takes: Vec<Duration> = decisions(3, Member::Clients, Member::Node(2), link)
             .iter()
-            .map(|fate| match fate {
-                Fate::Passes { takes, .. } => *takes,
+            .map(|decision| match decision {
+                Decision::Passes { takes, .. } => *takes,
                 other => panic!("{other:?}"),
             })
             .collect();
@@ -227,10 +236,10 @@ mod tests {
             reorder: 0.5,
             ..Link::default()
         };
-        let copies: Vec<Duration> = fates(3, Member::Node(0), Member::Node(1), link)
+        let copies: Vec<Duration> = decisions(3, Member::Node(0), Member::Node(1), link)
             .iter()
-            .filter_map(|fate| match fate {
-                Fate::Passes { copy_takes, .. } => *copy_takes,
+            .filter_map(|decision| match decision {
+                Decision::Passes { copy_takes, .. } => *copy_takes,
                 _ => None,
             })
             .collect();
@@ -246,8 +255,8 @@ mod tests {
             jitter: Duration::from_millis(20),
             ..Link::default()
         };
-        let Fate::Passes { takes, .. } =
-            Dice::new(1, Member::Node(0), Member::Node(1), 5).fate(&link, 1)
+        let Decision::Passes { takes, .. } =
+            PacketRng::new(1, Member::Node(0), Member::Node(1), 5).decision(&link, 1)
         else {
             panic!("it passes");
         };
@@ -261,15 +270,15 @@ mod tests {
             ..Link::default()
         };
         let (a, b) = (Member::Node(0), Member::Node(1));
-        let first = fates(42, a, b, link);
+        let first = decisions(42, a, b, link);
         assert!(
-            first == fates(42, a, b, link),
+            first == decisions(42, a, b, link),
             "the same seed decides the same"
         );
         for other in [
-            fates(43, a, b, link),
-            fates(42, b, a, link),
-            fates(42, a, Member::Clients, link),
+            decisions(43, a, b, link),
+            decisions(42, b, a, link),
+            decisions(42, a, Member::Clients, link),
         ] {
             let same = first.iter().zip(&other).filter(|(x, y)| x == y).count();
             assert_near(same as f64 / PACKETS as f64, 0.5, "what two have in common");

@@ -118,7 +118,7 @@ impl Forwarder {
         let mut polled = vec![PollFd::new(&self.shared.bell, PollFlags::IN)];
         let devices = self.ports.iter();
         polled.extend(devices.map(|port| PollFd::new(&port.device, PollFlags::IN)));
-        match poll(&mut polled, self.patience().as_ref()) {
+        match poll(&mut polled, self.time_limit().as_ref()) {
             Ok(_) | Err(Errno::INTR) => {}
             Err(error) => panic!("poll on our own descriptors cannot fail: {error}"),
         }
@@ -133,7 +133,7 @@ impl Forwarder {
     }
 
     /// Returns the time until the next packet is due, or `None` if there is none.
-    fn patience(&self) -> Option<Timespec> {
+    fn time_limit(&self) -> Option<Timespec> {
         let due = self.shared.switch().next_due()?;
         let left = due.saturating_duration_since(Instant::now());
         Some(Timespec::try_from(left).expect("delays are short"))
@@ -191,7 +191,7 @@ impl Forwarder {
         let port = self.port_of(to);
         let is_taken = port.is_some_and(|port| rustix::io::write(&port.device, packet).is_ok());
         if !is_taken {
-            self.shared.switch().refused(from, to);
+            self.shared.switch().rejected(from, to);
         }
     }
 

@@ -8,7 +8,7 @@ use rustix::fs::{Mode, OFlags};
 use rustix::ioctl::Opcode;
 use rustix::net::{AddressFamily, SocketType};
 
-use crate::system::{InterfaceRequest, ask_interface};
+use crate::system::{InterfaceRequest, query_interface};
 
 /// The name of the device in every namespace.
 const NAME: &str = "yin0";
@@ -35,7 +35,7 @@ pub(crate) fn open_device() -> io::Result<OwnedFd> {
     let flags = OFlags::RDWR | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let device = rustix::fs::open(DEVICE, flags, Mode::empty())?;
     let kind = (IFF_TUN | IFF_NO_PI).to_ne_bytes();
-    ask_interface::<TUNSETIFF>(&device, request(NAME, &kind))?;
+    query_interface::<TUNSETIFF>(&device, request(NAME, &kind))?;
     Ok(device)
 }
 
@@ -46,12 +46,12 @@ pub(crate) fn configure(address: Ipv4Addr) -> io::Result<()> {
     let socket = socket.as_fd();
     let up = IFF_UP.to_ne_bytes();
     let netmask = Ipv4Addr::new(255, 255, 255, 0);
-    ask_interface::<SIOCSIFFLAGS>(socket, request("lo", &up))?;
-    ask_interface::<SIOCSIFADDR>(socket, request(NAME, &socket_address(address)))?;
-    ask_interface::<SIOCSIFNETMASK>(socket, request(NAME, &socket_address(netmask)))?;
-    ask_interface::<SIOCSIFMTU>(socket, request(NAME, &PACKET_BYTES_MAX.to_ne_bytes()))?;
-    ask_interface::<SIOCSIFTXQLEN>(socket, request(NAME, &QUEUE_PACKETS_MAX.to_ne_bytes()))?;
-    ask_interface::<SIOCSIFFLAGS>(socket, request(NAME, &up))
+    query_interface::<SIOCSIFFLAGS>(socket, request("lo", &up))?;
+    query_interface::<SIOCSIFADDR>(socket, request(NAME, &socket_address(address)))?;
+    query_interface::<SIOCSIFNETMASK>(socket, request(NAME, &socket_address(netmask)))?;
+    query_interface::<SIOCSIFMTU>(socket, request(NAME, &PACKET_BYTES_MAX.to_ne_bytes()))?;
+    query_interface::<SIOCSIFTXQLEN>(socket, request(NAME, &QUEUE_PACKETS_MAX.to_ne_bytes()))?;
+    query_interface::<SIOCSIFFLAGS>(socket, request(NAME, &up))
 }
 
 /// Returns how many packets the kernel dropped in the calling thread's namespace because a queue

@@ -6,7 +6,7 @@ use std::time::Duration;
 /// Probabilities are between 0 and 1, independent for each packet.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Link {
-    /// New packets are dropped. Packets under way still arrive.
+    /// New packets are dropped. Packets in progress still arrive.
     pub is_cut: bool,
     pub delay: Duration,
     /// The delay of a packet is uniform between `delay - jitter` and `delay + jitter`. Packets keep

@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_lead_nowhere() {
+    fn outsiders_lead_nowhere() {
         for address in [
             [10, 77, 0, 255],
             [10, 77, 0, 0],

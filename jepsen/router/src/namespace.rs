@@ -22,7 +22,7 @@ const ORDERS_MAX: usize = 16;
 /// A process to start, and the channel for the result.
 struct Order {
     command: Command,
-    answer: SyncSender<io::Result<Child>>,
+    response: SyncSender<io::Result<Child>>,
 }
 
 /// The namespace of one member. Dropping it kills the processes in it.
@@ -88,10 +88,10 @@ impl Drop for Namespace {
 impl Spawner {
     pub(crate) fn spawn(self, command: Command) -> io::Result<Child> {
         let is_over = || io::Error::other("the network has ended");
-        let (answer, answered) = sync_channel(1);
-        let order = Order { command, answer };
+        let (response, responded) = sync_channel(1);
+        let order = Order { command, response };
         self.0.send(order).map_err(|_| is_over())?;
-        answered.recv().map_err(|_| is_over())?
+        responded.recv().map_err(|_| is_over())?
     }
 }
 
@@ -104,9 +104,9 @@ fn set_up(member: Member) -> Result<(OwnedFd, OwnedFd), Error> {
     Ok((door.into(), device))
 }
 
-type Made = Result<(OwnedFd, OwnedFd), Error>;
+type Created = Result<(OwnedFd, OwnedFd), Error>;
 
-fn report(ready: &SyncSender<Made>, made: Made) {
+fn report(ready: &SyncSender<Created>, made: Created) {
     ready.send(made).expect("`start` waits for it");
 }
 
@@ -114,7 +114,7 @@ fn serve(inbox: &Receiver<Order>) {
     for mut order in inbox {
         system::die_with_this_thread(&mut order.command);
         let started = order.command.spawn();
-        if let Err(unheard) = order.answer.send(started) {
+        if let Err(unheard) = order.response.send(started) {
             // The caller is gone, so no thread would ever wait for the process.
             end(unheard.0);
         }

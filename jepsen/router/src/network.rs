@@ -146,7 +146,7 @@ impl Network {
         self.shared.switch().link(from, to)
     }
 
-    /// Makes all links perfect, and delivers all packets under way at once.
+    /// Makes all links perfect, and delivers all packets in progress at once.
     pub fn heal(&self) {
         self.shared.switch().heal(Instant::now());
         self.shared.wake();

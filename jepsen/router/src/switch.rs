@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::time::{Duration, Instant};
 
-use crate::decision::{Dice, Fate};
+use crate::decision::{Decision, PacketRng};
 use crate::link::{Count, Link};
 use crate::member::Member;
 
@@ -14,7 +14,7 @@ const WAITING_BYTES_MAX: usize = 64 << 20;
 /// The longest queue in front of a link of limited speed, as in a common home router.
 const BOTTLENECK_WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// All links, and the packets under way on them.
+/// All links, and the packets in progress on them.
 pub(crate) struct Switch {
     seed: u64,
     paths: BTreeMap<(Member, Member), Path>,
@@ -29,7 +29,7 @@ pub(crate) struct Switch {
 struct Path {
     link: Link,
     count: Count,
-    /// Packets under way that must not be overtaken.
+    /// Packets in progress that must not be overtaken.
     waiting_in_order: usize,
     /// When the last of them is due.
     last_due: Option<Instant>,
@@ -37,7 +37,7 @@ struct Path {
     is_free_at: Option<Instant>,
 }
 
-/// A packet under way.
+/// A packet in progress.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Waiting {
     due: Instant,
@@ -58,7 +58,7 @@ pub(crate) struct Arrival {
 
 /// How one copy of a packet travels.
 #[derive(Clone, Copy)]
-struct Journey {
+struct Transit {
     from: Member,
     to: Member,
     takes: Duration,
@@ -90,7 +90,7 @@ impl Switch {
         path.map(|path| path.count).unwrap_or_default()
     }
 
-    /// Makes all links perfect. All packets under way are due now, and keep their order.
+    /// Makes all links perfect. All packets in progress are due now, and keep their order.
     pub(crate) fn heal(&mut self, now: Instant) {
         for path in self.paths.values_mut() {
             path.link = Link::default();
@@ -109,7 +109,7 @@ impl Switch {
     }
 
     /// Returns how many copies of the packet the caller must deliver at once. They are already
-    /// counted as delivered (see [`Switch::refused`]).
+    /// counted as delivered (see [`Switch::rejected`]).
     pub(crate) fn accept(
         &mut self,
         from: Member,
@@ -120,29 +120,29 @@ impl Switch {
         let path = self.paths.entry((from, to)).or_default();
         let number = path.count.sent;
         path.count.sent += 1;
-        match Dice::new(self.seed, from, to, number).fate(&path.link, packet.len()) {
-            Fate::Cut => path.count.cut += 1,
-            Fate::Oversized => path.count.oversized += 1,
-            Fate::Lost => path.count.lost += 1,
-            Fate::Passes {
+        match PacketRng::new(self.seed, from, to, number).decision(&path.link, packet.len()) {
+            Decision::Cut => path.count.cut += 1,
+            Decision::Oversized => path.count.oversized += 1,
+            Decision::Lost => path.count.lost += 1,
+            Decision::Passes {
                 takes,
                 is_reordered,
                 copy_takes,
             } => {
                 path.count.reordered += u64::from(is_reordered);
                 path.count.duplicated += u64::from(copy_takes.is_some());
-                let journey = Journey {
+                let transit = Transit {
                     from,
                     to,
                     takes,
                     is_reordered,
                 };
-                let mut at_once = usize::from(self.send(journey, packet, now));
+                let mut at_once = usize::from(self.send(transit, packet, now));
                 if let Some(takes) = copy_takes {
-                    let copy = Journey {
+                    let copy = Transit {
                         takes,
                         is_reordered: false,
-                        ..journey
+                        ..transit
                     };
                     at_once += usize::from(self.send(copy, packet, now));
                 }
@@ -174,22 +174,22 @@ impl Switch {
         self.waiting.peek().map(|Reverse(packet)| packet.due)
     }
 
-    /// The receiver's device refused a packet that was counted as delivered.
-    pub(crate) fn refused(&mut self, from: Member, to: Member) {
+    /// The receiver's device rejected a packet that was counted as delivered.
+    pub(crate) fn rejected(&mut self, from: Member, to: Member) {
         let path = self.paths.entry((from, to)).or_default();
         path.count.delivered -= 1;
         path.count.overflowed += 1;
     }
 
     /// Sends one copy on its way. Returns true if it has arrived already.
-    fn send(&mut self, journey: Journey, packet: &[u8], now: Instant) -> bool {
-        let path = self.paths.entry((journey.from, journey.to)).or_default();
+    fn send(&mut self, transit: Transit, packet: &[u8], now: Instant) -> bool {
+        let path = self.paths.entry((transit.from, transit.to)).or_default();
         let Some(entered) = path.enter(packet.len(), now) else {
             path.count.overflowed += 1;
             return false;
         };
-        let mut due = entered + journey.takes;
-        if !journey.is_reordered {
+        let mut due = entered + transit.takes;
+        if !transit.is_reordered {
             due = path.last_due.map_or(due, |last| last.max(due));
             path.last_due = Some(due);
             if due <= now && path.waiting_in_order == 0 {
@@ -201,15 +201,15 @@ impl Switch {
             path.count.overflowed += 1;
             return false;
         }
-        path.count.delayed += u64::from(!journey.is_reordered);
-        path.waiting_in_order += usize::from(!journey.is_reordered);
+        path.count.delayed += u64::from(!transit.is_reordered);
+        path.waiting_in_order += usize::from(!transit.is_reordered);
         self.waiting_bytes += packet.len();
         self.waiting.push(Reverse(Waiting {
             due,
             order: self.next_order,
-            from: journey.from,
-            to: journey.to,
-            is_reordered: journey.is_reordered,
+            from: transit.from,
+            to: transit.to,
+            is_reordered: transit.is_reordered,
             bytes: packet.to_vec(),
         }));
         self.next_order += 1;
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn healing_delivers_what_is_under_way_in_its_order() {
+    fn healing_delivers_what_is_in_progress_in_its_order() {
         let mut switch = switch(Link {
             delay: ms(60_000),
             jitter: ms(10_000),
@@ -380,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limited_link_takes_its_time_and_its_queue_ends() {
+    fn a_limited_link_delays_packets_and_bounds_its_queue() {
         let mut switch = switch(Link {
             bytes_per_second: Some(100_000),
             ..Link::default()
@@ -427,10 +427,10 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_packet_was_not_delivered() {
+    fn a_rejected_packet_was_not_delivered() {
         let mut switch = Switch::new(1);
         assert_eq!(switch.accept(A, B, &[1], Instant::now()), 1);
-        switch.refused(A, B);
+        switch.rejected(A, B);
         let count = switch.count(A, B);
         assert_eq!((count.delivered, count.overflowed), (0, 1));
     }

@@ -30,7 +30,7 @@ pub(crate) fn leave_network() -> io::Result<()> {
 }
 
 /// Sends a request to an interface. `OPCODE` must be one that reads or writes a `struct ifreq`.
-pub(crate) fn ask_interface<const OPCODE: Opcode>(
+pub(crate) fn query_interface<const OPCODE: Opcode>(
     descriptor: impl AsFd,
     mut request: InterfaceRequest,
 ) -> io::Result<()> {

@@ -7,25 +7,29 @@ use anyhow::{Context, Result};
 use checkers::verdict::Verdict;
 use harness::wait;
 
-use crate::evidence::Found;
+use crate::evidence::CheckResult;
 use crate::world::node::Node;
 use crate::world::{World, admin};
 
 /// Time limit, counted from the end of all faults.
-const WITHIN: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Time limit for a recount of everything on a busy machine.
 const VERIFY: Duration = Duration::from_secs(60);
-const TOLD: usize = 3;
+const REPORTED: usize = 3;
 
-pub(super) async fn judge(world: &World, stalled_ms: u64, stall_max_ms: u64) -> Vec<Found> {
+pub(super) async fn evaluate(
+    world: &World,
+    stalled_ms: u64,
+    stall_max_ms: u64,
+) -> Vec<CheckResult> {
     let begun = Instant::now();
     let convergence = match converged(world).await {
         Ok(()) => Verdict::Valid,
-        Err(why) if stalled_ms > stall_max_ms => Verdict::Unknown {
-            why: format!("{why}; but this machine stalled for {stalled_ms} ms"),
+        Err(reason) if stalled_ms > stall_max_ms => Verdict::Unknown {
+            reason: format!("{reason}; but this machine stalled for {stalled_ms} ms"),
         },
-        Err(why) => Verdict::Invalid {
-            why: format!("{why} within {WITHIN:?} after all faults were healed"),
+        Err(reason) => Verdict::Invalid {
+            reason: format!("{reason} within {TIMEOUT:?} after all faults were healed"),
             operations: vec![],
         },
     };
@@ -35,15 +39,15 @@ pub(super) async fn judge(world: &World, stalled_ms: u64, stall_max_ms: u64) -> 
         recounts = recounts.and(recount(&node).await);
     }
     vec![
-        Found {
+        CheckResult {
             check: "convergence".into(),
             verdict: convergence,
         },
-        Found {
+        CheckResult {
             check: "recount".into(),
             verdict: recounts,
         },
-        Found {
+        CheckResult {
             check: "blobs".into(),
             verdict: blobs(world).await,
         },
@@ -55,27 +59,27 @@ pub(super) async fn judge(world: &World, stalled_ms: u64, stall_max_ms: u64) -> 
 async fn blobs(world: &World) -> Verdict {
     let Some(node) = world.nodes().into_iter().next() else {
         return Verdict::Unknown {
-            why: "there is no node to query".into(),
+            reason: "there is no node to query".into(),
         };
     };
-    let report = admin::ask(&node.data, "verify/blobs", VERIFY).await;
+    let report = admin::send_request(&node.data, "verify/blobs", VERIFY).await;
     match report.map(|report| (report["missing_count"].as_u64(), report)) {
         Ok((Some(0), report)) => {
             println!("blobs      {} referenced, none missing", report["named"]);
             Verdict::Valid
         }
         Ok((Some(count), report)) => Verdict::Invalid {
-            why: format!(
+            reason: format!(
                 "{count} blobs are not in the bucket, e.g. {}",
                 report["missing"][0]
             ),
             operations: vec![],
         },
         Ok((None, report)) => Verdict::Unknown {
-            why: format!("{}: no count of missing blobs: {report}", node.name),
+            reason: format!("{}: no count of missing blobs: {report}", node.name),
         },
         Err(error) => Verdict::Unknown {
-            why: format!("{}: {error:#}", node.name),
+            reason: format!("{}: {error:#}", node.name),
         },
     }
 }
@@ -83,12 +87,12 @@ async fn blobs(world: &World) -> Verdict {
 /// Waits until every node is ready and at the same index.
 async fn converged(world: &World) -> Result<(), String> {
     let missing = parking_lot::Mutex::new(String::new());
-    let tell = |why: String| *missing.lock() = why;
-    let all = wait::within(WITHIN, || async {
+    let report = |reason: String| *missing.lock() = reason;
+    let all = wait::within(TIMEOUT, || async {
         for node in world.nodes() {
             if let Err(error) = node.is_ready().await {
-                let why = node.why_not_ready().await;
-                tell(format!("{} is not ready: {error:#}, {why}", node.name));
+                let reason = node.unready_reason().await;
+                report(format!("{} is not ready: {error:#}, {reason}", node.name));
                 return None;
             }
         }
@@ -101,11 +105,11 @@ async fn converged(world: &World) -> Result<(), String> {
         if is_same && indexes.iter().all(|(_, index)| index.is_some()) {
             return Some(());
         }
-        let told: Vec<String> = indexes
+        let reported: Vec<String> = indexes
             .iter()
             .map(|(node, index)| format!("{} {index:?}", node.name))
             .collect();
-        tell(format!("applied indexes differ: {}", told.join(", ")));
+        report(format!("applied indexes differ: {}", reported.join(", ")));
         None
     });
     match all.await {
@@ -117,20 +121,23 @@ async fn converged(world: &World) -> Result<(), String> {
 async fn recount(node: &Node) -> Verdict {
     match differences(node).await {
         Ok((0, _)) => Verdict::Valid,
-        Ok((count, told)) => Verdict::Invalid {
-            why: format!("{}: {count} differences, e.g. {told}", node.name),
+        Ok((count, reported)) => Verdict::Invalid {
+            reason: format!("{}: {count} differences, e.g. {reported}", node.name),
             operations: vec![],
         },
         Err(error) => Verdict::Unknown {
-            why: format!("{}: {error:#}", node.name),
+            reason: format!("{}: {error:#}", node.name),
         },
     }
 }
 
 async fn differences(node: &Node) -> Result<(u64, String)> {
-    let report = admin::ask(&node.data, "verify", VERIFY).await?;
+    let report = admin::send_request(&node.data, "verify", VERIFY).await?;
     let count = report["difference_count"].as_u64();
-    let told = report["differences"].as_array().into_iter().flatten();
-    let told: Vec<String> = told.take(TOLD).map(ToString::to_string).collect();
-    Ok((count.context("a count of differences")?, told.join("; ")))
+    let reported = report["differences"].as_array().into_iter().flatten();
+    let reported: Vec<String> = reported.take(REPORTED).map(ToString::to_string).collect();
+    Ok((
+        count.context("a count of differences")?,
+        reported.join("; "),
+    ))
 }

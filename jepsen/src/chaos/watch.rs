@@ -6,8 +6,8 @@ use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
 use crate::evidence::{NodeStatus, Sample};
-use crate::nemesis::atlas::Atlas;
-use crate::nemesis::journal::{Journal, Trouble};
+use crate::nemesis::fault_claims::FaultClaims;
+use crate::nemesis::journal::{HarnessViolation, Journal};
 use crate::world::World;
 use crate::world::node::Node;
 
@@ -18,16 +18,16 @@ const KEPT_MAX: usize = 3_000_000;
 /// From the last log line of a node that gave up joining. Without a quorum that is correct.
 const EXCUSES: [&str; 2] = ["no voter readmitted this node", "joining the cluster"];
 
-/// It ends with [`Watch::end`], or when it is dropped.
-pub(super) struct Watch {
+/// It ends with [`Monitor::end`], or when it is dropped.
+pub(super) struct Monitor {
     samples: Arc<Mutex<Vec<Sample>>>,
     task: JoinHandle<()>,
 }
 
-impl Watch {
-    pub(super) fn start(world: Arc<World>, atlas: Atlas, journal: Journal) -> Self {
+impl Monitor {
+    pub(super) fn start(world: Arc<World>, fault_claims: FaultClaims, journal: Journal) -> Self {
         let samples = Arc::<Mutex<Vec<Sample>>>::default();
-        let task = tokio::spawn(watch(world, atlas, journal, samples.clone()));
+        let task = tokio::spawn(watch(world, fault_claims, journal, samples.clone()));
         Self { samples, task }
     }
 
@@ -37,7 +37,7 @@ impl Watch {
     }
 }
 
-impl Drop for Watch {
+impl Drop for Monitor {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -45,7 +45,7 @@ impl Drop for Watch {
 
 async fn watch(
     world: Arc<World>,
-    atlas: Atlas,
+    fault_claims: FaultClaims,
     journal: Journal,
     samples: Arc<Mutex<Vec<Sample>>>,
 ) {
@@ -54,7 +54,7 @@ async fn watch(
     loop {
         ticks.tick().await;
         look(&world, &samples).await;
-        ended_by_themselves(&world, &atlas, &journal);
+        ended_by_themselves(&world, &fault_claims, &journal);
     }
 }
 
@@ -80,10 +80,10 @@ fn last_words(node: &Node) -> String {
 }
 
 /// Reports processes that ended without a fault, and starts them again.
-fn ended_by_themselves(world: &World, atlas: &Atlas, journal: &Journal) {
+fn ended_by_themselves(world: &World, fault_claims: &FaultClaims, journal: &Journal) {
     for node in world.nodes() {
         // The claim keeps faults away from the node.
-        let Ok(_claim) = atlas.claim(&[&node.name]) else {
+        let Ok(_claim) = fault_claims.claim(&[&node.name]) else {
             continue;
         };
         let Some(status) = node.ended() else {
@@ -91,10 +91,10 @@ fn ended_by_themselves(world: &World, atlas: &Atlas, journal: &Journal) {
         };
         let last_words = last_words(&node);
         if !EXCUSES.iter().any(|excuse| last_words.contains(excuse)) {
-            journal.trouble(Trouble {
+            journal.violation(HarnessViolation {
                 check: "exits",
                 node: Some(node.name.clone()),
-                why: format!("{} exited unexpectedly ({status}): {last_words}", node.name),
+                reason: format!("{} exited unexpectedly ({status}): {last_words}", node.name),
                 from_ns: journal.now_ns(),
                 until_ns: journal.now_ns(),
             });

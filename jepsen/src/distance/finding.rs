@@ -14,7 +14,7 @@ pub(crate) struct Finding {
     pub(crate) promise: String,
     pub(crate) measured: String,
     pub(crate) outcome: Outcome,
-    /// The promise says how quick something is.
+    /// The promise reports how quick something is.
     #[serde(skip)]
     is_about_time: bool,
 }
@@ -52,8 +52,8 @@ impl Finding {
     }
 
     /// For a check that ended with an error.
-    pub(crate) fn unmeasured(promise: impl Into<String>, why: impl Into<String>) -> Self {
-        Self::new(promise, why, false).with_data(false)
+    pub(crate) fn unmeasured(promise: impl Into<String>, reason: impl Into<String>) -> Self {
+        Self::new(promise, reason, false).with_data(false)
     }
 
     /// Takes the verdict back if it was made without any data.
@@ -68,8 +68,8 @@ impl Finding {
     pub(crate) fn weigh(mut self, stalled_ms: u64) -> Self {
         if self.is_about_time && self.outcome == Outcome::Broken && stalled_ms > STALL_MAX_MS {
             self.outcome = Outcome::Unmeasured;
-            let why = format!("; but this machine stalled for {stalled_ms} ms");
-            self.measured.push_str(&why);
+            let reason = format!("; but this machine stalled for {stalled_ms} ms");
+            self.measured.push_str(&reason);
         }
         self
     }
@@ -131,14 +131,14 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_promise_stands_out() {
+    fn a_violation_is_highlighted() {
         let text = table(&[Finding::new("a", "1", true), Finding::new("b", "2", false)]);
         assert_eq!(text.matches("BROKEN").count(), 1);
         assert!(text.contains("BROKEN        b\n"), "{text}");
     }
 
     #[test]
-    fn the_exit_code_tells_broken_from_unmeasured() {
+    fn the_exit_code_distinguishes_violated_from_unmeasured() {
         let kept = Finding::new("a", "1", true);
         let unmeasured = Finding::unmeasured("the check Likes ends", "no node leads");
         let broken = Finding::new("c", "3", false);

@@ -10,7 +10,7 @@ use router::{Link, Member};
 use tokio::time::{Instant, sleep};
 
 use crate::distance::finding::Finding;
-use crate::distance::place::Phone;
+use crate::distance::place::ZoneClient;
 use crate::distance::region::Region;
 use crate::distance::zones::round_trip;
 
@@ -82,7 +82,7 @@ fn write(
     writer: usize,
     is_over: Arc<AtomicBool>,
 ) -> Result<impl Future<Output = ()>> {
-    let (phone, url) = (Phone::new()?, region.world.node(0).url());
+    let (phone, url) = (ZoneClient::new()?, region.world.node(0).url());
     let request = region
         .request("/douyin/message/action/", writer + 1)
         .with("to_user_id", region.users[0].id.to_string())

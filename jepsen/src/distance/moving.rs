@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use crate::distance::finding::{Finding, millis, quantile};
-use crate::distance::place::Phone;
+use crate::distance::place::ZoneClient;
 use crate::distance::region::Region;
 use crate::distance::zones::ZONES;
 use crate::target::Request;
@@ -80,11 +80,11 @@ fn like(region: &Region, user: usize, likes: bool) -> Request {
 
 /// Measures likes of one client in `zone`.
 async fn likes(region: &Region, zone: usize, user: usize, count: usize) -> Result<Vec<Duration>> {
-    let (phone, url) = (Phone::new()?, node_in(region, zone)?);
+    let (phone, url) = (ZoneClient::new()?, node_in(region, zone)?);
     let requests = [true, false].map(|likes| like(region, user, likes));
     let liking = async move {
         let mut times = Vec::new();
-        let until = Instant::now() + harness::wait::PATIENCE;
+        let until = Instant::now() + harness::wait::TIMEOUT;
         while times.len() < count {
             ensure!(Instant::now() < until, "likes timed out at {url}");
             // During a hand-over, a like may fail.
@@ -106,7 +106,7 @@ fn keep_liking(
     user: usize,
     is_over: Arc<AtomicBool>,
 ) -> Result<impl Future<Output = ()>> {
-    let (phone, url) = (Phone::new()?, node_in(region, zone)?);
+    let (phone, url) = (ZoneClient::new()?, node_in(region, zone)?);
     let requests = [true, false].map(|likes| like(region, user, likes));
     let liking = async move {
         for request in requests.iter().cycle() {

@@ -14,7 +14,7 @@ use harness::rng::Rng;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::distance::finding::Finding;
-use crate::distance::place::{Phone, Reply};
+use crate::distance::place::{Reply, ZoneClient};
 use crate::distance::region::Region;
 use crate::distance::zones::ZONES;
 use crate::target::Request;
@@ -38,8 +38,8 @@ struct Tally {
     failed: AtomicU64,
 }
 
-struct Walker {
-    phone: Phone,
+struct RoamingClient {
+    phone: ZoneClient,
     user: Login,
     /// The user that is followed or not.
     other: u64,
@@ -59,8 +59,8 @@ pub(crate) async fn check(region: &Region, pairs: u64, seed: u64) -> Result<Vec<
     let nodes: Vec<String> = region.world.nodes().iter().map(|node| node.url()).collect();
     let mut walks = Vec::new();
     for (number, user) in region.users.iter().enumerate().skip(1) {
-        let walker = Walker {
-            phone: Phone::new()?,
+        let walker = RoamingClient {
+            phone: ZoneClient::new()?,
             user: user.clone(),
             other: region.users[0].id,
             sends_position: number % 2 == 0,
@@ -73,11 +73,11 @@ pub(crate) async fn check(region: &Region, pairs: u64, seed: u64) -> Result<Vec<
         walks.push(place.run(walker.walk(pairs)));
     }
     let rounds = u32::try_from(pairs / walks.len() as u64).unwrap_or(u32::MAX);
-    let within = START_MAX + PAIR_MAX.saturating_mul(rounds);
+    let time_limit = START_MAX + PAIR_MAX.saturating_mul(rounds);
     let begun = Instant::now();
     tokio::select! {
         () = disturb(region) => unreachable!("it never ends"),
-        walked = timeout(within, join_all(walks)) => drop(walked.context("the write-then-read pairs timed out")?),
+        walked = timeout(time_limit, join_all(walks)) => drop(walked.context("the write-then-read pairs timed out")?),
     }
     region.connect(0.0, None);
     let [stale, failed] = [&tally.stale, &tally.failed].map(|count| count.load(Ordering::Relaxed));
@@ -110,7 +110,7 @@ async fn disturb(region: &Region) {
     }
 }
 
-impl Walker {
+impl RoamingClient {
     /// Takes part until `pairs` have begun.
     async fn walk(mut self, pairs: u64) {
         let mut follows = false;

@@ -11,8 +11,8 @@ use tokio::runtime::{Builder, Runtime};
 use crate::target::Request;
 use crate::world::World;
 
-/// Longer than any answer of a healthy node, and shorter than what a node waits for a lost leader.
-const ANSWER_MAX: Duration = Duration::from_secs(4);
+/// Longer than any response of a healthy node, and shorter than what a node waits for a lost leader.
+const RESPONSE_MAX: Duration = Duration::from_secs(4);
 
 /// A place with clients. Their threads live in its network namespace.
 pub(crate) struct Place {
@@ -75,7 +75,7 @@ impl Drop for Place {
     }
 }
 
-/// An answer, as far as the checks read it.
+/// A response, as far as the checks read it.
 #[derive(Clone, Debug)]
 pub(crate) struct Reply {
     pub(crate) status: StatusCode,
@@ -84,7 +84,7 @@ pub(crate) struct Reply {
     pub(crate) position: Option<String>,
     /// `X-Yin-Staleness-Ms`
     pub(crate) staleness_ms: Option<u64>,
-    /// When the request was sent, and how long the answer took.
+    /// When the request was sent, and how long the response took.
     pub(crate) sent: Instant,
     pub(crate) took: Duration,
 }
@@ -97,24 +97,24 @@ impl Reply {
 
 /// One client with its own connections. It works on the thread that calls it, so call it in [`Place::run`].
 #[derive(Clone)]
-pub(crate) struct Phone(reqwest::Client);
+pub(crate) struct ZoneClient(reqwest::Client);
 
-impl Phone {
+impl ZoneClient {
     /// # Errors
     /// If the HTTP client cannot be made.
     pub(crate) fn new() -> Result<Self> {
-        let http = reqwest::Client::builder().timeout(ANSWER_MAX).build();
+        let http = reqwest::Client::builder().timeout(RESPONSE_MAX).build();
         Ok(Self(http.context("creating an HTTP client")?))
     }
 
     /// # Errors
-    /// If there was no answer in time. A write may have happened.
+    /// If there was no response in time. A write may have happened.
     pub(crate) async fn get(&self, node: &str, request: &Request) -> Result<Reply> {
         self.send(Method::GET, node, request).await
     }
 
     /// # Errors
-    /// As [`Phone::get`].
+    /// As [`ZoneClient::get`].
     pub(crate) async fn post(&self, node: &str, request: &Request) -> Result<Reply> {
         self.send(Method::POST, node, request).await
     }
@@ -143,17 +143,17 @@ impl Phone {
         for (name, value) in &request.headers {
             sending = sending.header(*name, value);
         }
-        let answer = sending.send().await?;
+        let response = sending.send().await?;
         let header = |name: &str| {
-            let value = answer.headers().get(name)?.to_str().ok()?;
+            let value = response.headers().get(name)?.to_str().ok()?;
             Some(value.to_owned())
         };
-        let (status, position) = (answer.status(), header("x-yin-session"));
+        let (status, position) = (response.status(), header("x-yin-session"));
         let staleness_ms = header("x-yin-staleness-ms").and_then(|value| value.parse().ok());
-        let body = answer.bytes().await?;
+        let body = response.bytes().await?;
         Ok(Reply {
             status,
-            // An answer without JSON, such as a proxy's error page, has no `status_code` either.
+            // A response without JSON, such as a proxy's error page, has no `status_code` either.
             json: serde_json::from_slice(&body).unwrap_or(Value::Null),
             position,
             staleness_ms,

@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures_util::future::join_all;
-use harness::client::{Client, Login, Outcome, ask_admin};
-use harness::wait::PATIENCE;
+use harness::client::{Client, Login, Outcome, admin_request};
+use harness::wait::TIMEOUT;
 use router::{Member, Network};
 
-use crate::distance::place::{Phone, Place};
+use crate::distance::place::{Place, ZoneClient};
 use crate::distance::zones::{self, ZONES, zone_of};
-use crate::evidence::Begun;
+use crate::evidence::RunStart;
 use crate::target::Request;
 use crate::world::admin::Status;
 use crate::world::node::Node;
-use crate::world::{self, Ground, World, config};
+use crate::world::{self, Environment, World, config};
 
 /// Users are registered this many at once.
 const REGISTERED_AT_ONCE: usize = 16;
@@ -42,7 +42,7 @@ pub(crate) struct Region {
     pub(crate) world: Arc<World>,
 }
 
-/// A node that answered, with its zone.
+/// A node that responded, with its zone.
 #[derive(Clone)]
 pub(crate) struct Seen {
     pub(crate) node: Arc<Node>,
@@ -56,7 +56,7 @@ impl Region {
     ///
     /// # Errors
     /// If something does not start.
-    pub(crate) async fn start(ground: Ground, plan: Plan) -> Result<Self> {
+    pub(crate) async fn start(environment: Environment, plan: Plan) -> Result<Self> {
         let options = world::Options {
             yin: plan.yin,
             nodes: plan.nodes,
@@ -66,10 +66,10 @@ impl Region {
             has_clocks: false,
         };
         let nodes = (0..plan.nodes).map(|node| (Member::Node(node), zone_of(node)));
-        let network = ground.net.router();
+        let network = environment.net.router();
         let network = network.context("there is no simulated network")?;
         zones::connect(network, &nodes.collect::<Vec<_>>(), 0.0, None);
-        let world = World::start(ground, options, Begun::now()).await?;
+        let world = World::start(environment, options, RunStart::now()).await?;
         let client = Client::new(world.node(0).url());
         let mut users = Vec::new();
         while users.len() < plan.users.max(2) {
@@ -83,7 +83,8 @@ impl Region {
         for number in 0..VIDEOS {
             let title = format!("video {number}");
             let published = client.publish(&users[0], &title, plan.clip.clone()).await;
-            let is_done = matches!(&published, Outcome::Answered(body) if body["status_code"] == 0);
+            let is_done =
+                matches!(&published, Outcome::Responded(body) if body["status_code"] == 0);
             ensure!(is_done, "a video was not published: {published:?}");
         }
         let feed = client.get("/douyin/feed/", &[]).await;
@@ -114,26 +115,26 @@ impl Region {
         zones::connect(self.network(), &all, loss, cut_off);
     }
 
-    /// Returns all nodes that answer.
+    /// Returns all nodes that respond.
     pub(crate) async fn seen(&self) -> Vec<Seen> {
         let statuses = self.world.statuses().await.into_iter().enumerate();
-        let answered = statuses.filter_map(|(number, (node, status))| {
+        let responded = statuses.filter_map(|(number, (node, status))| {
             Some(Seen {
                 node,
                 zone: zone_of(number),
                 status: status?,
             })
         });
-        answered.collect()
+        responded.collect()
     }
 
-    /// Returns the leader, and all nodes that answer. Just after a handover, it waits until the votes have reached
+    /// Returns the leader, and all nodes that respond. Just after a handover, it waits until the votes have reached
     /// the new leader.
     ///
     /// # Errors
     /// If no node leads for a long time.
     pub(crate) async fn leader(&self) -> Result<(Seen, Vec<Seen>)> {
-        let led = harness::wait::within(PATIENCE, || async {
+        let led = harness::wait::within(TIMEOUT, || async {
             let all = self.seen().await;
             let leaders = all.iter().filter(|seen| seen.status.role == "leader");
             let leader = leaders.max_by_key(|seen| seen.status.term).cloned();
@@ -173,9 +174,9 @@ impl Region {
 /// Returns how many requests a node has sent to other nodes.
 ///
 /// # Errors
-/// If the node does not answer.
+/// If the node does not respond.
 pub(crate) async fn requests_sent(node: &Node) -> Result<u64> {
-    let (_, text) = ask_admin(&node.data, "metrics", PATIENCE).await?;
+    let (_, text) = admin_request(&node.data, "metrics", TIMEOUT).await?;
     let lines = text
         .lines()
         .filter(|line| line.starts_with("yin_transport_requests_total"));
@@ -188,7 +189,7 @@ pub(crate) async fn requests_sent(node: &Node) -> Result<u64> {
 /// # Errors
 /// If one fails.
 pub(crate) async fn repeat(
-    phone: &Phone,
+    phone: &ZoneClient,
     url: &str,
     request: &Request,
     count: usize,

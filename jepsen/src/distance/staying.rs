@@ -7,7 +7,7 @@ use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep};
 
 use crate::distance::finding::{Finding, millis, quantile};
-use crate::distance::place::Phone;
+use crate::distance::place::ZoneClient;
 use crate::distance::region::{Region, Seen, repeat, requests_sent};
 use crate::distance::zones::{ZONES, round_trip};
 use crate::target::Request;
@@ -23,7 +23,7 @@ const FAR_PERCENT_MAX: u32 = 120;
 const REQUESTS_PER_1000: u64 = 20;
 /// A first read may be late by this much, on a machine that has other work.
 const NOISE: Duration = Duration::from_millis(10);
-/// Reads that are under way at once while requests are counted.
+/// Reads that are in progress at once while requests are counted.
 const READERS: usize = 4;
 
 /// Checks reads of clients that stay, and the first read after a move. Requests are counted for twice `window`.
@@ -42,7 +42,7 @@ pub(crate) async fn check(region: &Region, window: Duration) -> Result<Vec<Findi
     }
     let few = count(region, far, window, Duration::from_secs(1)).await?;
     let many = count(region, far, window, Duration::ZERO).await?;
-    findings.push(judge_counts(few, many));
+    findings.push(evaluate_counts(few, many));
     findings.push(first_read(region, &leader, &all).await?);
     Ok(findings)
 }
@@ -68,14 +68,14 @@ fn reads(region: &Region, user: usize) -> [(&'static str, Request); 2] {
 
 /// Compares reads at the leader with reads at a far node, each by a client nearby that stays there.
 async fn compare(region: &Region, what: &str, ends: [(&Seen, Request); 2]) -> Result<Finding> {
-    let phones = [Phone::new()?, Phone::new()?];
+    let phones = [ZoneClient::new()?, ZoneClient::new()?];
     let mut times = [Vec::new(), Vec::new()];
     for round in 0..=ROUNDS {
         for (end, (seen, request)) in ends.iter().enumerate() {
             let (phone, url, request) = (phones[end].clone(), seen.node.url(), request.clone());
             let reading = async move { repeat(&phone, &url, &request, READS_A_ROUND).await };
             let took = region.places[seen.zone].run(reading).await?;
-            // In the first round, the clients are new, and may have to ask the leader.
+            // In the first round, the clients are new, and may have to query the leader.
             if round > 0 {
                 times[end].extend(took);
             }
@@ -96,7 +96,7 @@ async fn count(
     window: Duration,
     pause: Duration,
 ) -> Result<(u64, u64)> {
-    let phone = Phone::new()?;
+    let phone = ZoneClient::new()?;
     let before = requests_sent(&at.node).await?;
     let until = Instant::now() + window;
     let mut reads = 0;
@@ -116,7 +116,7 @@ async fn count(
 }
 
 /// Compares a time with few reads with one of the same length with many: `(reads, requests)`.
-fn judge_counts(few: (u64, u64), many: (u64, u64)) -> Finding {
+fn evaluate_counts(few: (u64, u64), many: (u64, u64)) -> Finding {
     let reads = many.0.saturating_sub(few.0);
     let requests = many.1.saturating_sub(few.1);
     let is_kept = requests * 1_000 <= reads * REQUESTS_PER_1000;
@@ -132,7 +132,7 @@ async fn first_read(region: &Region, leader: &Seen, all: &[Seen]) -> Result<Find
     for number in 0..MOVES {
         let (old, new) = (&all[number % all.len()], &all[(number + 1) % all.len()]);
         let request = region.request("/douyin/feed/", 10 + number);
-        let phone = Phone::new()?;
+        let phone = ZoneClient::new()?;
         let (its, from, read) = (phone.clone(), old.node.url(), request.clone());
         let staying = async move { repeat(&its, &from, &read, 3).await };
         region.places[old.zone].run(staying).await?;
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn a_request_for_each_read_is_noticed() {
-        let outcome = |few, many| judge_counts(few, many).outcome;
+        let outcome = |few, many| evaluate_counts(few, many).outcome;
         assert_eq!(outcome((100, 50), (10_100, 60)), Outcome::Kept);
         assert_eq!(outcome((100, 50), (10_100, 10_050)), Outcome::Broken);
         assert_eq!(outcome((100, 50), (100, 50)), Outcome::Unmeasured);

@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use crate::distance::finding::{Finding, millis, quantile};
-use crate::distance::place::{Phone, Reply};
+use crate::distance::place::{Reply, ZoneClient};
 use crate::distance::region::{Region, Seen};
 use crate::distance::zones::ZONES;
 use crate::target::Request;
@@ -35,9 +35,9 @@ type Acknowledged = Arc<Mutex<Vec<Instant>>>;
 
 /// What the clients at one node saw.
 #[derive(Default)]
-struct Sightings {
-    answers: u64,
-    /// Answers that did not say how old they can be.
+struct Observations {
+    responses: u64,
+    /// Responses that did not report how old they can be.
     silent: u64,
     too_old: Vec<String>,
     ages: Vec<Duration>,
@@ -46,7 +46,7 @@ struct Sightings {
 /// Reads at all nodes for three times `third`. In the second third, one zone is cut off.
 ///
 /// # Errors
-/// If a node does not answer at all.
+/// If a node does not respond at all.
 pub(crate) async fn check(region: &Region, third: Duration) -> Result<Vec<Finding>> {
     let (leader, all) = region.leader().await?;
     let acknowledged = Acknowledged::default();
@@ -57,7 +57,7 @@ pub(crate) async fn check(region: &Region, third: Duration) -> Result<Vec<Findin
     for seen in &all {
         for bound_ms in [None, Some(BOUND_MS)] {
             let reader = Reader {
-                phone: Phone::new()?,
+                phone: ZoneClient::new()?,
                 node: seen.node.url(),
                 request: newest_comment(region, bound_ms),
                 bound_ms,
@@ -75,7 +75,7 @@ pub(crate) async fn check(region: &Region, third: Duration) -> Result<Vec<Findin
         region.connect(0.0, None);
     };
     let (written, seen, ()) = tokio::join!(writing, join_all(readers), cutting);
-    Ok(judge(
+    Ok(evaluate(
         written?,
         zones.into_iter().zip(seen).collect(),
         away,
@@ -83,7 +83,7 @@ pub(crate) async fn check(region: &Region, third: Duration) -> Result<Vec<Findin
     ))
 }
 
-/// Returns a read of the newest comment. With a bound, the node has to refuse if its state may be older.
+/// Returns a read of the newest comment. With a bound, the node has to reject if its state may be older.
 fn newest_comment(region: &Region, bound_ms: Option<u64>) -> Request {
     let level = match bound_ms {
         Some(bound_ms) => format!("bounded;ms={bound_ms}"),
@@ -102,7 +102,7 @@ async fn write(
     acknowledged: Acknowledged,
     until: Instant,
 ) -> Result<usize> {
-    let (phone, url) = (Phone::new()?, leader.node.url());
+    let (phone, url) = (ZoneClient::new()?, leader.node.url());
     let request = region
         .request("/douyin/comment/action/", 0)
         .with("video_id", region.video.clone())
@@ -131,7 +131,7 @@ async fn write(
 
 /// A client that reads the newest number at one node.
 struct Reader {
-    phone: Phone,
+    phone: ZoneClient,
     node: String,
     request: Request,
     bound_ms: Option<u64>,
@@ -139,62 +139,62 @@ struct Reader {
 }
 
 impl Reader {
-    async fn read(self, until: Instant) -> Sightings {
-        let mut sightings = Sightings::default();
+    async fn read(self, until: Instant) -> Observations {
+        let mut observations = Observations::default();
         while Instant::now() < until {
             if let Ok(reply) = self.phone.get(&self.node, &self.request).await
                 && reply.is_done()
             {
                 let acknowledged = self.acknowledged.lock();
-                sightings.note(&reply, self.bound_ms, &acknowledged);
+                observations.note(&reply, self.bound_ms, &acknowledged);
             }
             sleep(PAUSE).await;
         }
-        sightings
+        observations
     }
 }
 
-impl Sightings {
+impl Observations {
     fn note(&mut self, reply: &Reply, bound_ms: Option<u64>, acknowledged: &[Instant]) {
-        self.answers += 1;
+        self.responses += 1;
         let Some(staleness_ms) = reply.staleness_ms else {
             self.silent += 1;
             return;
         };
         let age = Duration::from_millis(staleness_ms);
         self.ages.push(age);
-        // The bound counts back from the request, and the header from the answer.
+        // The bound counts back from the request, and the header from the response.
         let bound = bound_ms.map(Duration::from_millis);
         if bound.is_some_and(|bound| age > bound + reply.took) {
-            let why =
+            let reason =
                 format!("one reported {staleness_ms} ms of staleness, above the client's bound");
-            self.too_old.push(why);
+            self.too_old.push(reason);
         }
         let newest = reply.json["comment_list"][0]["content"].as_str();
         let shown: usize = newest.and_then(|text| text.parse().ok()).unwrap_or(0);
         let known = known_at(acknowledged, reply.sent, bound.unwrap_or(age).min(age));
         if shown < known {
-            let why = format!(
+            let reason = format!(
                 "one returned {shown} with {staleness_ms} ms of staleness, but {known} was acknowledged earlier"
             );
-            self.too_old.push(why);
+            self.too_old.push(reason);
         }
     }
 }
 
-/// Returns the newest number that an answer of this `age` has to show if it was asked for at `sent`.
+/// Returns the newest number that a response of this `age` has to show if it was requested at `sent`.
 fn known_at(acknowledged: &[Instant], sent: Instant, age: Duration) -> usize {
     acknowledged.partition_point(|at| *at + age <= sent)
 }
 
-fn judge(
+fn evaluate(
     written: usize,
-    seen: Vec<(usize, Sightings)>,
+    seen: Vec<(usize, Observations)>,
     away: usize,
     cut: Duration,
 ) -> Vec<Finding> {
-    let sum = |count: fn(&Sightings) -> u64| seen.iter().map(|(_, it)| count(it)).sum::<u64>();
-    let (answers, silent) = (sum(|it| it.answers), sum(|it| it.silent));
+    let sum = |count: fn(&Observations) -> u64| seen.iter().map(|(_, it)| count(it)).sum::<u64>();
+    let (responses, silent) = (sum(|it| it.responses), sum(|it| it.silent));
     let too_old: Vec<&String> = seen.iter().flat_map(|(_, it)| &it.too_old).collect();
     let ages = |is_away: bool| -> Vec<Duration> {
         let there = seen.iter().filter(|(zone, _)| (*zone == away) == is_away);
@@ -204,24 +204,24 @@ fn judge(
     let usual = millis(quantile(&ages(false), 50));
     let example = too_old
         .first()
-        .map_or(String::new(), |why| format!(", for example {why}"));
-    let answered = written > 0 && answers > 0;
+        .map_or(String::new(), |reason| format!(", for example {reason}"));
+    let responded = written > 0 && responses > 0;
     vec![
         Finding::new(
             "each response reports its staleness",
-            format!("{silent} of {answers} responses did not; p50 {usual} while connected"),
+            format!("{silent} of {responses} responses did not; p50 {usual} while connected"),
             silent == 0,
         )
-        .with_data(answers > 0),
+        .with_data(responses > 0),
         Finding::new(
             "no response is staler than it reports",
             format!(
-                "{} of {answers} were, with {written} writes{example}",
+                "{} of {responses} were, with {written} writes{example}",
                 too_old.len()
             ),
-            silent < answers && too_old.is_empty(),
+            silent < responses && too_old.is_empty(),
         )
-        .with_data(answered || !too_old.is_empty()),
+        .with_data(responded || !too_old.is_empty()),
         Finding::of_time(
             "while a zone is partitioned, its reported staleness grows",
             format!(
@@ -229,10 +229,10 @@ fn judge(
                 millis(oldest),
                 millis(cut)
             ),
-            // The last answer came some time before the end.
+            // The last response came some time before the end.
             oldest >= cut / 2,
         )
-        .with_data(answered),
+        .with_data(responded),
     ]
 }
 
@@ -254,15 +254,15 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_is_older_than_it_says_is_found() {
+    fn a_response_that_is_older_than_it_claims_is_found() {
         let start = Instant::now();
         let after = |ms| start + Duration::from_millis(ms);
         let acknowledged = [after(100), after(200), after(300)];
         let too_old = |shown, staleness_ms, bound_ms| {
-            let mut sightings = Sightings::default();
+            let mut observations = Observations::default();
             let reply = reply(after(350), shown, Some(staleness_ms));
-            sightings.note(&reply, bound_ms, &acknowledged);
-            sightings.too_old.len()
+            observations.note(&reply, bound_ms, &acknowledged);
+            observations.too_old.len()
         };
         assert_eq!(too_old(3, 0, None), 0);
         assert_eq!(too_old(2, 0, None), 1);
@@ -270,16 +270,16 @@ mod tests {
         assert_eq!(too_old(0, 240, None), 1);
         assert_eq!(too_old(0, 260, None), 0);
         assert_eq!(too_old(3, 260, Some(100)), 1);
-        // A slow answer may say more than the bound, but it has to show what the bound asks for.
+        // A slow response may say more than the bound, but it has to show what the bound requests.
         for (shown, faults) in [(2, 0), (1, 1)] {
             let mut slow = reply(after(350), shown, Some(260));
             slow.took = Duration::from_millis(200);
-            let mut sightings = Sightings::default();
-            sightings.note(&slow, Some(100), &acknowledged);
-            assert_eq!(sightings.too_old.len(), faults);
+            let mut observations = Observations::default();
+            observations.note(&slow, Some(100), &acknowledged);
+            assert_eq!(observations.too_old.len(), faults);
         }
-        let mut sightings = Sightings::default();
-        sightings.note(&reply(start, 0, None), None, &[]);
-        assert_eq!(sightings.silent, 1);
+        let mut observations = Observations::default();
+        observations.note(&reply(start, 0, None), None, &[]);
+        assert_eq!(observations.silent, 1);
     }
 }

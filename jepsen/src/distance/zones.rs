@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn the_way_back_is_as_long() {
+    fn latency_is_symmetric() {
         for one in 0..ZONES.len() {
             for other in 0..ZONES.len() {
                 assert_eq!(round_trip(one, other), round_trip(other, one));

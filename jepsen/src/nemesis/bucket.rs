@@ -9,17 +9,17 @@ use harness::rng::Rng;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::atlas::{BUCKET, Claim};
-use super::{Class, Fault, Nemesis, Refusal, Scene};
+use super::fault_claims::{BUCKET, Claim};
+use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
 use crate::world::World;
-use crate::world::abilities::Abilities;
-use crate::world::s3_proxy::Mood;
+use crate::world::capabilities::Capabilities;
+use crate::world::s3_proxy::ProxyMode;
 
-struct Bucket(&'static str, fn(&mut Rng) -> Mood);
+struct Bucket(&'static str, fn(&mut Rng) -> ProxyMode);
 
-struct Moody {
-    mood: Mood,
-    spoilt_before: u64,
+struct BucketFault {
+    mode: ProxyMode,
+    corrupted_before: u64,
     _claim: Claim,
 }
 
@@ -37,88 +37,92 @@ impl Nemesis for Bucket {
         (3_000, 10_000)
     }
 
-    fn is_possible(&self, _: &Abilities, _: usize) -> Result<(), String> {
+    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
         Ok(())
     }
 
-    async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
-        let claim = scene.atlas.claim(&[BUCKET])?;
-        let mood = (self.1)(rng);
-        let proxy = &scene.world.s3.proxy;
-        let spoilt_before = proxy.spoilt();
-        proxy.set(mood);
-        Ok(Box::new(Moody {
-            mood,
-            spoilt_before,
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        rng: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError> {
+        let claim = cx.fault_claims.claim(&[BUCKET])?;
+        let mode = (self.1)(rng);
+        let proxy = &cx.world.s3.proxy;
+        let corrupted_before = proxy.corrupted();
+        proxy.set(mode);
+        Ok(Box::new(BucketFault {
+            mode,
+            corrupted_before,
             _claim: claim,
         }))
     }
 }
 
 #[async_trait]
-impl Fault for Moody {
+impl Fault for BucketFault {
     fn targets(&self) -> Vec<String> {
         vec!["s3".into()]
     }
 
     fn detail(&self) -> String {
-        match self.mood {
-            Mood::Up => "back to normal".into(),
-            Mood::Down => "connections refused".into(),
-            Mood::Hang => "connections accepted, no response".into(),
-            Mood::Slow(delay) => format!("{delay:?} of delay per chunk"),
-            Mood::Busy => "503 SlowDown".into(),
-            Mood::CutAnswers(bytes) => format!("responses aborted after {bytes} bytes"),
-            Mood::CutRequests(bytes) => format!("requests aborted after {bytes} bytes"),
+        match self.mode {
+            ProxyMode::Up => "back to normal".into(),
+            ProxyMode::Down => "connections refused".into(),
+            ProxyMode::Hang => "connections accepted, no response".into(),
+            ProxyMode::Slow(delay) => format!("{delay:?} of delay per chunk"),
+            ProxyMode::Busy => "503 SlowDown".into(),
+            ProxyMode::CutResponses(bytes) => format!("responses aborted after {bytes} bytes"),
+            ProxyMode::CutRequests(bytes) => format!("requests aborted after {bytes} bytes"),
         }
     }
 
-    async fn bite(&mut self, scene: &Scene) -> Option<String> {
-        let spoilt = || scene.world.s3.proxy.spoilt() - self.spoilt_before;
-        if spoilt() == 0 || self.mood == Mood::Down {
+    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
+        let corrupted = || cx.world.s3.proxy.corrupted() - self.corrupted_before;
+        if corrupted() == 0 || self.mode == ProxyMode::Down {
             // Perhaps no client used the bucket meanwhile, so the harness sends a request itself.
-            let felt = tokio::time::timeout(Duration::from_millis(300), knock(&scene.world)).await;
+            let felt = tokio::time::timeout(Duration::from_millis(300), knock(&cx.world)).await;
             return match felt {
-                Ok(Ok(answered)) if spoilt() == 0 && answered > 0 => None,
+                Ok(Ok(responded)) if corrupted() == 0 && responded > 0 => None,
                 Ok(_) => Some(format!(
                     "{} connections affected, including the probe",
-                    spoilt()
+                    corrupted()
                 )),
                 Err(_) => Some("does not respond".into()),
             };
         }
-        Some(format!("{} connections affected", spoilt()))
+        Some(format!("{} connections affected", corrupted()))
     }
 
-    async fn heal(&mut self, scene: &Scene) -> Result<String> {
-        scene.world.s3.proxy.set(Mood::Up);
+    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
+        cx.world.s3.proxy.set(ProxyMode::Up);
         Ok("back to normal".into())
     }
 }
 
-/// Sends one large request, and returns how many bytes of an answer came.
+/// Sends one large request, and returns how many bytes of a response came.
 async fn knock(world: &World) -> std::io::Result<usize> {
     let mut stream = TcpStream::connect(world.s3.address).await?;
     let head = "PUT /yin/knock HTTP/1.1\r\nHost: s3\r\nContent-Length: 65536\r\n\r\n";
     stream.write_all(head.as_bytes()).await?;
     stream.write_all(&[0; 65_536]).await?;
-    let mut answer = [0; 4_096];
-    stream.read(&mut answer).await
+    let mut response = [0; 4_096];
+    stream.read(&mut response).await
 }
 
 pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
     let all = [
-        Bucket("s3-down", |_| Mood::Down),
-        Bucket("s3-hang", |_| Mood::Hang),
+        Bucket("s3-down", |_| ProxyMode::Down),
+        Bucket("s3-hang", |_| ProxyMode::Hang),
         Bucket("s3-slow", |rng| {
-            Mood::Slow(Duration::from_millis(rng.between(50, 500)))
+            ProxyMode::Slow(Duration::from_millis(rng.between(50, 500)))
         }),
-        Bucket("s3-busy", |_| Mood::Busy),
-        Bucket("s3-cut-answers", |rng| {
-            Mood::CutAnswers(rng.between(1, 8_000))
+        Bucket("s3-busy", |_| ProxyMode::Busy),
+        Bucket("s3-truncated-responses", |rng| {
+            ProxyMode::CutResponses(rng.between(1, 8_000))
         }),
         Bucket("s3-cut-uploads", |rng| {
-            Mood::CutRequests(rng.between(100, 30_000))
+            ProxyMode::CutRequests(rng.between(100, 30_000))
         }),
     ];
     all.into_iter()

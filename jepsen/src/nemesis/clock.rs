@@ -6,11 +6,11 @@ use anyhow::{Context, Result};
 use async_trait::async_trait;
 use harness::rng::Rng;
 
-use super::atlas::Claim;
-use super::process::{Who, choose, names};
-use super::{Class, Fault, Nemesis, Refusal, Scene};
-use crate::world::abilities::Abilities;
+use super::fault_claims::Claim;
+use super::process::{Targets, choose, names};
+use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
 use crate::world::admin;
+use crate::world::capabilities::Capabilities;
 use crate::world::node::Node;
 
 #[derive(Clone, Copy, Debug)]
@@ -23,7 +23,7 @@ enum Kind {
     Drift,
 }
 
-struct Clocks(&'static str, Kind, Who);
+struct Clocks(&'static str, Kind, Targets);
 
 struct Off {
     nodes: Vec<Arc<Node>>,
@@ -61,12 +61,16 @@ impl Nemesis for Clocks {
         (2_000, 10_000)
     }
 
-    fn is_possible(&self, abilities: &Abilities, _: usize) -> Result<(), String> {
-        abilities.clocks.clone()
+    fn is_possible(&self, capabilities: &Capabilities, _: usize) -> Result<(), String> {
+        capabilities.clocks.clone()
     }
 
-    async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
-        let (nodes, claim) = choose(scene, self.2, rng).await?;
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        rng: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError> {
+        let (nodes, claim) = choose(cx, self.2, rng).await?;
         let jump_ms = jump_ms(rng);
         let mut strobe = None;
         let (detail, is_seen) = match self.1 {
@@ -148,13 +152,13 @@ impl Fault for Off {
         self.detail.clone()
     }
 
-    async fn bite(&mut self, scene: &Scene) -> Option<String> {
+    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
         let Some(wanted) = self.seen_ms else {
             // Too small or too fast to measure. A unit test shows that the library works, so it is
             // enough that the process has loaded it.
             return self.are_loaded().then(|| "applied to the process".into());
         };
-        let right = scene.world.nodes().into_iter();
+        let right = cx.world.nodes().into_iter();
         let right = right.filter(|node| self.nodes.iter().all(|hit| hit.name != node.name));
         let right: Vec<String> = right.map(|node| node.url()).collect();
         for node in &self.nodes {
@@ -166,7 +170,7 @@ impl Fault for Off {
         Some(format!("the nodes measure an offset of {wanted:+} ms"))
     }
 
-    async fn heal(&mut self, _: &Scene) -> Result<String> {
+    async fn heal(&mut self, _: &FaultContext) -> Result<String> {
         if let Some(strobe) = self.strobe.take() {
             strobe.abort();
             // Cancelled. Waiting ensures that it does not set the clock again.
@@ -193,23 +197,23 @@ impl Off {
 
 /// Returns how far the node's clock is from that of a node in `right`, by its own measurement.
 async fn offset_ms(node: &Node, right: &[String]) -> Option<i64> {
-    let members = admin::ask(&node.data, "members", Duration::from_secs(2)).await;
+    let members = admin::send_request(&node.data, "members", Duration::from_secs(2)).await;
     let members = members.ok()?;
-    let told = members.as_array()?.iter().find(|member| {
+    let reported = members.as_array()?.iter().find(|member| {
         let url = member["http_url"].as_str().unwrap_or_default();
         member["is_alive"] == true && right.iter().any(|right| right == url)
     })?;
-    Some(-told["clock_offset_ms"].as_i64()?)
+    Some(-reported["clock_offset_ms"].as_i64()?)
 }
 
 pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
     vec![
-        Arc::new(Clocks("clock-jump", Kind::Jump, Who::One)),
-        Arc::new(Clocks("clock-jump-leader", Kind::Jump, Who::Leader)),
-        Arc::new(Clocks("clock-jump-majority", Kind::Jump, Who::Majority)),
-        Arc::new(Clocks("clock-strobe", Kind::Strobe, Who::One)),
-        Arc::new(Clocks("clock-drift", Kind::Drift, Who::Leader)),
-        Arc::new(Clocks(super::CLOCK_LEAP, Kind::Leap, Who::One)),
+        Arc::new(Clocks("clock-jump", Kind::Jump, Targets::One)),
+        Arc::new(Clocks("clock-jump-leader", Kind::Jump, Targets::Leader)),
+        Arc::new(Clocks("clock-jump-majority", Kind::Jump, Targets::Majority)),
+        Arc::new(Clocks("clock-strobe", Kind::Strobe, Targets::One)),
+        Arc::new(Clocks("clock-drift", Kind::Drift, Targets::Leader)),
+        Arc::new(Clocks(super::CLOCK_LEAP, Kind::Leap, Targets::One)),
     ]
 }
 

@@ -8,13 +8,13 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use async_trait::async_trait;
 use harness::rng::Rng;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use tokio::process::Child;
 
-use super::atlas::Claim;
-use super::process::{Who, choose};
-use super::{Class, Fault, Nemesis, Refusal, Scene};
-use crate::world::abilities::Abilities;
+use super::fault_claims::Claim;
+use super::process::{Targets, choose};
+use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
+use crate::world::capabilities::Capabilities;
 use crate::world::node::Node;
 use crate::world::text;
 
@@ -40,12 +40,16 @@ impl Nemesis for Full {
         (3_000, 10_000)
     }
 
-    fn is_possible(&self, abilities: &Abilities, _: usize) -> Result<(), String> {
-        abilities.mounts.clone()
+    fn is_possible(&self, capabilities: &Capabilities, _: usize) -> Result<(), String> {
+        capabilities.mounts.clone()
     }
 
-    async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
-        let (node, claim) = one(scene, rng).await?;
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        rng: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError> {
+        let (node, claim) = one(cx, rng).await?;
         let filling = node.clone();
         let filled = tokio::task::spawn_blocking(move || {
             let disk = filling.disk.as_ref().context("a disk of its own")?;
@@ -59,9 +63,9 @@ impl Nemesis for Full {
     }
 }
 
-async fn one(scene: &Scene, rng: &mut Rng) -> Result<(Arc<Node>, Claim), Refusal> {
-    let who = [Who::One, Who::Leader][rng.index(2)];
-    let (mut nodes, claim) = choose(scene, who, rng).await?;
+async fn one(cx: &FaultContext, rng: &mut Rng) -> Result<(Arc<Node>, Claim), InjectionError> {
+    let who = [Targets::One, Targets::Leader][rng.index(2)];
+    let (mut nodes, claim) = choose(cx, who, rng).await?;
     Ok((nodes.remove(0), claim))
 }
 
@@ -75,7 +79,7 @@ impl Fault for Filled {
         "disk filled".into()
     }
 
-    async fn bite(&mut self, _: &Scene) -> Option<String> {
+    async fn effect(&mut self, _: &FaultContext) -> Option<String> {
         let noticed = wait::within(Duration::from_secs(3), || async {
             self.node.status().await.ok()?.is_disk_low.then_some(())
         });
@@ -83,11 +87,11 @@ impl Fault for Filled {
         Some("the node reports low disk space".into())
     }
 
-    async fn heal(&mut self, scene: &Scene) -> Result<String> {
+    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
         let disk = self.node.disk.as_ref().context("a disk of its own")?;
         disk.free()?;
         if let Some(status) = self.node.ended() {
-            self.node.start(&scene.world)?;
+            self.node.start(&cx.world)?;
             return Ok(format!(
                 "space freed; the node had exited ({status}) and was restarted"
             ));
@@ -130,17 +134,21 @@ impl Nemesis for Sync {
         (3_000, 8_000)
     }
 
-    fn is_possible(&self, abilities: &Abilities, _: usize) -> Result<(), String> {
-        abilities.tracing.clone()
+    fn is_possible(&self, capabilities: &Capabilities, _: usize) -> Result<(), String> {
+        capabilities.tracing.clone()
     }
 
-    async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
-        let (node, claim) = one(scene, rng).await?;
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        rng: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError> {
+        let (node, claim) = one(cx, rng).await?;
         let inject = match self.1 {
             Kind::Slow => format!("delay_enter={}", rng.between(20, 400) * 1_000),
             Kind::Error => format!("error=EIO:when={}+", rng.between(1, 20)),
         };
-        let printed = scene.world.options.out.join("logs");
+        let printed = cx.world.options.out.join("logs");
         let printed = printed.join(format!("{}.strace", node.name));
         let pid = node.pid().context("it runs")?.as_raw_nonzero().get();
         let tracer = tokio::process::Command::new("strace")
@@ -155,7 +163,7 @@ impl Nemesis for Sync {
             .context("starting strace")?;
         // Killed before that, strace leaves behind a process with which it tests the kernel. On a
         // busy machine, the node may end before this is seen.
-        let reached = wait::within(PATIENCE, || async {
+        let reached = wait::within(TIMEOUT, || async {
             (is_traced(pid) || !node.is_running()).then_some(())
         });
         let reached = reached.await;
@@ -188,7 +196,7 @@ impl Fault for Traced {
         format!("fsync and fdatasync: {}", self.inject)
     }
 
-    async fn bite(&mut self, scene: &Scene) -> Option<String> {
+    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
         let injected = || {
             let printed = std::fs::read_to_string(&self.printed).unwrap_or_default();
             let lines = printed.lines();
@@ -199,7 +207,7 @@ impl Fault for Traced {
         let count = match injected() {
             // Nothing was synced just now.
             0 => {
-                scene.world.knock().await;
+                cx.world.knock().await;
                 injected()
             }
             count => count,
@@ -207,22 +215,22 @@ impl Fault for Traced {
         (count > 0).then(|| format!("{count} syncs affected"))
     }
 
-    async fn heal(&mut self, scene: &Scene) -> Result<String> {
-        // After SIGKILL, the kernel lets all threads of the node go on. After SIGTERM, strace first
+    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
+        // After SIGKILL, the kernel lets all threads of the node continue. After SIGTERM, strace first
         // waits for each of them. If the node is just ending, both would wait for ever.
         self.tracer.kill().await.context("stopping strace")?;
         match self.kind {
             Kind::Slow => Ok("back to normal".into()),
-            Kind::Error => self.start_again(scene).await,
+            Kind::Error => self.start_again(cx).await,
         }
     }
 }
 
 impl Traced {
     /// After a failed sync the node must not continue: it ends, or its replica has stopped.
-    async fn start_again(&self, scene: &Scene) -> Result<String> {
+    async fn start_again(&self, cx: &FaultContext) -> Result<String> {
         let status = self.node.end().await?;
-        self.node.start(&scene.world)?;
+        self.node.start(&cx.world)?;
         let how = match status.signal() {
             Some(9) => "it was killed".to_owned(),
             _ => format!("it had exited ({status})"),

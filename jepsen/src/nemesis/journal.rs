@@ -7,19 +7,19 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use parking_lot::Mutex;
 
-use crate::evidence::{Begun, FaultEvent, FaultStep};
+use crate::evidence::{FaultEvent, FaultStep, RunStart};
 
 /// Clones share it.
 #[derive(Clone)]
 pub(crate) struct Journal {
-    begun: Begun,
+    begun: RunStart,
     shared: Arc<Mutex<Shared>>,
 }
 
 struct Shared {
     events: Vec<FaultEvent>,
     file: File,
-    troubles: Vec<Trouble>,
+    violations: Vec<HarnessViolation>,
     failures: Vec<String>,
     bad_disks: Vec<BadDisks>,
 }
@@ -32,12 +32,12 @@ struct BadDisks {
 
 /// A broken promise that the harness itself saw.
 #[derive(Clone, Debug)]
-pub(crate) struct Trouble {
+pub(crate) struct HarnessViolation {
     /// For example `liveness` or `exits`.
     pub(crate) check: &'static str,
     /// The node that broke it; `None`: the whole cluster.
     pub(crate) node: Option<String>,
-    pub(crate) why: String,
+    pub(crate) reason: String,
     pub(crate) from_ns: u64,
     pub(crate) until_ns: u64,
 }
@@ -47,7 +47,7 @@ impl Journal {
     ///
     /// # Errors
     /// If the file cannot be made.
-    pub(crate) fn new(dir: &Path, begun: Begun) -> Result<Self> {
+    pub(crate) fn new(dir: &Path, begun: RunStart) -> Result<Self> {
         let path = dir.join("nemesis.jsonl");
         let file = File::create(&path).with_context(|| format!("creating {}", path.display()))?;
         Ok(Self {
@@ -55,7 +55,7 @@ impl Journal {
             shared: Arc::new(Mutex::new(Shared {
                 events: Vec::new(),
                 file,
-                troubles: Vec::new(),
+                violations: Vec::new(),
                 failures: Vec::new(),
                 bad_disks: Vec::new(),
             })),
@@ -88,14 +88,14 @@ impl Journal {
     }
 
     /// A disk that still fails may be the reason. Then this is a failure of the harness.
-    pub(crate) fn trouble(&self, trouble: Trouble) {
-        if let Some(fault) = self.bad_disk_at(trouble.node.as_deref()) {
-            let Trouble { check, why, .. } = trouble;
-            return self.failure(format!("{check}: {why}; but {fault} was not healed"));
+    pub(crate) fn violation(&self, violation: HarnessViolation) {
+        if let Some(fault) = self.bad_disk_at(violation.node.as_deref()) {
+            let HarnessViolation { check, reason, .. } = violation;
+            return self.failure(format!("{check}: {reason}; but {fault} was not healed"));
         }
-        println!("trouble    {}: {}", trouble.check, trouble.why);
+        println!("trouble    {}: {}", violation.check, violation.reason);
         let mut shared = self.shared.lock();
-        shared.troubles.push(trouble);
+        shared.violations.push(violation);
     }
 
     /// The harness failed, so the run proves nothing.
@@ -130,9 +130,9 @@ impl Journal {
         events
     }
 
-    pub(crate) fn troubles(&self) -> Vec<Trouble> {
+    pub(crate) fn violations(&self) -> Vec<HarnessViolation> {
         let shared = self.shared.lock();
-        shared.troubles.clone()
+        shared.violations.clone()
     }
 
     pub(crate) fn failures(&self) -> Vec<String> {
@@ -157,21 +157,21 @@ mod tests {
     #[test]
     fn a_disk_that_still_fails_excuses_its_node_and_no_other() {
         let dir = tempfile::tempdir().unwrap();
-        let journal = Journal::new(dir.path(), Begun::now()).unwrap();
-        let exit = |node: &str| Trouble {
+        let journal = Journal::new(dir.path(), RunStart::now()).unwrap();
+        let exit = |node: &str| HarnessViolation {
             check: "exits",
             node: Some(node.to_owned()),
-            why: format!("{node} exited unexpectedly"),
+            reason: format!("{node} exited unexpectedly"),
             from_ns: 0,
             until_ns: 0,
         };
-        journal.trouble(exit("n2"));
-        assert_eq!(journal.troubles().len(), 1, "nothing excuses it");
+        journal.violation(exit("n2"));
+        assert_eq!(journal.violations().len(), 1, "nothing excuses it");
         journal.bad_disks("disk-failed-sync", &["n2".to_owned()]);
-        journal.trouble(exit("n2"));
-        journal.trouble(exit("n3"));
-        let troubles = journal.troubles();
-        let nodes: Vec<_> = troubles.iter().map(|one| one.node.as_deref()).collect();
+        journal.violation(exit("n2"));
+        journal.violation(exit("n3"));
+        let violations = journal.violations();
+        let nodes: Vec<_> = violations.iter().map(|one| one.node.as_deref()).collect();
         assert_eq!(nodes, [Some("n2"), Some("n3")]);
         let failures = journal.failures();
         assert!(

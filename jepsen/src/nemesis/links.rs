@@ -7,10 +7,10 @@ use async_trait::async_trait;
 use harness::rng::Rng;
 use router::{Count, Link, Member};
 
-use super::atlas::{Claim, NETWORK};
-use super::partition::{Way, network, way_names};
-use super::{Class, Fault, Nemesis, Refusal, Scene};
-use crate::world::abilities::Abilities;
+use super::fault_claims::{Claim, NETWORK};
+use super::partition::{DirectedLink, network, way_names};
+use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
+use crate::world::capabilities::Capabilities;
 
 #[derive(Clone, Copy, Debug)]
 enum Kind {
@@ -39,19 +39,23 @@ impl Nemesis for Links {
         (3_000, 12_000)
     }
 
-    fn is_possible(&self, abilities: &Abilities, nodes: usize) -> Result<(), String> {
-        abilities.network.clone()?;
+    fn is_possible(&self, capabilities: &Capabilities, nodes: usize) -> Result<(), String> {
+        capabilities.network.clone()?;
         if nodes < 2 {
             return Err("needs two nodes".into());
         }
         Ok(())
     }
 
-    async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
-        let claim = scene.atlas.claim(&[NETWORK])?;
-        let ways = ways(scene, rng);
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        rng: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError> {
+        let claim = cx.fault_claims.claim(&[NETWORK])?;
+        let ways = ways(cx, rng);
         let link = self.1.link(rng);
-        let network = network(scene)?;
+        let network = network(cx)?;
         let before = counts(network, &ways);
         for (from, to) in &ways {
             network.set(*from, *to, link);
@@ -67,8 +71,8 @@ impl Nemesis for Links {
 }
 
 /// All links between nodes, or all of one node, including those to clients.
-fn ways(scene: &Scene, rng: &mut Rng) -> Vec<Way> {
-    let nodes: Vec<Member> = scene.world.nodes().iter().map(|one| one.member).collect();
+fn ways(cx: &FaultContext, rng: &mut Rng) -> Vec<DirectedLink> {
+    let nodes: Vec<Member> = cx.world.nodes().iter().map(|one| one.member).collect();
     let hit = nodes[rng.index(nodes.len())];
     let is_everywhere = rng.below(2) == 0;
     let mut ways = Vec::new();
@@ -110,7 +114,7 @@ impl Kind {
     }
 
     /// Returns the count that shows the effect.
-    fn bitten(self, count: &Count) -> (u64, &'static str) {
+    fn effective(self, count: &Count) -> (u64, &'static str) {
         match self {
             Self::Delay | Self::Slow => (count.delayed, "packets delayed"),
             Self::Loss => (count.lost, "packets lost"),
@@ -121,7 +125,7 @@ impl Kind {
     }
 }
 
-fn counts(network: &router::Network, ways: &[Way]) -> Vec<Count> {
+fn counts(network: &router::Network, ways: &[DirectedLink]) -> Vec<Count> {
     let ways = ways.iter();
     ways.map(|(from, to)| network.count(*from, *to)).collect()
 }
@@ -129,7 +133,7 @@ fn counts(network: &router::Network, ways: &[Way]) -> Vec<Count> {
 struct Slowed {
     kind: Kind,
     link: Link,
-    ways: Vec<Way>,
+    ways: Vec<DirectedLink>,
     before: Vec<Count>,
     _claim: Claim,
 }
@@ -152,18 +156,18 @@ impl Fault for Slowed {
         }
     }
 
-    async fn bite(&mut self, scene: &Scene) -> Option<String> {
-        let now = counts(network(scene).ok()?, &self.ways);
+    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
+        let now = counts(network(cx).ok()?, &self.ways);
         let pairs = now.iter().zip(&self.before);
         let count: u64 = pairs
-            .map(|(now, before)| self.kind.bitten(now).0 - self.kind.bitten(before).0)
+            .map(|(now, before)| self.kind.effective(now).0 - self.kind.effective(before).0)
             .sum();
-        let (_, what) = self.kind.bitten(&Count::default());
+        let (_, what) = self.kind.effective(&Count::default());
         (count > 0).then(|| format!("{count} {what}"))
     }
 
-    async fn heal(&mut self, scene: &Scene) -> Result<String> {
-        let network = network(scene)?;
+    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
+        let network = network(cx)?;
         for (from, to) in &self.ways {
             network.set(*from, *to, Link::default());
         }

@@ -7,20 +7,20 @@ use async_trait::async_trait;
 use harness::rng::Rng;
 use harness::wait;
 
-use super::atlas::{Claim, DATA};
-use super::{Class, Fault, Nemesis, Refusal, Scene};
-use crate::world::abilities::Abilities;
+use super::fault_claims::{Claim, DATA};
+use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
 use crate::world::admin;
+use crate::world::capabilities::Capabilities;
 use crate::world::node::Node;
 
 /// Limit on the nodes that one run adds, because memory and processors are limited.
 const ADDED_MAX: usize = 2;
 /// A new node must be ready within this time, under load and other faults.
-const READY_WITHIN: Duration = Duration::from_secs(90);
+const READY_TIMEOUT: Duration = Duration::from_secs(90);
 /// Another node must lead within this time.
-const HANDED_OVER_WITHIN: Duration = Duration::from_secs(5);
+const HANDED_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A new node joins. Or an added node is wiped and joins anew, if there are enough of them or
+/// A new node joins. Or an added node is wiped and joins again, if there are enough of them or
 /// `prefers_replacing` is set.
 struct Join {
     name: &'static str,
@@ -49,19 +49,23 @@ impl Nemesis for Join {
         (2_000, 5_000)
     }
 
-    fn is_possible(&self, _: &Abilities, _: usize) -> Result<(), String> {
+    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
         Ok(())
     }
 
-    async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
-        let world = &scene.world;
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        rng: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError> {
+        let world = &cx.world;
         let added: Vec<Arc<Node>> = world.nodes().split_off(world.options.nodes);
         let is_replaced = added.len() >= ADDED_MAX || self.prefers_replacing && !added.is_empty();
-        let token = token(scene, rng).await?;
+        let token = token(cx, rng).await?;
         let (node, claim) = if is_replaced {
             let node = added[rng.index(added.len())].clone();
-            let claim = scene.atlas.claim(&[&node.name, DATA])?;
-            holds_no_vote(scene, &node).await?;
+            let claim = cx.fault_claims.claim(&[&node.name, DATA])?;
+            holds_no_vote(cx, &node).await?;
             if node.is_running() {
                 node.kill().await?;
             }
@@ -69,7 +73,7 @@ impl Nemesis for Join {
             (node, claim)
         } else {
             let name = format!("n{}", world.nodes().len() + 1);
-            let claim = scene.atlas.claim(&[&name])?;
+            let claim = cx.fault_claims.claim(&[&name])?;
             (world.add_node().await?, claim)
         };
         node.give_token(token);
@@ -85,17 +89,17 @@ impl Nemesis for Join {
 
 /// Refuses to wipe a node that is or may be a voter. Only faults of [`Class::Operator`] wipe
 /// voters.
-async fn holds_no_vote(scene: &Scene, node: &Node) -> Result<(), Refusal> {
-    let statuses = scene.world.statuses().await;
+async fn holds_no_vote(cx: &FaultContext, node: &Node) -> Result<(), InjectionError> {
+    let statuses = cx.world.statuses().await;
     let id = statuses
         .iter()
         .find_map(|(one, status)| (one.name == node.name).then_some(status.as_ref()?.node));
     let id = id.ok_or_else(|| {
-        Refusal::Skip(format!("{} does not respond: it may be a voter", node.name))
+        InjectionError::Skip(format!("{} does not respond: it may be a voter", node.name))
     })?;
     let mut known = statuses.iter().filter_map(|(_, status)| status.as_ref());
     if known.any(|status| status.voters.contains(&id)) {
-        return Err(Refusal::Skip(format!(
+        return Err(InjectionError::Skip(format!(
             "{} became a voter: wiping it would cost the cluster a vote",
             node.name
         )));
@@ -104,18 +108,18 @@ async fn holds_no_vote(scene: &Scene, node: &Node) -> Result<(), Refusal> {
 }
 
 /// Returns a join token from any of the first nodes.
-pub(super) async fn token(scene: &Scene, rng: &mut Rng) -> Result<String, Refusal> {
-    let mut nodes = scene.world.nodes();
-    nodes.truncate(scene.world.options.nodes);
+pub(super) async fn token(cx: &FaultContext, rng: &mut Rng) -> Result<String, InjectionError> {
+    let mut nodes = cx.world.nodes();
+    nodes.truncate(cx.world.options.nodes);
     rng.shuffle(&mut nodes);
     let mut last = String::new();
     for node in nodes.iter().filter(|node| node.is_running()) {
-        match admin::token(&scene.world.options.yin, &node.data).await {
+        match admin::token(&cx.world.options.yin, &node.data).await {
             Ok(token) => return Ok(token),
             Err(error) => last = format!("{error:#}"),
         }
     }
-    Err(Refusal::Skip(format!(
+    Err(InjectionError::Skip(format!(
         "no node returned a join token: {last}"
     )))
 }
@@ -134,12 +138,12 @@ impl Fault for Joining {
         }
     }
 
-    async fn bite(&mut self, scene: &Scene) -> Option<String> {
-        let joined = wait::within(READY_WITHIN, || async {
+    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
+        let joined = wait::within(READY_TIMEOUT, || async {
             if !self.node.is_running() {
                 // The node gave up joining, because there was no quorum. That is correct, and it
                 // tries again.
-                self.node.start(&scene.world).ok()?;
+                self.node.start(&cx.world).ok()?;
             }
             let status = self.node.status().await.ok()?;
             let is_member =
@@ -150,9 +154,9 @@ impl Fault for Joining {
         Some(format!("is node {}", self.id?))
     }
 
-    async fn heal(&mut self, scene: &Scene) -> Result<String> {
+    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
         if !self.node.is_running() {
-            self.node.start(&scene.world)?;
+            self.node.start(&cx.world)?;
         }
         Ok(match self.id {
             Some(id) => format!("stays as node {id}"),
@@ -184,27 +188,31 @@ impl Nemesis for Transfer {
         (500, 2_000)
     }
 
-    fn is_possible(&self, _: &Abilities, nodes: usize) -> Result<(), String> {
+    fn is_possible(&self, _: &Capabilities, nodes: usize) -> Result<(), String> {
         if nodes < 2 {
             return Err("needs two nodes".into());
         }
         Ok(())
     }
 
-    async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
-        let from = scene.world.leader().await;
-        let from = from.ok_or_else(|| Refusal::Skip("there is no leader".into()))?;
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        rng: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError> {
+        let from = cx.world.leader().await;
+        let from = from.ok_or_else(|| InjectionError::Skip("there is no leader".into()))?;
         let status = from.status().await;
-        let status = status.map_err(|error| Refusal::Skip(format!("{error:#}")))?;
+        let status = status.map_err(|error| InjectionError::Skip(format!("{error:#}")))?;
         let others = status.voters.iter().copied();
         let others: Vec<u64> = others.filter(|voter| *voter != status.node).collect();
         if others.is_empty() {
-            return Err(Refusal::Skip("no other node votes".into()));
+            return Err(InjectionError::Skip("no other node votes".into()));
         }
         let to = others[rng.index(others.len())];
-        let asked = admin::transfer(&scene.world.options.yin, &from.data, to).await;
-        // A target that is down or behind is refused, and that is correct.
-        asked.map_err(|error| Refusal::Skip(format!("{error:#}")))?;
+        let requested = admin::transfer(&cx.world.options.yin, &from.data, to).await;
+        // A target that is down or behind is rejected, and that is correct.
+        requested.map_err(|error| InjectionError::Skip(format!("{error:#}")))?;
         Ok(Box::new(Transferred {
             from,
             to,
@@ -223,9 +231,9 @@ impl Fault for Transferred {
         format!("leadership transferred to node {}", self.to)
     }
 
-    async fn bite(&mut self, scene: &Scene) -> Option<String> {
-        let led = wait::within(HANDED_OVER_WITHIN, || async {
-            let leader = scene.world.leader().await?;
+    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
+        let led = wait::within(HANDED_OVER_TIMEOUT, || async {
+            let leader = cx.world.leader().await?;
             let status = leader.status().await.ok()?;
             (status.term > self.term).then_some((leader, status.term))
         });
@@ -233,7 +241,7 @@ impl Fault for Transferred {
         Some(format!("{} leads in term {term}", leader.name))
     }
 
-    async fn heal(&mut self, _: &Scene) -> Result<String> {
+    async fn heal(&mut self, _: &FaultContext) -> Result<String> {
         Ok("done".into())
     }
 }

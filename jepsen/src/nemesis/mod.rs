@@ -1,12 +1,12 @@
 //! Faults: how each is injected, how its effect is observed, and how it is healed.
 //!
 //! Installing a [`Nemesis`] (a kind of fault) returns a [`Fault`], which is active until it is healed. The
-//! [`atlas`] prevents meaningless combinations, and ensures that data synced by a quorum always survives.
-pub(crate) mod atlas;
+//! [`fault_claims`] prevents meaningless combinations, and ensures that data synced by a quorum always survives.
 mod bucket;
 mod clock;
-mod damage;
+mod corruption;
 mod disk;
+pub(crate) mod fault_claims;
 pub(crate) mod journal;
 mod links;
 mod membership;
@@ -24,8 +24,8 @@ use harness::rng::Rng;
 
 use crate::workload::Load;
 use crate::world::World;
-use crate::world::abilities::Abilities;
-use atlas::Atlas;
+use crate::world::capabilities::Capabilities;
+use fault_claims::FaultClaims;
 use journal::Journal;
 
 /// The fault of class [`Class::Operator`] that needs clocks.
@@ -71,9 +71,9 @@ impl Class {
 
 /// Everything that a fault can act on.
 #[derive(Clone)]
-pub(crate) struct Scene {
+pub(crate) struct FaultContext {
     pub(crate) world: Arc<World>,
-    pub(crate) atlas: Atlas,
+    pub(crate) fault_claims: FaultClaims,
     /// `None`: no clients run.
     pub(crate) load: Option<Arc<Load>>,
     pub(crate) journal: Journal,
@@ -81,14 +81,14 @@ pub(crate) struct Scene {
 
 /// Why a fault was not installed.
 #[derive(Debug)]
-pub(crate) enum Refusal {
-    /// It makes no sense right now. The text says why.
+pub(crate) enum InjectionError {
+    /// It makes no sense right now. The text reports why.
     Skip(String),
     /// The harness failed.
     Failed(anyhow::Error),
 }
 
-impl From<anyhow::Error> for Refusal {
+impl From<anyhow::Error> for InjectionError {
     fn from(error: anyhow::Error) -> Self {
         Self::Failed(error)
     }
@@ -110,10 +110,14 @@ pub(crate) trait Nemesis: Send + Sync {
     ///
     /// # Errors
     /// The reason why not.
-    fn is_possible(&self, abilities: &Abilities, nodes: usize) -> Result<(), String>;
+    fn is_possible(&self, capabilities: &Capabilities, nodes: usize) -> Result<(), String>;
 
     /// Starts the fault. Its choices follow from the random numbers and the state of the cluster.
-    async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal>;
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        rng: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError>;
 }
 
 /// A fault that is in effect.
@@ -126,10 +130,10 @@ pub(crate) trait Fault: Send {
     fn detail(&self) -> String;
 
     /// Describes the visible effect, if there is one.
-    async fn bite(&mut self, scene: &Scene) -> Option<String>;
+    async fn effect(&mut self, cx: &FaultContext) -> Option<String>;
 
-    /// Ends the fault, and says how.
-    async fn heal(&mut self, scene: &Scene) -> anyhow::Result<String>;
+    /// Ends the fault, and reports how.
+    async fn heal(&mut self, cx: &FaultContext) -> anyhow::Result<String>;
 }
 
 pub(crate) fn all() -> Vec<Arc<dyn Nemesis>> {
@@ -139,7 +143,7 @@ pub(crate) fn all() -> Vec<Arc<dyn Nemesis>> {
     all.extend(links::all());
     all.extend(power::all());
     all.extend(disk::all());
-    all.extend(damage::all());
+    all.extend(corruption::all());
     all.extend(clock::all());
     all.extend(bucket::all());
     all.extend(membership::all());

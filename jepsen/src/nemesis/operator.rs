@@ -1,5 +1,5 @@
 //! Operational accidents: changed addresses, file descriptor exhaustion, and a second cluster on the same
-//! bucket. Wiped machines and stale copies are in [`super::damage`].
+//! bucket. Wiped machines and stale copies are in [`super::corruption`].
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,23 +13,23 @@ use harness::wait;
 use router::Member;
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 
-use super::atlas::Claim;
-use super::process::{Who, choose, names};
-use super::{Class, Fault, Nemesis, Refusal, Scene};
-use crate::world::abilities::Abilities;
+use super::fault_claims::Claim;
+use super::process::{Targets, choose, names};
+use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
 use crate::world::admin;
+use crate::world::capabilities::Capabilities;
 use crate::world::net::ending_with_us;
 use crate::world::node::Node;
 
 /// The leader must know a new address within this time, under load and other faults.
-const KNOWN_WITHIN: Duration = Duration::from_secs(60);
+const KNOWN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The second cluster must have a leader within this time.
-const LEADS_WITHIN: Duration = Duration::from_secs(30);
+const LEADS_TIMEOUT: Duration = Duration::from_secs(30);
 /// How many more files a node may open.
 const FILES_LEFT: u64 = 3;
 
 /// Nodes are killed and come back at other addresses, as containers do.
-struct Move(&'static str, Who);
+struct Move(&'static str, Targets);
 
 struct Moved {
     nodes: Vec<Arc<Node>>,
@@ -46,21 +46,25 @@ impl Nemesis for Move {
         Class::Operator
     }
 
-    fn is_possible(&self, _: &Abilities, _: usize) -> Result<(), String> {
+    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
         Ok(())
     }
 
-    async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
-        let (nodes, claim) = choose(scene, self.1, rng).await?;
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        rng: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError> {
+        let (nodes, claim) = choose(cx, self.1, rng).await?;
         for node in &nodes {
             node.kill().await?;
         }
         // First all addresses change, because each node is told the others' addresses.
         for node in &nodes {
-            node.set_cluster(scene.world.net.another(node.cluster())?);
+            node.set_cluster(cx.world.net.another(node.cluster())?);
         }
         for node in &nodes {
-            node.start(&scene.world)?;
+            node.start(&cx.world)?;
         }
         Ok(Box::new(Moved {
             nodes,
@@ -79,7 +83,7 @@ impl Fault for Moved {
         "kill -9, back at another address".into()
     }
 
-    async fn bite(&mut self, scene: &Scene) -> Option<String> {
+    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
         let wanted: Vec<String> = self
             .nodes
             .iter()
@@ -89,9 +93,10 @@ impl Fault for Moved {
             let mut members = members.as_array().into_iter().flatten();
             members.any(|it| it["is_alive"] == true && it["cluster_address"] == **address)
         };
-        let known = wait::within(KNOWN_WITHIN, || async {
-            let leader = scene.world.leader().await?;
-            let members = admin::ask(&leader.data, "members", Duration::from_secs(2)).await;
+        let known = wait::within(KNOWN_TIMEOUT, || async {
+            let leader = cx.world.leader().await?;
+            let members =
+                admin::send_request(&leader.data, "members", Duration::from_secs(2)).await;
             let members = members.ok()?;
             let is_all = wanted.iter().all(|address| is_known(&members, address));
             is_all.then_some(())
@@ -100,10 +105,10 @@ impl Fault for Moved {
         Some("the leader knows the new addresses".into())
     }
 
-    async fn heal(&mut self, scene: &Scene) -> Result<String> {
+    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
         for node in &self.nodes {
             if !node.is_running() {
-                node.start(&scene.world)?;
+                node.start(&cx.world)?;
             }
         }
         Ok("the new addresses are kept".into())
@@ -130,13 +135,17 @@ impl Nemesis for Files {
         Class::Operator
     }
 
-    fn is_possible(&self, _: &Abilities, _: usize) -> Result<(), String> {
+    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
         Ok(())
     }
 
-    async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
-        let who = [Who::One, Who::Leader][rng.index(2)];
-        let (mut nodes, claim) = choose(scene, who, rng).await?;
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        rng: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError> {
+        let who = [Targets::One, Targets::Leader][rng.index(2)];
+        let (mut nodes, claim) = choose(cx, who, rng).await?;
         let node = nodes.remove(0);
         let pid = node.pid().context("it runs")?;
         // A node has the same hard limit as this process.
@@ -170,8 +179,8 @@ impl Fault for UsedUp {
         format!("{FILES_LEFT} more files may be opened")
     }
 
-    /// With more connections than files left, the last ones get no answer.
-    async fn bite(&mut self, _: &Scene) -> Option<String> {
+    /// With more connections than files left, the last ones get no response.
+    async fn effect(&mut self, _: &FaultContext) -> Option<String> {
         let mut held = Vec::new();
         for _ in 0..2 * FILES_LEFT {
             held.push(tokio::net::TcpStream::connect(self.node.http).await.ok()?);
@@ -181,14 +190,14 @@ impl Fault for UsedUp {
         is_shut.then(|| "a new client gets no response".into())
     }
 
-    async fn heal(&mut self, scene: &Scene) -> Result<String> {
+    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
         if self.node.pid() == Some(self.pid) {
             prlimit(Some(self.pid), Resource::Nofile, self.before)
                 .context("restoring the open-file limit")?;
             return Ok("open-file limit restored".into());
         }
         if !self.node.is_running() {
-            self.node.start(&scene.world)?;
+            self.node.start(&cx.world)?;
         }
         Ok("it had exited, and was restarted".into())
     }
@@ -196,16 +205,16 @@ impl Fault for UsedUp {
 
 /// A second cluster, of one node, keeps its videos in the same bucket. It sweeps there at once, and
 /// every file is old enough for it.
-struct Guest;
+struct SecondCluster;
 
-struct Visiting {
+struct RunningSecondCluster {
     /// `None` after healing.
     process: Option<Process>,
     data: std::path::PathBuf,
 }
 
 #[async_trait]
-impl Nemesis for Guest {
+impl Nemesis for SecondCluster {
     fn name(&self) -> &'static str {
         "operator-second-cluster"
     }
@@ -214,12 +223,16 @@ impl Nemesis for Guest {
         Class::Operator
     }
 
-    fn is_possible(&self, _: &Abilities, _: usize) -> Result<(), String> {
+    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
         Ok(())
     }
 
-    async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
-        let world = &scene.world;
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        rng: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError> {
+        let world = &cx.world;
         let data = world.place(&format!("guest-{:x}", rng.next_u64()));
         let config = data.with_extension("toml");
         std::fs::write(&config, "[api.upload]\norphan_age_s = 0\n")
@@ -233,12 +246,12 @@ impl Nemesis for Guest {
         command.arg("--config").arg(config).envs(KEYS);
         let log = world.options.out.join("logs/second-cluster.log");
         let process = Some(world.net.start(Member::Clients, command, &log)?);
-        Ok(Box::new(Visiting { process, data }))
+        Ok(Box::new(RunningSecondCluster { process, data }))
     }
 }
 
 #[async_trait]
-impl Fault for Visiting {
+impl Fault for RunningSecondCluster {
     fn targets(&self) -> Vec<String> {
         vec!["s3".into()]
     }
@@ -247,19 +260,19 @@ impl Fault for Visiting {
         "another cluster uses the bucket, and sweeps it".into()
     }
 
-    async fn bite(&mut self, _: &Scene) -> Option<String> {
-        let leads = wait::within(LEADS_WITHIN, || async {
-            let status = admin::ask(&self.data, "status", Duration::from_secs(2)).await;
+    async fn effect(&mut self, _: &FaultContext) -> Option<String> {
+        let leads = wait::within(LEADS_TIMEOUT, || async {
+            let status = admin::send_request(&self.data, "status", Duration::from_secs(2)).await;
             (status.ok()?["role"] == "leader").then_some(())
         });
         leads.await?;
         // Lists the bucket, as the cluster's own sweep does.
-        let seen = admin::ask(&self.data, "verify/blobs", Duration::from_secs(10)).await;
+        let seen = admin::send_request(&self.data, "verify/blobs", Duration::from_secs(10)).await;
         seen.is_ok()
             .then(|| "it has elected a leader, and reads the bucket".into())
     }
 
-    async fn heal(&mut self, _: &Scene) -> Result<String> {
+    async fn heal(&mut self, _: &FaultContext) -> Result<String> {
         // It is killed.
         self.process = None;
         std::fs::remove_dir_all(&self.data).context("removing the second cluster")?;
@@ -269,9 +282,9 @@ impl Fault for Visiting {
 
 pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
     vec![
-        Arc::new(Move("operator-move", Who::One)),
-        Arc::new(Move("operator-move-all", Who::All)),
+        Arc::new(Move("operator-move", Targets::One)),
+        Arc::new(Move("operator-move-all", Targets::All)),
         Arc::new(Files),
-        Arc::new(Guest),
+        Arc::new(SecondCluster),
     ]
 }

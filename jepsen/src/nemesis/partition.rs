@@ -8,13 +8,13 @@ use async_trait::async_trait;
 use harness::rng::Rng;
 use router::{Link, Member, Network};
 
-use super::atlas::{Claim, NETWORK};
-use super::{Class, Fault, Nemesis, Refusal, Scene};
+use super::fault_claims::{Claim, NETWORK};
+use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
 use crate::world::World;
-use crate::world::abilities::Abilities;
+use crate::world::capabilities::Capabilities;
 
 /// A directed link.
-pub(super) type Way = (Member, Member);
+pub(super) type DirectedLink = (Member, Member);
 
 /// How long a flapping link is up or down.
 const FLAP: Duration = Duration::from_millis(200);
@@ -62,27 +62,31 @@ impl Nemesis for Partition {
         (1_000, 12_000)
     }
 
-    fn is_possible(&self, abilities: &Abilities, nodes: usize) -> Result<(), String> {
-        abilities.network.clone()?;
+    fn is_possible(&self, capabilities: &Capabilities, nodes: usize) -> Result<(), String> {
+        capabilities.network.clone()?;
         if nodes < 2 {
             return Err("needs two nodes".into());
         }
         Ok(())
     }
 
-    async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
-        let claim = scene.atlas.claim(&[NETWORK])?;
-        let ways = ways(&scene.world, self.1, rng).await?;
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        rng: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError> {
+        let claim = cx.fault_claims.claim(&[NETWORK])?;
+        let ways = ways(&cx.world, self.1, rng).await?;
         if ways.is_empty() {
-            return Err(Refusal::Skip("there is no node to cut off".into()));
+            return Err(InjectionError::Skip("there is no node to cut off".into()));
         }
-        let network = network(scene)?;
+        let network = network(cx)?;
         let before = cut_count(network, &ways);
         for (from, to) in &ways {
             network.set(*from, *to, cut());
         }
         let is_flapping = matches!(self.1, Shape::Flapping);
-        let flapping = is_flapping.then(|| tokio::spawn(flap(scene.world.clone(), ways.clone())));
+        let flapping = is_flapping.then(|| tokio::spawn(flap(cx.world.clone(), ways.clone())));
         Ok(Box::new(Partitioned {
             ways,
             before,
@@ -92,8 +96,8 @@ impl Nemesis for Partition {
     }
 }
 
-pub(super) fn network(scene: &Scene) -> Result<&Network> {
-    scene.world.net.router().context("there is no router here")
+pub(super) fn network(cx: &FaultContext) -> Result<&Network> {
+    cx.world.net.router().context("there is no router here")
 }
 
 fn cut() -> Link {
@@ -103,13 +107,13 @@ fn cut() -> Link {
     }
 }
 
-fn cut_count(network: &Network, ways: &[Way]) -> u64 {
+fn cut_count(network: &Network, ways: &[DirectedLink]) -> u64 {
     let counts = ways.iter().map(|(from, to)| network.count(*from, *to).cut);
     counts.sum()
 }
 
 /// Runs until it is aborted.
-async fn flap(world: Arc<World>, ways: Vec<Way>) {
+async fn flap(world: Arc<World>, ways: Vec<DirectedLink>) {
     let mut is_cut = true;
     loop {
         tokio::time::sleep(FLAP).await;
@@ -123,7 +127,11 @@ async fn flap(world: Arc<World>, ways: Vec<Way>) {
     }
 }
 
-async fn ways(world: &World, shape: Shape, rng: &mut Rng) -> Result<Vec<Way>, Refusal> {
+async fn ways(
+    world: &World,
+    shape: Shape,
+    rng: &mut Rng,
+) -> Result<Vec<DirectedLink>, InjectionError> {
     let mut nodes: Vec<Member> = world.nodes().iter().map(|node| node.member).collect();
     let random = nodes[rng.index(nodes.len())];
     let leader = match shape {
@@ -134,7 +142,7 @@ async fn ways(world: &World, shape: Shape, rng: &mut Rng) -> Result<Vec<Way>, Re
         | Shape::Flapping => {
             let leader = world.leader().await;
             leader
-                .ok_or_else(|| Refusal::Skip("there is no leader".into()))?
+                .ok_or_else(|| InjectionError::Skip("there is no leader".into()))?
                 .member
         }
         _ => random,
@@ -144,7 +152,7 @@ async fn ways(world: &World, shape: Shape, rng: &mut Rng) -> Result<Vec<Way>, Re
 }
 
 /// `hit` is the leader if the shape needs one; `nodes` are shuffled.
-fn shape_ways(shape: Shape, nodes: &[Member], hit: Member, rng: &mut Rng) -> Vec<Way> {
+fn shape_ways(shape: Shape, nodes: &[Member], hit: Member, rng: &mut Rng) -> Vec<DirectedLink> {
     let others: Vec<Member> = nodes.iter().copied().filter(|node| *node != hit).collect();
     match shape {
         Shape::One | Shape::Leader | Shape::Flapping => both(&[hit], &others),
@@ -171,7 +179,7 @@ fn shape_ways(shape: Shape, nodes: &[Member], hit: Member, rng: &mut Rng) -> Vec
 }
 
 /// Both directions between two groups.
-fn both(left: &[Member], right: &[Member]) -> Vec<Way> {
+fn both(left: &[Member], right: &[Member]) -> Vec<DirectedLink> {
     left.iter()
         .flat_map(|a| right.iter().flat_map(|b| [(*a, *b), (*b, *a)]))
         .collect()
@@ -179,7 +187,7 @@ fn both(left: &[Member], right: &[Member]) -> Vec<Way> {
 
 /// Cuts nodes that are not neighbours in the ring. Three are all neighbours, so one pair is cut and
 /// the third reaches both.
-fn ring(nodes: &[Member]) -> Vec<Way> {
+fn ring(nodes: &[Member]) -> Vec<DirectedLink> {
     let count = nodes.len();
     if count <= 3 {
         return nodes.split_first().map_or(vec![], |(first, rest)| {
@@ -199,7 +207,7 @@ fn ring(nodes: &[Member]) -> Vec<Way> {
 }
 
 struct Partitioned {
-    ways: Vec<Way>,
+    ways: Vec<DirectedLink>,
     before: u64,
     flapping: Option<tokio::task::JoinHandle<()>>,
     _claim: Claim,
@@ -218,22 +226,22 @@ impl Fault for Partitioned {
         format!("{} links cut between {}", self.ways.len(), ends.join(", "))
     }
 
-    async fn bite(&mut self, scene: &Scene) -> Option<String> {
+    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
         if self.ways.iter().any(|(from, _)| *from == Member::Clients) {
-            scene.world.knock().await;
+            cx.world.knock().await;
         }
-        let network = network(scene).ok()?;
+        let network = network(cx).ok()?;
         let cut = cut_count(network, &self.ways) - self.before;
         (cut > 0).then(|| format!("{cut} packets dropped"))
     }
 
-    async fn heal(&mut self, scene: &Scene) -> Result<String> {
+    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
         if let Some(flapping) = self.flapping.take() {
             flapping.abort();
             // Cancelled. Waiting ensures that it does not cut the links again.
             drop(flapping.await);
         }
-        let network = network(scene)?;
+        let network = network(cx)?;
         for (from, to) in &self.ways {
             network.set(*from, *to, Link::default());
         }
@@ -241,7 +249,7 @@ impl Fault for Partitioned {
     }
 }
 
-pub(super) fn way_names(ways: &[Way]) -> Vec<String> {
+pub(super) fn way_names(ways: &[DirectedLink]) -> Vec<String> {
     let ways = ways.iter();
     ways.map(|(from, to)| format!("{from}>{to}")).collect()
 }
@@ -273,7 +281,7 @@ mod tests {
         (0..count).map(Member::Node).collect()
     }
 
-    fn shape(shape: Shape, count: usize) -> BTreeSet<Way> {
+    fn shape(shape: Shape, count: usize) -> BTreeSet<DirectedLink> {
         let ways = shape_ways(shape, &nodes(count), Member::Node(0), &mut Rng::new(1));
         ways.into_iter().collect()
     }
@@ -301,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn one_way_is_one_way() {
+    fn a_one_way_partition_cuts_one_direction() {
         let out = shape(Shape::OneWayOut, 3);
         assert!(out.iter().all(|(from, _)| *from == Member::Node(0)));
         let into = shape(Shape::OneWayIn, 3);

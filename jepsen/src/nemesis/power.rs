@@ -7,16 +7,16 @@ use async_trait::async_trait;
 use harness::rng::Rng;
 use rustix::process::Signal;
 
-use super::atlas::Claim;
-use super::process::{Who, choose, names};
-use super::{Class, Fault, Nemesis, Refusal, Scene};
-use crate::world::abilities::Abilities;
+use super::fault_claims::Claim;
+use super::process::{Targets, choose, names};
+use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
+use crate::world::capabilities::Capabilities;
 use crate::world::disk::Disk;
 use crate::world::node::Node;
 
 /// Cuts off the disks, and kills the processes a moment later. Meanwhile, a node that ignores disk
 /// errors would acknowledge writes.
-struct PowerCut(&'static str, Who);
+struct PowerCut(&'static str, Targets);
 
 struct Cut {
     nodes: Vec<Arc<Node>>,
@@ -41,12 +41,16 @@ impl Nemesis for PowerCut {
         (500, 5_000)
     }
 
-    fn is_possible(&self, abilities: &Abilities, _: usize) -> Result<(), String> {
-        abilities.mounts.clone()
+    fn is_possible(&self, capabilities: &Capabilities, _: usize) -> Result<(), String> {
+        capabilities.mounts.clone()
     }
 
-    async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
-        let (nodes, claim) = choose(scene, self.1, rng).await?;
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        rng: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError> {
+        let (nodes, claim) = choose(cx, self.1, rng).await?;
         for node in &nodes {
             disk(node)?.cut_power()?;
         }
@@ -94,19 +98,19 @@ impl Fault for Cut {
         "disk cut off, kill -9".into()
     }
 
-    async fn bite(&mut self, scene: &Scene) -> Option<String> {
+    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
         if let Err(error) = self.mount().await {
-            scene.journal.failure(format!("power up: {error:#}"));
+            cx.journal.failure(format!("power up: {error:#}"));
             return None;
         }
         let all = self.nodes.len();
         (self.lost == all).then(|| format!("unsynced bytes were lost on {all} disks"))
     }
 
-    async fn heal(&mut self, scene: &Scene) -> Result<String> {
+    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
         self.mount().await?;
         for node in &self.nodes {
-            node.start(&scene.world)?;
+            node.start(&cx.world)?;
         }
         Ok("power restored".into())
     }
@@ -114,9 +118,9 @@ impl Fault for Cut {
 
 pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
     vec![
-        Arc::new(PowerCut("power-one", Who::One)),
-        Arc::new(PowerCut("power-leader", Who::Leader)),
-        Arc::new(PowerCut("power-majority", Who::Majority)),
-        Arc::new(PowerCut("power-all", Who::All)),
+        Arc::new(PowerCut("power-one", Targets::One)),
+        Arc::new(PowerCut("power-leader", Targets::Leader)),
+        Arc::new(PowerCut("power-majority", Targets::Majority)),
+        Arc::new(PowerCut("power-all", Targets::All)),
     ]
 }

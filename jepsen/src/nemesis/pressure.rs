@@ -7,11 +7,11 @@ use async_trait::async_trait;
 use harness::rng::Rng;
 use harness::wait;
 
-use super::atlas::{Claim, LOAD};
-use super::journal::Trouble;
-use super::process::{Who, choose};
-use super::{Class, Fault, Nemesis, Refusal, Scene};
-use crate::world::abilities::Abilities;
+use super::fault_claims::{Claim, LOAD};
+use super::journal::HarnessViolation;
+use super::process::{Targets, choose};
+use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
+use crate::world::capabilities::Capabilities;
 use crate::world::node::Node;
 
 /// The request rate is multiplied by this.
@@ -40,17 +40,21 @@ impl Nemesis for Overload {
         (3_000, 8_000)
     }
 
-    fn is_possible(&self, _: &Abilities, _: usize) -> Result<(), String> {
+    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
         Ok(())
     }
 
-    async fn install(&self, scene: &Scene, _: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
-        let claim = scene.atlas.claim(&[LOAD])?;
-        let load = scene.load.as_ref();
-        let load = load.ok_or_else(|| Refusal::Skip("there is no load".into()))?;
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        _: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError> {
+        let claim = cx.fault_claims.claim(&[LOAD])?;
+        let load = cx.load.as_ref();
+        let load = load.ok_or_else(|| InjectionError::Skip("there is no load".into()))?;
         let rate = load.rate_now();
         if rate <= 0.0 {
-            return Err(Refusal::Skip(
+            return Err(InjectionError::Skip(
                 "the request rate is already unlimited".into(),
             ));
         }
@@ -77,8 +81,8 @@ impl Fault for Overloaded {
         )
     }
 
-    async fn bite(&mut self, scene: &Scene) -> Option<String> {
-        let load = scene.load.as_ref()?;
+    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
+        let load = cx.load.as_ref()?;
         let count = load.ok_count() - self.ok_before;
         #[allow(
             clippy::cast_precision_loss,
@@ -90,15 +94,15 @@ impl Fault for Overloaded {
         (count > 0 && is_felt).then(|| format!("{rate:.0} per second completed"))
     }
 
-    async fn heal(&mut self, scene: &Scene) -> Result<String> {
-        let load = scene.load.as_ref().context("there is no load")?;
+    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
+        let load = cx.load.as_ref().context("there is no load")?;
         load.set_rate(self.rate);
         Ok(format!("back to {:.0} per second", self.rate))
     }
 }
 
 /// A node that hangs because of its standard error hangs as long as the pipe is full. One that is
-/// only slow answers within this time, even if fifty other threads wait for a processor (seed 2007:
+/// only slow responses within this time, even if fifty other threads wait for a processor (seed 2007:
 /// after 6 s).
 const HANGS: Duration = Duration::from_secs(30);
 
@@ -124,15 +128,19 @@ impl Nemesis for BlockedStderr {
         (5_000, 12_000)
     }
 
-    fn is_possible(&self, _: &Abilities, _: usize) -> Result<(), String> {
+    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
         Ok(())
     }
 
-    async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
-        let (mut nodes, claim) = choose(scene, Who::One, rng).await?;
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        rng: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError> {
+        let (mut nodes, claim) = choose(cx, Targets::One, rng).await?;
         let node = nodes.remove(0);
         node.kill().await?;
-        node.start_unread(&scene.world)?;
+        node.start_unread(&cx.world)?;
         Ok(Box::new(Blocked {
             node,
             _claim: claim,
@@ -150,32 +158,32 @@ impl Fault for Blocked {
         "restarted with a standard error that no process reads".into()
     }
 
-    async fn bite(&mut self, scene: &Scene) -> Option<String> {
+    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
         let waiting = self.node.unread_bytes()?;
         if !self.node.is_error_stuck() {
             return None;
         }
         // A line waits. The node must work nevertheless.
-        let from_ns = scene.journal.now_ns();
-        let answers = wait::within(HANGS, || async { self.node.status().await.ok() });
-        if answers.await.is_none() {
-            scene.journal.trouble(Trouble {
+        let from_ns = cx.journal.now_ns();
+        let responses = wait::within(HANGS, || async { self.node.status().await.ok() });
+        if responses.await.is_none() {
+            cx.journal.violation(HarnessViolation {
                 check: "stderr",
                 node: Some(self.node.name.clone()),
-                why: format!(
+                reason: format!(
                     "{} hangs because no process reads its standard error ({waiting} bytes pending)",
                     self.node.name
                 ),
                 from_ns,
-                until_ns: scene.journal.now_ns(),
+                until_ns: cx.journal.now_ns(),
             });
         }
         Some(format!("a write is blocked behind {waiting} bytes"))
     }
 
-    async fn heal(&mut self, scene: &Scene) -> Result<String> {
+    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
         self.node.kill().await?;
-        self.node.start(&scene.world)?;
+        self.node.start(&cx.world)?;
         Ok("restarted normally".into())
     }
 }

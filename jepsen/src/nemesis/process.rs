@@ -8,18 +8,18 @@ use harness::rng::Rng;
 use harness::wait;
 use rustix::process::Signal;
 
-use super::atlas::Claim;
-use super::{Class, Fault, Nemesis, Refusal, Scene};
-use crate::world::abilities::Abilities;
+use super::fault_claims::Claim;
+use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
+use crate::world::capabilities::Capabilities;
 use crate::world::node::Node;
 
 /// The node itself stops waiting for requests after 30 s.
-const STOP_WITHIN: Duration = Duration::from_secs(45);
-const READY_WITHIN: Duration = Duration::from_secs(60);
+const STOP_TIMEOUT: Duration = Duration::from_secs(45);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The nodes that a fault hits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Who {
+pub(super) enum Targets {
     One,
     Leader,
     Majority,
@@ -28,32 +28,35 @@ pub(super) enum Who {
 
 /// Chooses and claims nodes that run.
 pub(super) async fn choose(
-    scene: &Scene,
-    who: Who,
+    cx: &FaultContext,
+    who: Targets,
     rng: &mut Rng,
-) -> Result<(Vec<Arc<Node>>, Claim), Refusal> {
-    let mut nodes = scene.world.nodes();
-    let voters = scene.world.options.nodes;
+) -> Result<(Vec<Arc<Node>>, Claim), InjectionError> {
+    let mut nodes = cx.world.nodes();
+    let voters = cx.world.options.nodes;
     let chosen = match who {
-        Who::Leader => {
-            let leader = scene.world.leader().await;
-            vec![leader.ok_or_else(|| Refusal::Skip("there is no leader".into()))?]
+        Targets::Leader => {
+            let leader = cx.world.leader().await;
+            vec![leader.ok_or_else(|| InjectionError::Skip("there is no leader".into()))?]
         }
-        Who::All => nodes,
-        Who::One | Who::Majority => {
+        Targets::All => nodes,
+        Targets::One | Targets::Majority => {
             nodes.truncate(voters);
             rng.shuffle(&mut nodes);
             nodes.truncate(match who {
-                Who::Majority => voters / 2 + 1,
+                Targets::Majority => voters / 2 + 1,
                 _ => 1,
             });
             nodes
         }
     };
     let names: Vec<&str> = chosen.iter().map(|node| node.name.as_str()).collect();
-    let claim = scene.atlas.claim(&names)?;
+    let claim = cx.fault_claims.claim(&names)?;
     match chosen.iter().find(|node| !node.is_running()) {
-        Some(down) => Err(Refusal::Skip(format!("{} is not running", down.name))),
+        Some(down) => Err(InjectionError::Skip(format!(
+            "{} is not running",
+            down.name
+        ))),
         None => Ok((chosen, claim)),
     }
 }
@@ -63,7 +66,7 @@ pub(super) fn names(nodes: &[Arc<Node>]) -> Vec<String> {
 }
 
 /// `kill -9`, and a start some time later.
-struct Kill(&'static str, Who);
+struct Kill(&'static str, Targets);
 
 struct Killed {
     nodes: Vec<Arc<Node>>,
@@ -80,13 +83,17 @@ impl Nemesis for Kill {
         Class::Kill
     }
 
-    fn is_possible(&self, _: &Abilities, _: usize) -> Result<(), String> {
+    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
         Ok(())
     }
 
-    async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
-        let (nodes, claim) = choose(scene, self.1, rng).await?;
-        // All at once. `bite` waits for the ends.
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        rng: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError> {
+        let (nodes, claim) = choose(cx, self.1, rng).await?;
+        // All at once. `effect` waits for the ends.
         for node in &nodes {
             node.signal(Signal::KILL)?;
         }
@@ -107,7 +114,7 @@ impl Fault for Killed {
         "kill -9".into()
     }
 
-    async fn bite(&mut self, _: &Scene) -> Option<String> {
+    async fn effect(&mut self, _: &FaultContext) -> Option<String> {
         for node in &self.nodes {
             let status = node.end().await.ok()?;
             if std::os::unix::process::ExitStatusExt::signal(&status) != Some(9) {
@@ -117,17 +124,17 @@ impl Fault for Killed {
         Some("killed by SIGKILL".into())
     }
 
-    async fn heal(&mut self, scene: &Scene) -> Result<String> {
+    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
         for node in &self.nodes {
             node.end().await?;
-            node.start(&scene.world)?;
+            node.start(&cx.world)?;
         }
         Ok("restarted".into())
     }
 }
 
 /// SIGSTOP, and SIGCONT later: the easiest way to a stale read.
-struct Pause(&'static str, Who);
+struct Pause(&'static str, Targets);
 
 struct Paused {
     nodes: Vec<Arc<Node>>,
@@ -148,12 +155,16 @@ impl Nemesis for Pause {
         (200, 15_000)
     }
 
-    fn is_possible(&self, _: &Abilities, _: usize) -> Result<(), String> {
+    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
         Ok(())
     }
 
-    async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
-        let (nodes, claim) = choose(scene, self.1, rng).await?;
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        rng: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError> {
+        let (nodes, claim) = choose(cx, self.1, rng).await?;
         for node in &nodes {
             node.signal(Signal::STOP)?;
         }
@@ -174,7 +185,7 @@ impl Fault for Paused {
         "SIGSTOP".into()
     }
 
-    async fn bite(&mut self, _: &Scene) -> Option<String> {
+    async fn effect(&mut self, _: &FaultContext) -> Option<String> {
         let is_stopped = |node: &Arc<Node>| {
             let pid = node.pid()?.as_raw_nonzero();
             let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
@@ -194,7 +205,7 @@ impl Fault for Paused {
         Some("stopped with SIGSTOP; it does not respond".into())
     }
 
-    async fn heal(&mut self, _: &Scene) -> Result<String> {
+    async fn heal(&mut self, _: &FaultContext) -> Result<String> {
         for node in &self.nodes {
             node.signal(Signal::CONT)?;
         }
@@ -231,28 +242,32 @@ impl Nemesis for Restart {
         Class::Restart
     }
 
-    fn is_possible(&self, _: &Abilities, _: usize) -> Result<(), String> {
+    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
         Ok(())
     }
 
-    async fn install(&self, scene: &Scene, rng: &mut Rng) -> Result<Box<dyn Fault>, Refusal> {
+    async fn install(
+        &self,
+        cx: &FaultContext,
+        rng: &mut Rng,
+    ) -> Result<Box<dyn Fault>, InjectionError> {
         let who = match self.1 {
-            Round::Once | Round::Storm => [Who::One, Who::Leader][rng.index(2)],
-            Round::Rolling => Who::All,
+            Round::Once | Round::Storm => [Targets::One, Targets::Leader][rng.index(2)],
+            Round::Rolling => Targets::All,
         };
-        let (nodes, claim) = choose(scene, who, rng).await?;
-        let (its, scene) = (nodes.clone(), scene.clone());
+        let (nodes, claim) = choose(cx, who, rng).await?;
+        let (its, cx) = (nodes.clone(), cx.clone());
         let (detail, work) = match self.1 {
-            Round::Once => ("SIGTERM and restart", tokio::spawn(restart(its, scene))),
+            Round::Once => ("SIGTERM and restart", tokio::spawn(restart(its, cx))),
             Round::Rolling => (
                 "rolling restart with SIGTERM",
-                tokio::spawn(restart(its, scene)),
+                tokio::spawn(restart(its, cx)),
             ),
             Round::Storm => {
                 let rounds = rng.between(3, 6);
                 (
                     "repeatedly started and killed",
-                    tokio::spawn(storm(its, scene, rounds, Rng::new(rng.next_u64()))),
+                    tokio::spawn(storm(its, cx, rounds, Rng::new(rng.next_u64()))),
                 )
             }
         };
@@ -267,24 +282,29 @@ impl Nemesis for Restart {
 }
 
 /// Restarts one node after the other. Of several, each must be ready before the next one stops.
-async fn restart(nodes: Vec<Arc<Node>>, scene: Scene) -> Result<usize> {
+async fn restart(nodes: Vec<Arc<Node>>, cx: FaultContext) -> Result<usize> {
     for node in &nodes {
-        node.terminate(STOP_WITHIN).await?;
-        node.start(&scene.world)?;
+        node.terminate(STOP_TIMEOUT).await?;
+        node.start(&cx.world)?;
         if nodes.len() > 1 {
-            node.ready(READY_WITHIN).await?;
+            node.ready(READY_TIMEOUT).await?;
         }
     }
     Ok(nodes.len())
 }
 
 /// Kills each node while it starts.
-async fn storm(nodes: Vec<Arc<Node>>, scene: Scene, rounds: u64, mut rng: Rng) -> Result<usize> {
+async fn storm(
+    nodes: Vec<Arc<Node>>,
+    cx: FaultContext,
+    rounds: u64,
+    mut rng: Rng,
+) -> Result<usize> {
     let mut done = 0;
     for _ in 0..rounds {
         for node in &nodes {
             node.kill().await?;
-            node.start(&scene.world)?;
+            node.start(&cx.world)?;
             done += 1;
         }
         tokio::time::sleep(Duration::from_millis(rng.between(20, 800))).await;
@@ -302,19 +322,19 @@ impl Fault for Restarting {
         self.detail.into()
     }
 
-    async fn bite(&mut self, _: &Scene) -> Option<String> {
+    async fn effect(&mut self, _: &FaultContext) -> Option<String> {
         let done = (&mut self.work).await.ok()?.ok()?;
         self.done = Some(done);
         Some(format!("{done} times"))
     }
 
-    async fn heal(&mut self, scene: &Scene) -> Result<String> {
+    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
         if self.done.is_none() && !self.work.is_finished() {
             (&mut self.work).await??;
         }
         for node in &self.nodes {
             if !node.is_running() {
-                node.start(&scene.world)?;
+                node.start(&cx.world)?;
             }
         }
         Ok("all running".into())
@@ -323,13 +343,13 @@ impl Fault for Restarting {
 
 pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
     vec![
-        Arc::new(Kill("kill-one", Who::One)),
-        Arc::new(Kill("kill-leader", Who::Leader)),
-        Arc::new(Kill("kill-majority", Who::Majority)),
-        Arc::new(Kill("kill-all", Who::All)),
-        Arc::new(Pause("pause-one", Who::One)),
-        Arc::new(Pause("pause-leader", Who::Leader)),
-        Arc::new(Pause("pause-majority", Who::Majority)),
+        Arc::new(Kill("kill-one", Targets::One)),
+        Arc::new(Kill("kill-leader", Targets::Leader)),
+        Arc::new(Kill("kill-majority", Targets::Majority)),
+        Arc::new(Kill("kill-all", Targets::All)),
+        Arc::new(Pause("pause-one", Targets::One)),
+        Arc::new(Pause("pause-leader", Targets::Leader)),
+        Arc::new(Pause("pause-majority", Targets::Majority)),
         Arc::new(Restart("restart", Round::Once)),
         Arc::new(Restart("restart-rolling", Round::Rolling)),
         Arc::new(Restart("restart-storm", Round::Storm)),

@@ -6,23 +6,23 @@ use harness::rng::Rng;
 use harness::wait;
 use tokio::sync::watch;
 
-use super::journal::{Journal, Trouble};
-use super::{Class, Fault, Nemesis, Refusal, Scene};
+use super::journal::{HarnessViolation, Journal};
+use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
 use crate::evidence::{FaultEvent, FaultStep};
 use crate::schedule::Planned;
 
 /// A write must succeed within this time once a fault has ended and nothing else is broken.
-pub(crate) const RECOVER_WITHIN: Duration = Duration::from_secs(10);
+pub(crate) const RECOVER_TIMEOUT: Duration = Duration::from_secs(10);
 /// A fault that can't be installed within this time is skipped.
-const INSTALL_WITHIN: Duration = Duration::from_secs(8);
+const INSTALL_TIMEOUT: Duration = Duration::from_secs(8);
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
 /// Longer than any restart or rejoin. If healing takes longer, the harness has failed.
-const HEAL_WITHIN: Duration = Duration::from_secs(180);
+const HEAL_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Runs planned faults.
 #[derive(Clone)]
 pub(crate) struct Runner {
-    pub(crate) scene: Scene,
+    pub(crate) cx: FaultContext,
     /// True once all faults must end.
     pub(crate) is_ending: watch::Receiver<bool>,
 }
@@ -62,7 +62,7 @@ impl Runner {
     /// Installs the fault, waits, checks that it had an effect, and heals it. Then measures how
     /// long the cluster needs until a write succeeds.
     pub(crate) async fn run(mut self, id: usize, nemesis: &dyn Nemesis, planned: &Planned) {
-        let journal = self.scene.journal.clone();
+        let journal = self.cx.journal.clone();
         let mut steps = Steps {
             journal: &journal,
             id,
@@ -71,10 +71,10 @@ impl Runner {
         };
         let mut fault = match self.install(nemesis, planned).await {
             Ok(fault) => fault,
-            Err(Refusal::Skip(why)) => {
-                return steps.note(journal.now_ns(), FaultStep::Skipped, why);
+            Err(InjectionError::Skip(reason)) => {
+                return steps.note(journal.now_ns(), FaultStep::Skipped, reason);
             }
-            Err(Refusal::Failed(error)) => {
+            Err(InjectionError::Failed(error)) => {
                 journal.failure(format!("installing {}: {error:#}", nemesis.name()));
                 return steps.note(journal.now_ns(), FaultStep::Skipped, format!("{error:#}"));
             }
@@ -82,10 +82,10 @@ impl Runner {
         steps.targets = fault.targets();
         steps.note(journal.now_ns(), FaultStep::Installed, fault.detail());
         self.wait(Duration::from_millis(planned.length_ms)).await;
-        if let Some(how) = fault.bite(&self.scene).await {
+        if let Some(how) = fault.effect(&self.cx).await {
             steps.note(journal.now_ns(), FaultStep::Bit, how);
         }
-        let healed = tokio::time::timeout(HEAL_WITHIN, fault.heal(&self.scene)).await;
+        let healed = tokio::time::timeout(HEAL_TIMEOUT, fault.heal(&self.cx)).await;
         let healed_ns = journal.now_ns();
         let detail = match healed {
             Ok(Ok(detail)) => detail,
@@ -109,17 +109,17 @@ impl Runner {
         &mut self,
         nemesis: &dyn Nemesis,
         planned: &Planned,
-    ) -> Result<Box<dyn Fault>, Refusal> {
-        let until = tokio::time::Instant::now() + INSTALL_WITHIN;
+    ) -> Result<Box<dyn Fault>, InjectionError> {
+        let until = tokio::time::Instant::now() + INSTALL_TIMEOUT;
         loop {
             // The same numbers each time, so that the choices follow from the plan alone.
             let mut rng = Rng::new(planned.roll);
-            let refusal = match nemesis.install(&self.scene, &mut rng).await {
-                Err(Refusal::Skip(why)) => Refusal::Skip(why),
+            let rejection = match nemesis.install(&self.cx, &mut rng).await {
+                Err(InjectionError::Skip(reason)) => InjectionError::Skip(reason),
                 installed_or_failed => return installed_or_failed,
             };
             if tokio::time::Instant::now() >= until || *self.is_ending.borrow() {
-                return Err(refusal);
+                return Err(rejection);
             }
             self.wait(TRY_AGAIN_AFTER).await;
         }
@@ -135,10 +135,10 @@ impl Runner {
     /// Returns how long after `healed_ns` a write succeeded. If none did, and nothing else was
     /// broken meanwhile, that is a broken promise.
     async fn recovered(&self, healed_ns: u64) -> Option<Duration> {
-        let load = self.scene.load.as_ref()?;
-        let mut is_quiet = self.scene.atlas.is_quiet();
-        let first = wait::within(RECOVER_WITHIN, || {
-            is_quiet &= self.scene.atlas.is_quiet();
+        let load = self.cx.load.as_ref()?;
+        let mut is_quiet = self.cx.fault_claims.is_quiet();
+        let first = wait::within(RECOVER_TIMEOUT, || {
+            is_quiet &= self.cx.fault_claims.is_quiet();
             let last = load.last_ok_ns(true);
             async move { (last > healed_ns).then_some(last) }
         });
@@ -146,12 +146,14 @@ impl Runner {
             return Some(Duration::from_nanos(first - healed_ns));
         }
         if is_quiet && !*self.is_ending.borrow() {
-            self.scene.journal.trouble(Trouble {
+            self.cx.journal.violation(HarnessViolation {
                 check: "liveness",
                 node: None,
-                why: format!("no fault was active, but no write succeeded for {RECOVER_WITHIN:?}"),
+                reason: format!(
+                    "no fault was active, but no write succeeded for {RECOVER_TIMEOUT:?}"
+                ),
                 from_ns: healed_ns,
-                until_ns: self.scene.journal.now_ns(),
+                until_ns: self.cx.journal.now_ns(),
             });
         }
         None
@@ -162,18 +164,18 @@ impl Runner {
 ///
 /// # Errors
 /// If it does not.
-pub(crate) async fn prove(scene: &Scene, nemesis: &dyn Nemesis, seed: u64) -> Result<Proof> {
+pub(crate) async fn prove(cx: &FaultContext, nemesis: &dyn Nemesis, seed: u64) -> Result<Proof> {
     let mut rng = Rng::named(seed, nemesis.name());
-    let mut fault = match nemesis.install(scene, &mut rng).await {
+    let mut fault = match nemesis.install(cx, &mut rng).await {
         Ok(fault) => fault,
-        Err(Refusal::Skip(why)) => anyhow::bail!("not installed: {why}"),
-        Err(Refusal::Failed(error)) => return Err(error.context("installing")),
+        Err(InjectionError::Skip(reason)) => anyhow::bail!("not installed: {reason}"),
+        Err(InjectionError::Failed(error)) => return Err(error.context("installing")),
     };
     let (shortest, _) = nemesis.length_ms();
     tokio::time::sleep(Duration::from_millis(shortest.max(2_000))).await;
     let (targets, detail) = (fault.targets().join(","), fault.detail());
-    let bit = fault.bite(scene).await;
-    let healed = fault.heal(scene).await?;
+    let bit = fault.effect(cx).await;
+    let healed = fault.heal(cx).await?;
     Ok(Proof {
         done: format!("{targets}: {detail}"),
         bit: bit

@@ -11,10 +11,10 @@ const BEHIND_HEIGHT: u32 = 80;
 /// Points of one curve. Of neighbouring points the greatest is kept.
 const POINTS_MAX: usize = 500;
 
-/// Time and value of each sample; `None` if the node did not answer.
+/// Time and value of each sample; `None` if the node did not respond.
 type Curve = Vec<(u64, Option<u64>)>;
 
-/// Returns both charts, or none if no node ever answered.
+/// Returns both charts, or none if no node ever responded.
 pub(super) fn all(view: &View<'_>) -> Vec<Plot> {
     let (applied, behind) = curves(view);
     if applied.values().flatten().all(|(_, index)| index.is_none()) {
@@ -89,9 +89,9 @@ fn path(curve: &[(u64, Option<u64>)], scale: Linear) -> String {
             is_drawing = false;
             continue;
         };
-        let letter = if is_drawing { 'L' } else { 'M' };
+        let character = if is_drawing { 'L' } else { 'M' };
         path.push_str(&format!(
-            "{letter}{} {:.1}",
+            "{character}{} {:.1}",
             ms(time_ns),
             scale.y(value as f64)
         ));

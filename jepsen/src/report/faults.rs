@@ -125,7 +125,7 @@ pub(super) struct Fault<'a> {
     pub(super) is_installed: bool,
     pub(super) detail: &'a str,
     /// When an effect was seen, and which.
-    pub(super) bites: Vec<(u64, &'a str)>,
+    pub(super) effects: Vec<(u64, &'a str)>,
     /// How it ended.
     pub(super) end_detail: &'a str,
     /// `None`: it did not end.
@@ -136,7 +136,7 @@ pub(super) struct Fault<'a> {
 
 impl Fault<'_> {
     pub(super) fn has_bitten(&self) -> bool {
-        !self.bites.is_empty()
+        !self.effects.is_empty()
     }
 
     /// A fault that was never healed lasts until the end of the run.
@@ -162,7 +162,7 @@ pub(super) fn of<'a>(events: &'a [FaultEvent], writes: &Writes, gaps: &[Gap]) ->
             healed_ns: None,
             is_installed: false,
             detail: "",
-            bites: Vec::new(),
+            effects: Vec::new(),
             end_detail: "",
             recovery: None,
             longest_gap_ns: 0,
@@ -187,7 +187,7 @@ fn note<'a>(fault: &mut Fault<'a>, event: &'a FaultEvent) {
             fault.from_ns = event.time_ns;
             fault.detail = &event.detail;
         }
-        FaultStep::Bit => fault.bites.push((event.time_ns, &event.detail)),
+        FaultStep::Bit => fault.effects.push((event.time_ns, &event.detail)),
         FaultStep::Healed => {
             fault.healed_ns = Some(event.time_ns);
             fault.end_detail = &event.detail;
@@ -218,7 +218,7 @@ pub(super) struct Class<'a> {
     pub(super) name: &'a str,
     pub(super) family: Family,
     pub(super) installed: usize,
-    pub(super) bitten: usize,
+    pub(super) effective: usize,
     pub(super) skipped: usize,
     /// Only if clients tried to write after the end.
     pub(super) median: Option<Recovery>,
@@ -251,7 +251,7 @@ fn class<'a>(family: Family, name: &'a str, faults: &[&Fault<'a>]) -> Class<'a> 
     Class {
         name,
         family,
-        bitten: installed.clone().filter(|fault| fault.has_bitten()).count(),
+        effective: installed.clone().filter(|fault| fault.has_bitten()).count(),
         skipped: faults.iter().filter(|fault| !fault.is_installed).count(),
         installed: installed.count(),
         median: recoveries.get(recoveries.len() / 2).copied(),
@@ -308,11 +308,11 @@ mod tests {
             panic!("{faults:?}");
         };
         assert_eq!((fault.from_ns, fault.healed_ns), (10, Some(30)));
-        assert_eq!(fault.bites, vec![(20, "state T")]);
+        assert_eq!(fault.effects, vec![(20, "state T")]);
         // No client wrote.
         assert_eq!(fault.recovery, Some(Recovery::Untried));
         let classes = classes(&faults);
-        assert_eq!((classes[0].installed, classes[0].bitten), (1, 1));
+        assert_eq!((classes[0].installed, classes[0].effective), (1, 1));
         assert_eq!(classes[0].worst, None);
     }
 }

@@ -12,7 +12,7 @@ const TITLES_MAX: usize = 2_000;
 const SAMPLE_LASTS_NS: u64 = 5_000_000_000;
 
 /// Returns a chart that consists of lanes.
-fn figure(id: &str, title: &str, note: &str, legend: &str, lanes: &str) -> String {
+fn chart(id: &str, title: &str, note: &str, legend: &str, lanes: &str) -> String {
     format!(
         "<figure class=\"chart lanes\" id=\"{id}\"><figcaption><b>{title}</b> <span class=\"note\">{note}</span>{legend}</figcaption>\n\
          {lanes}</figure>\n"
@@ -58,7 +58,7 @@ pub(super) fn faults(view: &View<'_>) -> String {
     if view.faults.iter().any(|fault| !fault.is_installed) {
         keys.push(("skipped".into(), "skipped".into()));
     }
-    figure(
+    chart(
         "faults-lanes",
         "Injected faults",
         "a lane for each kind of fault; the same times are shaded in the charts below",
@@ -70,7 +70,7 @@ pub(super) fn faults(view: &View<'_>) -> String {
 fn fault_bar(fault: &Fault<'_>, end_ns: u64, is_many: bool) -> String {
     let until = fault.until_ns(end_ns);
     let aim = targets(fault.targets);
-    let bite = match fault.bites.first() {
+    let effect = match fault.effects.first() {
         _ if !fault.is_installed => "skipped".to_owned(),
         Some((_, how)) => clip(how, 200),
         None => "no effect observed".into(),
@@ -89,7 +89,7 @@ fn fault_bar(fault: &Fault<'_>, end_ns: u64, is_many: bool) -> String {
         moment(fault.from_ns),
         duration(until - fault.from_ns),
         clip(fault.detail, 200),
-        bite
+        effect
     );
     let style = match (fault.is_installed, fault.has_bitten()) {
         (false, _) => "skipped",
@@ -127,7 +127,7 @@ pub(super) fn nodes(view: &View<'_>) -> String {
         })
         .collect();
     let keys = node_keys(view);
-    figure(
+    chart(
         "nodes-lanes",
         "Reported node roles",
         "role and term; the strip beneath shows faults aimed at that node",
@@ -167,8 +167,8 @@ fn node_keys(view: &View<'_>) -> Vec<(String, String)> {
 /// Returns whether a fault was aimed at this node or at one of its links.
 fn is_hit(fault: &Fault<'_>, node: &str) -> bool {
     let mut ends = fault.targets.iter().flat_map(|target| {
-        target.split(|letter: char| {
-            !letter.is_alphanumeric() && !matches!(letter, '-' | '_' | '.' | ':')
+        target.split(|character: char| {
+            !character.is_alphanumeric() && !matches!(character, '-' | '_' | '.' | ':')
         })
     });
     ends.any(|end| end == node)
@@ -197,7 +197,7 @@ impl State<'_> {
             None => ("silent", String::new()),
             Some(status) => (role(&status.role), format!("t{}", status.term)),
         };
-        let said = self.status.map_or("does not respond".to_owned(), |status| {
+        let output = self.status.map_or("does not respond".to_owned(), |status| {
             format!("{}, term {}", status.role, status.term)
         });
         let length = duration(self.until_ns - self.from_ns);
@@ -205,7 +205,7 @@ impl State<'_> {
         format!(
             "<i class=\"bar {class}\" style=\"{style}\" title=\"{}: {}, {from} for {length}\"><b>{text}</b></i>",
             escape(node),
-            escape(&said),
+            escape(&output),
         )
     }
 }

@@ -6,7 +6,6 @@
 mod curves;
 mod faults;
 mod lanes;
-mod offence;
 mod operations;
 mod outages;
 mod page;
@@ -24,6 +23,7 @@ mod tests;
 mod text;
 mod verdict;
 mod view;
+mod violation;
 
 use std::path::Path;
 

@@ -92,16 +92,16 @@ pub(super) fn name(action: &Action) -> String {
     name.0
 }
 
-/// Accepts the first word and refuses the rest.
+/// Accepts the first word and rejects the rest.
 struct Name(String);
 
 impl Write for Name {
     fn write_str(&mut self, text: &str) -> std::fmt::Result {
-        for letter in text.chars() {
-            if !letter.is_alphanumeric() {
+        for character in text.chars() {
+            if !character.is_alphanumeric() {
                 return Err(std::fmt::Error);
             }
-            self.0.push(letter);
+            self.0.push(character);
         }
         Ok(())
     }
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_action_is_told_by_its_name() {
+    fn an_action_is_reported_by_its_name() {
         let read = Action::ReadSet {
             key: "k".into(),
             elements: Some(vec!["Add".into()]),

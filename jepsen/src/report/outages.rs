@@ -113,7 +113,7 @@ pub(super) enum Recovery {
 
 /// A new leader was seen at this moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Reign {
+pub(super) struct LeaderChange {
     pub(super) time_ns: u64,
     pub(super) node: String,
     pub(super) term: u64,
@@ -121,33 +121,33 @@ pub(super) struct Reign {
 
 /// Which node led from when on, as the nodes reported it. Each entry after the first is a leader
 /// change.
-pub(super) fn reigns(samples: &[Sample]) -> Vec<Reign> {
-    let mut said: Vec<(&Sample, u64)> = samples
+pub(super) fn leader_changes(samples: &[Sample]) -> Vec<LeaderChange> {
+    let mut output: Vec<(&Sample, u64)> = samples
         .iter()
         .filter_map(|sample| {
             let status = sample.status.as_ref()?;
             (status.role == "leader").then_some((sample, status.term))
         })
         .collect();
-    said.sort_by_key(|(sample, _)| sample.time_ns);
-    let mut reigns: Vec<Reign> = Vec::new();
-    for (sample, term) in said {
+    output.sort_by_key(|(sample, _)| sample.time_ns);
+    let mut leader_changes: Vec<LeaderChange> = Vec::new();
+    for (sample, term) in output {
         // A former leader that does not know it yet reports an older term.
-        let is_new = reigns
+        let is_new = leader_changes
             .last()
             .is_none_or(|last| term > last.term || (term == last.term && sample.node != last.node));
-        let is_known = reigns
+        let is_known = leader_changes
             .iter()
-            .any(|reign| reign.term == term && reign.node == sample.node);
+            .any(|leader_change| leader_change.term == term && leader_change.node == sample.node);
         if is_new && !is_known {
-            reigns.push(Reign {
+            leader_changes.push(LeaderChange {
                 time_ns: sample.time_ns,
                 node: sample.node.clone(),
                 term,
             });
         }
     }
-    reigns
+    leader_changes
 }
 
 pub(super) fn phase_at(phases: &[Phase], time_ns: u64) -> Option<&Phase> {
@@ -212,7 +212,7 @@ mod tests {
             sample(3, "n1", 1),
             sample(4, "n2", 2),
         ];
-        let seen = reigns(&samples);
+        let seen = leader_changes(&samples);
         assert_eq!(seen.len(), 2, "{seen:?}");
     }
 }

@@ -60,7 +60,7 @@
   const duration = (us) => us == null ? "–" : us < 1000 ? us + " µs" : us < 1e6
     ? (us / 1000).toPrecision(3) + " ms" : (us / 1e6).toFixed(2) + " s";
 
-  const tell = (t) => {
+  const announce = (t) => {
     const lines = [];
     const phase = run.phases.find(([a, b]) => t >= a && t < b);
     const reign = run.reigns.filter(([at]) => at <= t).pop();
@@ -90,7 +90,7 @@
       const t = timeAt(event, field);
       charts.style.setProperty("--cursor", t);
       readout.hidden = false;
-      readout.textContent = tell(t);
+      readout.textContent = announce(t);
       const right = event.clientX > innerWidth / 2;
       readout.style.left = right ? "" : event.clientX + 16 + "px";
       readout.style.right = right ? innerWidth - event.clientX + 16 + "px" : "";

@@ -5,21 +5,21 @@ use super::operations::Operation;
 use super::scale::ms;
 use super::text::{clip, count, duration, escape, minutes, number, targets};
 use super::view::View;
-use super::{curves, lanes, offence, plot, rates, scatter, tables, verdict};
+use super::{curves, lanes, plot, rates, scatter, tables, verdict, violation};
 
 const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = include_str!("page.js");
 
 pub(super) fn draw(view: &View<'_>) -> String {
-    let judged = verdict::overall(view.evidence);
+    let evaluated = verdict::overall(view.evidence);
     let title = format!(
         "{} · seed {}",
-        verdict::headline(&judged),
+        verdict::headline(&evaluated),
         view.evidence.run.seed
     );
     let body = [
         head(view),
-        judgement(view),
+        evaluation(view),
         offences(view),
         charts(view),
         consequences(view),
@@ -40,8 +40,8 @@ pub(super) fn draw(view: &View<'_>) -> String {
 /// The verdict, its basis, and its reasons.
 fn head(view: &View<'_>) -> String {
     let evidence = view.evidence;
-    let judged = verdict::overall(evidence);
-    let sign = match verdict::word(&judged) {
+    let evaluated = verdict::overall(evidence);
+    let sign = match verdict::word(&evaluated) {
         "valid" => "✓",
         "invalid" => "✗",
         _ => "?",
@@ -72,21 +72,21 @@ fn head(view: &View<'_>) -> String {
     });
     format!(
         "<header class=\"{word}\"><h1><span class=\"sign\">{sign}</span>{headline}</h1>\n\
-         <p class=\"ground\">{ground}</p>\n{mutant}{reasons}{figures}\
+         <p class=\"ground\">{machine}</p>\n{mutant}{reasons}{numbers}\
          <p class=\"repeat\">Reproduce: <code id=\"command\">{command}</code> <button type=\"button\" id=\"copy\" hidden>copy</button></p>\n</header>\n<main>\n",
-        word = verdict::word(&judged),
-        headline = verdict::headline(&judged),
-        ground = escape(&verdict::ground(view)),
-        figures = figures(view),
+        word = verdict::word(&evaluated),
+        headline = verdict::headline(&evaluated),
+        machine = escape(&verdict::environment(view)),
+        numbers = numbers(view),
         command = escape(&run.command),
     )
 }
 
-/// The run in a few figures.
-fn figures(view: &View<'_>) -> String {
+/// The run in a few results.
+fn numbers(view: &View<'_>) -> String {
     let tally = view.tally;
     let share = tally.ok as f64 * 100.0 / tally.all().max(1) as f64;
-    let bitten = view.installed().filter(|fault| fault.has_bitten()).count();
+    let effective = view.installed().filter(|fault| fault.has_bitten()).count();
     let longest = view.gaps.iter().map(|gap| gap.length_ns()).max();
     let worst = view.installed().filter_map(|fault| fault.recovery).max();
     let timed = timed(view);
@@ -94,7 +94,7 @@ fn figures(view: &View<'_>) -> String {
     ok.sort_unstable();
     let quantile = |percent| scatter::quantile(&ok, percent).map_or_else(|| "–".into(), duration);
     let run = &view.evidence.run;
-    let figures = [
+    let numbers = [
         (
             minutes(run.seconds),
             format!(
@@ -113,7 +113,7 @@ fn figures(view: &View<'_>) -> String {
         ),
         (
             view.installed().count().to_string(),
-            format!("faults, {bitten} with an observed effect"),
+            format!("faults, {effective} with an observed effect"),
         ),
         (view.leader_changes().to_string(), "leader changes".into()),
         (
@@ -129,17 +129,17 @@ fn figures(view: &View<'_>) -> String {
             "slowest recovery after a fault".into(),
         ),
     ];
-    let figures: String = figures
+    let numbers: String = numbers
         .iter()
-        .map(|(figure, what)| {
+        .map(|(number, what)| {
             format!(
                 "<div><b>{}</b><span>{}</span></div>",
-                escape(figure),
+                escape(number),
                 escape(what)
             )
         })
         .collect();
-    format!("<div class=\"figures\">{figures}</div>\n")
+    format!("<div class=\"figures\">{numbers}</div>\n")
 }
 
 fn timed<'a>(view: &'a View<'_>) -> Vec<(&'a Operation<'a>, u64)> {
@@ -149,8 +149,8 @@ fn timed<'a>(view: &'a View<'_>) -> Vec<(&'a Operation<'a>, u64)> {
         .collect()
 }
 
-fn judgement(view: &View<'_>) -> String {
-    let coverage = &view.evidence.judgement.coverage;
+fn evaluation(view: &View<'_>) -> String {
+    let coverage = &view.evidence.evaluation.coverage;
     let green = coverage.iter().filter(|gate| gate.is_green()).count();
     format!(
         "<section id=\"judgement\"><h2>Verdicts</h2>\n<div class=\"columns\"><div>{}{}</div>\
@@ -163,7 +163,7 @@ fn judgement(view: &View<'_>) -> String {
 }
 
 fn offences(view: &View<'_>) -> String {
-    let offences = offence::all(view);
+    let offences = violation::all(view);
     if offences.is_empty() {
         return String::new();
     }
@@ -216,7 +216,7 @@ fn rest(view: &View<'_>) -> String {
     let off: String = run
         .off
         .iter()
-        .map(|(fault, why)| format!("<li><b>{}</b>: {}</li>\n", escape(fault), escape(why)))
+        .map(|(fault, reason)| format!("<li><b>{}</b>: {}</li>\n", escape(fault), escape(reason)))
         .collect();
     let off = if off.is_empty() {
         "<p class=\"quiet\">None: this machine supports every fault in the profile.</p>\n".into()
@@ -263,8 +263,14 @@ fn data(view: &View<'_>) -> String {
     });
     let phases = view.evidence.phases.iter();
     let phases = phases.map(|phase| json!([ms(phase.from_ns), ms(phase.until_ns), phase.name]));
-    let reigns = view.reigns.iter();
-    let reigns = reigns.map(|reign| json!([ms(reign.time_ns), reign.node, reign.term]));
+    let leader_changes = view.leader_changes.iter();
+    let leader_changes = leader_changes.map(|leader_change| {
+        json!([
+            ms(leader_change.time_ns),
+            leader_change.node,
+            leader_change.term
+        ])
+    });
     let [ok, failed, unknown] = rates::outcomes(view);
     let timed = timed(view);
     let (piece_ns, pieces) = scatter::pieces(&timed, view.end_ns);
@@ -276,7 +282,7 @@ fn data(view: &View<'_>) -> String {
         "end": ms(view.end_ns),
         "faults": faults.collect::<Vec<Value>>(),
         "phases": phases.collect::<Vec<Value>>(),
-        "reigns": reigns.collect::<Vec<Value>>(),
+        "reigns": leader_changes.collect::<Vec<Value>>(),
         "rate": { "step": ms(ok.length_ns), "ok": ok.counts, "failed": failed.counts, "unknown": unknown.counts },
         "latency_us": { "step": ms(piece_ns), "p50": quantile(50), "p99": quantile(99) },
     });

@@ -98,11 +98,11 @@ pub(super) fn shared(view: &View<'_>) -> String {
             )
         })
         .collect();
-    let reigns: String = view
-        .reigns
+    let leader_changes: String = view
+        .leader_changes
         .iter()
-        .map(|reign| {
-            let (x, node, term) = (ms(reign.time_ns), escape(&reign.node), reign.term);
+        .map(|leader_change| {
+            let (x, node, term) = (ms(leader_change.time_ns), escape(&leader_change.node), leader_change.term);
             format!("<path class=\"reign\" d=\"M{x} 0V999\"><title>{node} leads, term {term}</title></path>")
         })
         .collect();
@@ -117,7 +117,7 @@ pub(super) fn shared(view: &View<'_>) -> String {
     format!(
         "<svg class=\"shared\" width=\"0\" height=\"0\" aria-hidden=\"true\"><defs>\
          <g id=\"bands\">{bands}</g><g id=\"ticks\">{ticks}</g>\
-         <g id=\"events\">{phases}{reigns}{gaps}</g></defs></svg>\n"
+         <g id=\"events\">{phases}{leader_changes}{gaps}</g></defs></svg>\n"
     )
 }
 

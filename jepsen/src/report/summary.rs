@@ -11,11 +11,11 @@ const WIDTH: usize = 150;
 
 pub(super) fn draw(view: &View<'_>) -> String {
     let evidence = view.evidence;
-    let judged = verdict::overall(evidence);
+    let evaluated = verdict::overall(evidence);
     let mut text = format!(
         "{} {}\n",
-        verdict::headline(&judged).to_uppercase(),
-        line(&verdict::ground(view))
+        verdict::headline(&evaluated).to_uppercase(),
+        line(&verdict::environment(view))
     );
     let reasons = verdict::reasons(evidence);
     for (is_violation, reason) in reasons.iter().take(REASONS_MAX) {
@@ -35,11 +35,11 @@ pub(super) fn draw(view: &View<'_>) -> String {
     if let Some(mutant) = &evidence.run.mutant {
         text.push_str(&format!("mutant: {}\n", line(mutant)));
     }
-    for (fault, why) in &evidence.run.off {
+    for (fault, cause) in &evidence.run.off {
         text.push_str(&format!(
             "off: {}: {}\n",
             line(fault),
-            clip(&line(why), WIDTH)
+            clip(&line(cause), WIDTH)
         ));
     }
     text.push_str(&format!("repeat with: {}\n", line(&evidence.run.command)));
@@ -48,7 +48,13 @@ pub(super) fn draw(view: &View<'_>) -> String {
 
 /// Replaces control characters by spaces, so that a server's message can't control the terminal.
 fn line(text: &str) -> String {
-    let printable = |letter: char| if letter.is_control() { ' ' } else { letter };
+    let printable = |character: char| {
+        if character.is_control() {
+            ' '
+        } else {
+            character
+        }
+    };
     text.chars().map(printable).collect()
 }
 
@@ -57,14 +63,14 @@ fn workloads(view: &View<'_>) -> String {
         "\n{:14} {:>9} {:>9} {:>9}  verdict\n",
         "workload", "ok", "failed", "unknown"
     );
-    for judged in &view.evidence.judgement.workloads {
+    for evaluated in &view.evidence.evaluation.workloads {
         text.push_str(&format!(
             "{:14} {:>9} {:>9} {:>9}  {}\n",
-            line(&judged.workload),
-            number(judged.ok as u64),
-            number(judged.failed as u64),
-            number(judged.unknown as u64),
-            verdict::word(&judged.verdict),
+            line(&evaluated.workload),
+            number(evaluated.ok as u64),
+            number(evaluated.failed as u64),
+            number(evaluated.unknown as u64),
+            verdict::word(&evaluated.verdict),
         ));
     }
     text
@@ -83,7 +89,7 @@ fn faults(view: &View<'_>) -> String {
             "{:26} {:>5} {:>5} {:>7}  {:>9} {:>9}  {:>11}\n",
             line(class.name),
             class.installed,
-            class.bitten,
+            class.effective,
             class.skipped,
             verdict::recovery(class.median),
             verdict::recovery(class.worst),
@@ -94,18 +100,18 @@ fn faults(view: &View<'_>) -> String {
 }
 
 fn cluster(view: &View<'_>) -> String {
-    let judgement = &view.evidence.judgement;
+    let evaluation = &view.evidence.evaluation;
     let mut text = String::from("\n");
-    for found in &judgement.cluster {
+    for found in &evaluation.cluster {
         let (check, word) = (line(&found.check), verdict::word(&found.verdict));
         text.push_str(&format!("{check:26} {word}\n"));
     }
-    let green = judgement.coverage.iter().filter(|gate| gate.is_green());
+    let green = evaluation.coverage.iter().filter(|gate| gate.is_green());
     let longest = view.gaps.iter().map(|gap| gap.length_ns()).max();
     text.push_str(&format!(
         "coverage gates {} of {} green · {} · {} without a write for more than 1 s{}\n",
         green.count(),
-        judgement.coverage.len(),
+        evaluation.coverage.len(),
         count(view.leader_changes() as u64, "leader change"),
         count(view.gaps.len() as u64, "time"),
         longest.map_or_else(String::new, |ns| format!(", the longest {}", duration(ns))),

@@ -6,8 +6,8 @@ use checkers::verdict::Verdict;
 use harness::rng::Rng;
 
 use crate::evidence::{
-    Evidence, FaultEvent, FaultStep, Found, Gate, Judged, Judgement, LinkCount, NodeStatus, Phase,
-    Run, Sample,
+    CheckResult, Evaluation, Evidence, FaultEvent, FaultStep, Gate, LinkCount, NodeStatus, Phase,
+    Run, Sample, WorkloadResult,
 };
 
 pub(super) const SECOND: u64 = 1_000_000_000;
@@ -69,7 +69,7 @@ impl Plan {
                 )
             })
             .collect();
-        let judgement = judgement(&histories);
+        let evaluation = evaluation(&histories);
         Evidence {
             run: self.run(&nodes),
             phases: self.phases(),
@@ -78,7 +78,7 @@ impl Plan {
             logs: logs(&nodes),
             faults,
             histories,
-            judgement,
+            evaluation,
         }
     }
 
@@ -121,7 +121,7 @@ impl Plan {
         let mut at = 10 * SECOND;
         let mut id = 0;
         while at + 10 * SECOND < (self.seconds - 12) * SECOND {
-            let (fault, _, bite) = FAULTS[usize::try_from(rng.below(10)).unwrap()];
+            let (fault, _, effect) = FAULTS[usize::try_from(rng.below(10)).unwrap()];
             let node = nodes[usize::try_from(rng.below(nodes.len() as u64)).unwrap()].clone();
             let until = at + (2_000 + rng.below(6_000)) * MS;
             let mut note = |time_ns, step, detail: &str| {
@@ -142,8 +142,8 @@ impl Plan {
                     FaultStep::Installed,
                     &format!("{fault} aimed at {node}"),
                 );
-                if !bite.is_empty() {
-                    note(at + 300 * MS, FaultStep::Bit, bite);
+                if !effect.is_empty() {
+                    note(at + 300 * MS, FaultStep::Bit, effect);
                 }
                 note(until, FaultStep::Healed, "");
             }
@@ -202,11 +202,15 @@ impl Plan {
             let mut number = 0;
             while now < (self.seconds - 9) * SECOND {
                 let node = nodes[usize::try_from(rng.below(nodes.len() as u64)).unwrap()].clone();
-                let (asked, answered) = action(workload, client, number, rng);
+                let (requested, responded) = action(workload, client, number, rng);
                 number += 1;
                 let (kind, took) = outcome(now, rng, outages);
-                events.push((now, process, Kind::Invoke, asked.clone(), node.clone()));
-                let end = if kind == Kind::Ok { answered } else { asked };
+                events.push((now, process, Kind::Invoke, requested.clone(), node.clone()));
+                let end = if kind == Kind::Ok {
+                    responded
+                } else {
+                    requested
+                };
                 events.push((now + took, process, kind, end, node));
                 if kind == Kind::Info {
                     process += self.clients;
@@ -350,10 +354,10 @@ fn logs(nodes: &[String]) -> BTreeMap<String, Vec<String>> {
     nodes.iter().map(log).collect()
 }
 
-fn judgement(histories: &BTreeMap<String, Vec<Event>>) -> Judgement {
-    let judged = |(name, events): (&String, &Vec<Event>)| {
+fn evaluation(histories: &BTreeMap<String, Vec<Event>>) -> Evaluation {
+    let evaluated = |(name, events): (&String, &Vec<Event>)| {
         let count = |kind| events.iter().filter(|event| event.kind == kind).count();
-        Judged {
+        WorkloadResult {
             workload: name.clone(),
             ok: count(Kind::Ok),
             failed: count(Kind::Fail),
@@ -361,7 +365,7 @@ fn judgement(histories: &BTreeMap<String, Vec<Event>>) -> Judgement {
             verdict: Verdict::Valid,
         }
     };
-    let found = |check: &str| Found {
+    let found = |check: &str| CheckResult {
         check: check.into(),
         verdict: Verdict::Valid,
     };
@@ -370,8 +374,8 @@ fn judgement(histories: &BTreeMap<String, Vec<Event>>) -> Judgement {
         wanted,
         seen,
     };
-    Judgement {
-        workloads: histories.iter().map(judged).collect(),
+    Evaluation {
+        workloads: histories.iter().map(evaluated).collect(),
         cluster: ["convergence", "recount", "panics", "liveness"]
             .map(found)
             .to_vec(),
@@ -389,7 +393,7 @@ fn judgement(histories: &BTreeMap<String, Vec<Event>>) -> Judgement {
 }
 
 /// Adds a lost comment and a stale register.
-pub(super) fn spoil(evidence: &mut Evidence) {
+pub(super) fn corrupt(evidence: &mut Evidence) {
     let lost = lose_comment(&evidence.histories["comments"]);
     blame(
         evidence,
@@ -406,16 +410,16 @@ pub(super) fn spoil(evidence: &mut Evidence) {
     );
 }
 
-fn blame(evidence: &mut Evidence, workload: &str, why: &str, operations: Vec<usize>) {
-    let judged = evidence.judgement.workloads.iter_mut();
+fn blame(evidence: &mut Evidence, workload: &str, reason: &str, operations: Vec<usize>) {
+    let evaluated = evidence.evaluation.workloads.iter_mut();
     let verdict = Verdict::Invalid {
-        why: why.into(),
+        reason: reason.into(),
         operations,
     };
-    for judged in judged.filter(|judged| judged.workload == workload) {
-        judged.verdict = verdict.clone();
+    for evaluated in evaluated.filter(|evaluated| evaluated.workload == workload) {
+        evaluated.verdict = verdict.clone();
     }
-    evidence.judgement.overall = verdict;
+    evidence.evaluation.overall = verdict;
 }
 
 /// An addition, and a read of the same set much later.

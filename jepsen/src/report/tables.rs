@@ -42,53 +42,53 @@ pub(super) fn badge(verdict: &Verdict) -> String {
 pub(super) fn workloads(view: &View<'_>) -> String {
     let rows: String = view
         .evidence
-        .judgement
+        .evaluation
         .workloads
         .iter()
-        .map(|judged| {
-            let why = verdict::why(&judged.verdict).unwrap_or_default();
+        .map(|evaluated| {
+            let reason = verdict::reason(&evaluated.verdict).unwrap_or_default();
             format!(
                 "<tr><th scope=\"row\">{}</th><td>{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td><td class=\"why\">{}</td></tr>\n",
-                escape(&judged.workload),
-                badge(&judged.verdict),
-                number(judged.ok as u64),
-                number(judged.failed as u64),
-                number(judged.unknown as u64),
-                escape(&clip(why, WORDS_MAX)),
+                escape(&evaluated.workload),
+                badge(&evaluated.verdict),
+                number(evaluated.ok as u64),
+                number(evaluated.failed as u64),
+                number(evaluated.unknown as u64),
+                escape(&clip(reason, WORDS_MAX)),
             )
         })
         .collect();
     table(
         "judged workloads",
-        &["workload", "", "ok", "failed", "unknown", "why"],
+        &["workload", "", "ok", "failed", "unknown", "reason"],
         &rows,
     )
 }
 
 /// The harness's own checks.
 pub(super) fn cluster(view: &View<'_>) -> String {
-    let found = &view.evidence.judgement.cluster;
+    let found = &view.evidence.evaluation.cluster;
     if found.is_empty() {
         return String::new();
     }
     let rows: String = found
         .iter()
         .map(|found| {
-            let why = verdict::why(&found.verdict).unwrap_or_default();
+            let reason = verdict::reason(&found.verdict).unwrap_or_default();
             format!(
                 "<tr><th scope=\"row\">{}</th><td>{}</td><td class=\"why\">{}</td></tr>\n",
                 escape(&found.check),
                 badge(&found.verdict),
-                escape(&clip(why, WORDS_MAX)),
+                escape(&clip(reason, WORDS_MAX)),
             )
         })
         .collect();
-    table("judged", &["cluster check", "", "why"], &rows)
+    table("judged", &["cluster check", "", "reason"], &rows)
 }
 
 /// What had to happen for the run to prove anything, red gates first.
 pub(super) fn gates(view: &View<'_>) -> String {
-    let mut gates: Vec<&Gate> = view.evidence.judgement.coverage.iter().collect();
+    let mut gates: Vec<&Gate> = view.evidence.evaluation.coverage.iter().collect();
     if gates.is_empty() {
         return "<p class=\"quiet\">This run had no coverage gates.</p>\n".into();
     }
@@ -109,13 +109,13 @@ pub(super) fn classes_table(view: &View<'_>) -> String {
     let rows: String = classes(&view.faults)
         .iter()
         .map(|class| {
-            let toothless = if class.bitten < class.installed { " class=\"n warn\"" } else { " class=\"n\"" };
+            let toothless = if class.effective < class.installed { " class=\"n warn\"" } else { " class=\"n\"" };
             format!(
                 "<tr><th scope=\"row\"><i class=\"key {}\"></i>{}</th><td class=\"n\">{}</td><td{toothless}>{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td><td class=\"n{}\">{}</td><td class=\"n\">{}</td></tr>\n",
                 class.family.class(),
                 escape(class.name),
                 class.installed,
-                class.bitten,
+                class.effective,
                 class.skipped,
                 verdict::recovery(class.median),
                 if class.worst == Some(Recovery::Never) { " warn" } else { "" },
@@ -171,11 +171,11 @@ pub(super) fn faults(view: &View<'_>) -> String {
 }
 
 fn fault_row(fault: &Fault<'_>, view: &View<'_>) -> String {
-    let bites: Vec<&str> = fault.bites.iter().map(|(_, how)| *how).collect();
-    let bite = match (fault.is_installed, bites.is_empty()) {
+    let effects: Vec<&str> = fault.effects.iter().map(|(_, how)| *how).collect();
+    let effect = match (fault.is_installed, effects.is_empty()) {
         (false, _) => "<span class=\"quiet\">skipped</span>".to_owned(),
         (true, true) => "<span class=\"warn\">no effect observed</span>".to_owned(),
-        (true, false) => escape(&clip(&bites.join("; "), WORDS_MAX)),
+        (true, false) => escape(&clip(&effects.join("; "), WORDS_MAX)),
     };
     let (length, recovery) = if !fault.is_installed {
         ("–".to_owned(), "–".to_owned())
@@ -194,7 +194,7 @@ fn fault_row(fault: &Fault<'_>, view: &View<'_>) -> String {
     format!(
         "<tr id=\"fault-{id}\" data-from=\"{from}\" data-until=\"{until}\"><td class=\"n\"><a href=\"#charts\" class=\"go\">{at}</a></td>\
          <td class=\"n\">{length}</td><th scope=\"row\"><i class=\"key {family}\"></i>{name}</th><td>{targets}</td>\
-         <td>{done}</td><td>{bite}</td><td class=\"n\">{recovery}</td><td class=\"n\">{gap}</td></tr>\n",
+         <td>{done}</td><td>{effect}</td><td class=\"n\">{recovery}</td><td class=\"n\">{gap}</td></tr>\n",
         id = fault.id,
         from = super::scale::ms(fault.from_ns),
         until = super::scale::ms(fault.until_ns(view.end_ns)),
@@ -365,8 +365,8 @@ pub(super) fn logs(view: &View<'_>) -> String {
 
 fn log(node: &str, lines: &[String]) -> String {
     let shown = |line: &String| escape(&clip(line, LOG_LINE_MAX)) + "\n";
-    let trouble: Vec<&String> = lines.iter().filter(|line| is_trouble(line)).collect();
-    let first: String = trouble
+    let violation: Vec<&String> = lines.iter().filter(|line| is_error(line)).collect();
+    let first: String = violation
         .iter()
         .take(LOG_LINES_MAX)
         .map(|line| shown(line))
@@ -378,16 +378,16 @@ fn log(node: &str, lines: &[String]) -> String {
     };
     let begin = lines.len().saturating_sub(LOG_LINES_MAX);
     let rest: String = lines[begin..].iter().map(shown).collect();
-    let open = if trouble.is_empty() { "" } else { " open" };
+    let open = if violation.is_empty() { "" } else { " open" };
     format!(
         "<details class=\"log\"{open}><summary><b>{}</b> <span class=\"quiet\">{} with problems, last {} shown</span></summary>{first}<details><summary>last lines</summary><pre>{rest}</pre></details></details>\n",
         escape(node),
-        super::text::count(trouble.len() as u64, "line"),
+        super::text::count(violation.len() as u64, "line"),
         super::text::count((lines.len() - begin) as u64, "line"),
     )
 }
 
-fn is_trouble(line: &str) -> bool {
+fn is_error(line: &str) -> bool {
     let line = line.to_lowercase();
     ["panic", "error", "invariant", "corrupt"]
         .iter()

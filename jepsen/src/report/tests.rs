@@ -2,7 +2,7 @@
 use checkers::history::Kind;
 use checkers::verdict::Verdict;
 
-use super::synthetic::{Plan, spoil};
+use super::synthetic::{Plan, corrupt};
 use super::{load, overall, save, summary, write};
 use crate::evidence::{Evidence, FaultStep, Gate};
 
@@ -129,19 +129,19 @@ fn a_clean_run_claims_no_more_than_it_may() {
 #[test]
 fn a_violation_is_shown_with_its_operations() {
     let mut evidence = Plan::default().clean();
-    spoil(&mut evidence);
+    corrupt(&mut evidence);
     let (page, verdict) = draw("violation", &evidence);
     assert_eq!(verdict["exit_code"], 1);
     assert!(page.contains("<header class=\"invalid\">"));
     assert!(page.contains("Violation found"));
     assert!(page.contains("2-40 was acknowledged and is missing"));
     assert_eq!(page.matches("<article class=\"offence\">").count(), 2);
-    for judged in &evidence.judgement.workloads {
-        let Verdict::Invalid { operations, .. } = &judged.verdict else {
+    for evaluated in &evidence.evaluation.workloads {
+        let Verdict::Invalid { operations, .. } = &evaluated.verdict else {
             continue;
         };
         for operation in operations {
-            let process = evidence.histories[&judged.workload][*operation].process;
+            let process = evidence.histories[&evaluated.workload][*operation].process;
             assert!(page.contains(&format!("#{operation} process {process} ")));
         }
     }
@@ -151,8 +151,8 @@ fn a_violation_is_shown_with_its_operations() {
 #[test]
 fn operations_that_the_history_does_not_have_are_no_harm() {
     let mut evidence = Plan::default().clean();
-    evidence.judgement.workloads[0].verdict = Verdict::Invalid {
-        why: "elsewhere".into(),
+    evidence.evaluation.workloads[0].verdict = Verdict::Invalid {
+        reason: "elsewhere".into(),
         operations: vec![usize::MAX],
     };
     let (page, _) = draw("elsewhere", &evidence);
@@ -162,7 +162,7 @@ fn operations_that_the_history_does_not_have_are_no_harm() {
 #[test]
 fn a_red_gate_is_no_pass() {
     let mut evidence = Plan::default().clean();
-    evidence.judgement.coverage.push(Gate {
+    evidence.evaluation.coverage.push(Gate {
         name: "membership changes".into(),
         wanted: 2,
         seen: 0,
@@ -204,7 +204,7 @@ fn one_node_is_enough() {
 fn nobody_writes_into_the_page() {
     const HOSTILE: &str = "\"'><script>alert(1)</script>&\u{0}\u{1b}[31m</script>";
     let mut evidence = Plan::default().clean();
-    spoil(&mut evidence);
+    corrupt(&mut evidence);
     let text = || HOSTILE.to_owned();
     evidence.run.command = text();
     evidence.run.version = text();
@@ -223,15 +223,15 @@ fn nobody_writes_into_the_page() {
     evidence
         .logs
         .insert(text(), vec![text(), "panicked ".to_owned() + HOSTILE]);
-    let mut judgement = evidence.judgement.clone();
-    for judged in &mut judgement.workloads {
-        if let Verdict::Invalid { why, .. } = &mut judged.verdict {
-            *why = text();
+    let mut evaluation = evidence.evaluation.clone();
+    for evaluated in &mut evaluation.workloads {
+        if let Verdict::Invalid { reason, .. } = &mut evaluated.verdict {
+            *reason = text();
         }
     }
-    judgement.cluster[0].check = text();
-    judgement.coverage[0].name = text();
-    evidence.judgement = judgement;
+    evaluation.cluster[0].check = text();
+    evaluation.coverage[0].name = text();
+    evidence.evaluation = evaluation;
     for event in evidence.histories.values_mut().flatten() {
         event.node = text();
         if let checkers::history::Action::Add { key, element } = &mut event.action {
@@ -292,7 +292,7 @@ fn evidence_is_read_back_as_it_was() {
 }
 
 #[test]
-fn the_summary_says_what_matters() {
+fn the_summary_reports_what_matters() {
     let text = summary(&Plan::default().clean());
     for wanted in [
         "NO VIOLATION FOUND",

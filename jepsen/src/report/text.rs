@@ -4,17 +4,17 @@
 /// replaced.
 pub(super) fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
-    for letter in text.chars() {
-        match letter {
+    for character in text.chars() {
+        match character {
             '&' => escaped.push_str("&amp;"),
             '<' => escaped.push_str("&lt;"),
             '>' => escaped.push_str("&gt;"),
             '"' => escaped.push_str("&quot;"),
             '\'' => escaped.push_str("&#39;"),
-            '\n' | '\t' => escaped.push(letter),
+            '\n' | '\t' => escaped.push(character),
             '\u{fffe}' | '\u{ffff}' => escaped.push('\u{fffd}'),
-            _ if letter.is_control() => escaped.push('\u{fffd}'),
-            _ => escaped.push(letter),
+            _ if character.is_control() => escaped.push('\u{fffd}'),
+            _ => escaped.push(character),
         }
     }
     escaped
@@ -112,11 +112,13 @@ pub(super) fn message(text: &str) -> String {
     let mut message = String::new();
     let mut rest = text;
     while let Some(at) = rest.find("://") {
-        let scheme = rest[..at].trim_end_matches(|letter: char| letter.is_ascii_alphanumeric());
+        let scheme =
+            rest[..at].trim_end_matches(|character: char| character.is_ascii_alphanumeric());
         message.push_str(scheme);
         let url = &rest[at + 3..];
-        let ends =
-            |letter: char| letter.is_whitespace() || matches!(letter, '"' | '\'' | ')' | ',' | '>');
+        let ends = |character: char| {
+            character.is_whitespace() || matches!(character, '"' | '\'' | ')' | ',' | '>')
+        };
         let end = url.find(ends).unwrap_or(url.len());
         let path = url[..end].find('/').map_or("", |slash| &url[slash..end]);
         message.push_str(path.split('?').next().unwrap_or_default());
@@ -136,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_of_one_kind_are_alike() {
+    fn messages_of_one_kind_are_equal() {
         let one = "Error { url: \"http://10.77.0.1:80/a/b/?token=x&y=1\", source: TimedOut }";
         assert_eq!(message(one), "Error { url: \"/a/b/\", source: TimedOut }");
         assert_eq!(message("https://host"), "");

@@ -12,21 +12,24 @@ use crate::evidence::Evidence;
 
 /// The worst of all verdicts. A red gate, or a run without any success, is at best unknown.
 pub(crate) fn overall(evidence: &Evidence) -> Verdict {
-    let judgement = &evidence.judgement;
-    let workloads = judgement.workloads.iter().map(|judged| &judged.verdict);
-    let cluster = judgement.cluster.iter().map(|found| &found.verdict);
-    let judged = workloads
+    let evaluation = &evidence.evaluation;
+    let workloads = evaluation
+        .workloads
+        .iter()
+        .map(|evaluated| &evaluated.verdict);
+    let cluster = evaluation.cluster.iter().map(|found| &found.verdict);
+    let evaluated = workloads
         .chain(cluster)
         .cloned()
-        .fold(judgement.overall.clone(), Verdict::and);
+        .fold(evaluation.overall.clone(), Verdict::and);
     red_gates(evidence)
         .chain(silence(evidence))
-        .map(|why| Verdict::Unknown { why })
-        .fold(judged, Verdict::and)
+        .map(|reason| Verdict::Unknown { reason })
+        .fold(evaluated, Verdict::and)
 }
 
 fn red_gates(evidence: &Evidence) -> impl Iterator<Item = String> {
-    let red = evidence.judgement.coverage.iter();
+    let red = evidence.evaluation.coverage.iter();
     red.filter(|gate| !gate.is_green()).map(|gate| {
         format!(
             "coverage: {} was seen {}, expected at least {}",
@@ -44,35 +47,35 @@ fn silence(evidence: &Evidence) -> Option<String> {
 
 /// What speaks against a pass, violations first: the place and the reason.
 pub(super) fn reasons(evidence: &Evidence) -> Vec<(bool, String)> {
-    let judgement = &evidence.judgement;
-    let workloads = judgement.workloads.iter();
-    let workloads = workloads.map(|judged| (judged.workload.as_str(), &judged.verdict));
-    let cluster = judgement.cluster.iter();
+    let evaluation = &evidence.evaluation;
+    let workloads = evaluation.workloads.iter();
+    let workloads = workloads.map(|evaluated| (evaluated.workload.as_str(), &evaluated.verdict));
+    let cluster = evaluation.cluster.iter();
     let cluster = cluster.map(|found| (found.check.as_str(), &found.verdict));
     let mut reasons: Vec<(bool, String)> = workloads
         .chain(cluster)
         .filter_map(|(place, verdict)| {
-            let why = why(verdict)?;
-            Some((verdict.is_invalid(), format!("{place}: {why}")))
+            let cause = reason(verdict)?;
+            Some((verdict.is_invalid(), format!("{place}: {cause}")))
         })
         .collect();
     let red = red_gates(evidence).chain(silence(evidence));
-    reasons.extend(red.map(|why| (false, why)));
+    reasons.extend(red.map(|cause| (false, cause)));
     // The overall verdict may repeat one of its parts.
-    if let Some(why) = why(&judgement.overall)
-        && !reasons.iter().any(|(_, reason)| reason.contains(why))
+    if let Some(cause) = reason(&evaluation.overall)
+        && !reasons.iter().any(|(_, reason)| reason.contains(cause))
     {
-        reasons.push((judgement.overall.is_invalid(), why.to_owned()));
+        reasons.push((evaluation.overall.is_invalid(), cause.to_owned()));
     }
     reasons.sort_by_key(|(is_violation, _)| !is_violation);
     reasons
 }
 
 /// Why it is not a pass.
-pub(super) fn why(verdict: &Verdict) -> Option<&str> {
+pub(super) fn reason(verdict: &Verdict) -> Option<&str> {
     match verdict {
         Verdict::Valid => None,
-        Verdict::Invalid { why, .. } | Verdict::Unknown { why } => Some(why),
+        Verdict::Invalid { reason, .. } | Verdict::Unknown { reason } => Some(reason),
     }
 }
 
@@ -94,7 +97,7 @@ pub(super) fn headline(verdict: &Verdict) -> &'static str {
 }
 
 /// What the claim is based on.
-pub(super) fn ground(view: &View<'_>) -> String {
+pub(super) fn environment(view: &View<'_>) -> String {
     let run = &view.evidence.run;
     format!(
         "in {} under {}, with {}, seed {}",
@@ -108,10 +111,10 @@ pub(super) fn ground(view: &View<'_>) -> String {
 /// The content of `verdict.json`.
 pub(super) fn machine(view: &View<'_>) -> Value {
     let evidence = view.evidence;
-    let (run, judgement) = (&evidence.run, &evidence.judgement);
+    let (run, evaluation) = (&evidence.run, &evidence.evaluation);
     let verdict = overall(evidence);
     let reasons = reasons(evidence);
-    let gates = judgement.coverage.iter().map(|gate| {
+    let gates = evaluation.coverage.iter().map(|gate| {
         json!({ "name": gate.name, "wanted": gate.wanted, "seen": gate.seen, "is_green": gate.is_green() })
     });
     let gaps = view
@@ -126,7 +129,7 @@ pub(super) fn machine(view: &View<'_>) -> Value {
     json!({
         "verdict": word(&verdict),
         "exit_code": exit_code(&verdict),
-        "claim": format!("{} {}", headline(&verdict), ground(view)),
+        "claim": format!("{} {}", headline(&verdict), environment(view)),
         "reasons": reasons.iter().map(|(_, reason)| reason).collect::<Vec<_>>(),
         "seed": run.seed,
         "profile": run.profile,
@@ -137,8 +140,8 @@ pub(super) fn machine(view: &View<'_>) -> Value {
         "seconds": run.seconds,
         "off": run.off,
         "operations": { "ok": ok, "failed": failed, "unknown": unknown },
-        "workloads": judgement.workloads,
-        "cluster": judgement.cluster,
+        "workloads": evaluation.workloads,
+        "cluster": evaluation.cluster,
         "coverage": gates.collect::<Vec<_>>(),
         "leader_changes": view.leader_changes(),
         "gaps": gaps.collect::<Vec<_>>(),
@@ -158,7 +161,7 @@ fn class(class: &Class<'_>) -> Value {
     json!({
         "fault": class.name,
         "installed": class.installed,
-        "bitten": class.bitten,
+        "bitten": class.effective,
         "skipped": class.skipped,
         "recovery_median_ns": recovery_ns(class.median),
         "recovery_worst_ns": recovery_ns(class.worst),

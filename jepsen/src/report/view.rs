@@ -1,7 +1,7 @@
 //! The derived data that the HTML report and the summary display, computed once.
 use super::faults::{self, Fault};
 use super::operations::{self, Operation, Tally};
-use super::outages::{self, Gap, Reign, Writes};
+use super::outages::{self, Gap, LeaderChange, Writes};
 use crate::evidence::Evidence;
 
 pub(super) struct View<'a> {
@@ -10,7 +10,7 @@ pub(super) struct View<'a> {
     pub(super) tally: Tally,
     pub(super) gaps: Vec<Gap>,
     pub(super) faults: Vec<Fault<'a>>,
-    pub(super) reigns: Vec<Reign>,
+    pub(super) leader_changes: Vec<LeaderChange>,
     /// The last known moment; never zero.
     pub(super) end_ns: u64,
 }
@@ -25,7 +25,7 @@ impl<'a> View<'a> {
             evidence,
             tally: Tally::of(&operations),
             faults: faults::of(&evidence.faults, &writes, &gaps),
-            reigns: outages::reigns(&evidence.samples),
+            leader_changes: outages::leader_changes(&evidence.samples),
             gaps,
             operations,
             end_ns,
@@ -37,7 +37,7 @@ impl<'a> View<'a> {
     }
 
     pub(super) fn leader_changes(&self) -> usize {
-        self.reigns.len().saturating_sub(1)
+        self.leader_changes.len().saturating_sub(1)
     }
 
     /// Includes nodes that joined later.

@@ -10,10 +10,10 @@ use checkers::verdict::Verdict;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::target::{Answer, Response};
+use crate::target::{ApiResponse, Response};
 use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client, items, text};
-use crate::workload::stage::{Rotation, Stage, User};
+use crate::workload::stage::{Rotation, User, WorkloadContext};
 
 /// After so many uploads comes the next author. Every read lists them all.
 const UPLOADS_MAX: u64 = 60;
@@ -27,11 +27,11 @@ const CHUNK_ATTEMPTS_MAX: usize = 6;
 const COVER: &str = "cover";
 
 struct Blob {
-    stage: Stage,
+    stage: WorkloadContext,
     authors: Rotation<User>,
 }
 
-pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
         let first = stage.user("blob-0").await?;
         let made: Arc<dyn Workload> = Arc::new(Blob {
@@ -103,31 +103,31 @@ impl Blob {
         };
         client.invoke(action.clone());
         if torn_at.is_none() && client.rng.below(2) == 0 {
-            let answer = match send_chunks(client, &author, &clip).await {
+            let response = match send_chunks(client, &author, &clip).await {
                 Ok(id) => {
                     let request = client.target.request(client.node, "POST", "/v1/videos");
                     let request = request.json(&json!({"upload_id": id, "title": title}));
                     let sent = client
                         .target
                         .v1(client.node, request.bearer_auth(&author.token));
-                    sent.await.map_or_else(|it| it, Answer::from)
+                    sent.await.map_or_else(|it| it, ApiResponse::from)
                 }
                 // Nothing was published.
-                Err(Answer::Unknown(why)) => Answer::NotDone(why),
-                Err(answer) => answer,
+                Err(ApiResponse::Unknown(reason)) => ApiResponse::NotDone(reason),
+                Err(response) => response,
             };
-            client.wrote(answer, action);
+            client.wrote(response, action);
             return;
         }
         let sent = client
             .target
             .publish(client.node, &author.token, &title, clip, torn_at);
-        let answer = sent.await;
+        let response = sent.await;
         if torn_at.is_some() {
-            // Whatever the answer was, no node received all bytes.
+            // Whatever the response was, no node received all bytes.
             client.end(Kind::Fail, action, Some("aborted deliberately".into()));
         } else {
-            client.wrote(answer, action);
+            client.wrote(response, action);
         }
     }
 
@@ -172,7 +172,11 @@ impl Blob {
 }
 
 /// Sends `clip` with tus, each request to a random node. Returns the id of the complete upload.
-async fn send_chunks(client: &mut Client, author: &User, clip: &[u8]) -> Result<String, Answer> {
+async fn send_chunks(
+    client: &mut Client,
+    author: &User,
+    clip: &[u8],
+) -> Result<String, ApiResponse> {
     let created = tus(
         client,
         author,
@@ -185,14 +189,14 @@ async fn send_chunks(client: &mut Client, author: &User, clip: &[u8]) -> Result<
     let mut acknowledged = 0;
     for _ in 0..CHUNK_ATTEMPTS_MAX {
         let head = match tus(client, author, ("HEAD", &path), ("content-length", 0), &[]).await {
-            Err(Answer::NotDone(_) | Answer::Unknown(_)) => continue,
+            Err(ApiResponse::NotDone(_) | ApiResponse::Unknown(_)) => continue,
             head => head?,
         };
         let offset = head.header("upload-offset").parse().unwrap_or(usize::MAX);
         if !(acknowledged..=clip.len()).contains(&offset) {
-            let why =
+            let reason =
                 format!("{path} is at offset {offset}, but {acknowledged} bytes were acknowledged");
-            return Err(Answer::Refused(head.status.into(), why));
+            return Err(ApiResponse::Rejected(head.status.into(), reason));
         }
         let end = clip.len().min(offset + clip.len().div_ceil(3));
         match tus(
@@ -207,11 +211,13 @@ async fn send_chunks(client: &mut Client, author: &User, clip: &[u8]) -> Result<
             Ok(_) if end == clip.len() => return Ok(path.replace("/v1/uploads/", "")),
             Ok(_) => acknowledged = end,
             // 409: an earlier chunk with an unknown outcome was stored after all.
-            Err(Answer::NotDone(_) | Answer::Unknown(_) | Answer::Refused(409, _)) => {}
+            Err(
+                ApiResponse::NotDone(_) | ApiResponse::Unknown(_) | ApiResponse::Rejected(409, _),
+            ) => {}
             Err(rejected) => return Err(rejected),
         }
     }
-    Err(Answer::NotDone("too many chunks failed".into()))
+    Err(ApiResponse::NotDone("too many chunks failed".into()))
 }
 
 async fn tus(
@@ -220,7 +226,7 @@ async fn tus(
     (method, path): (&str, &str),
     (header, number): (&str, usize),
     chunk: &[u8],
-) -> Result<Response, Answer> {
+) -> Result<Response, ApiResponse> {
     client.roam();
     let request = client.target.request(client.node, method, path);
     let request = request.bearer_auth(&author.token).header(header, number);

@@ -14,15 +14,15 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use crate::target::{Answer, Request};
+use crate::target::{ApiResponse, Request};
 use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client, items};
-use crate::workload::stage::{Rotation, Stage, User};
+use crate::workload::stage::{Rotation, User, WorkloadContext};
 
 /// After so many messages comes the next conversation. It takes more if its user cannot register.
 const MESSAGES_MAX: u64 = 200;
 
-/// The most messages in one answer (`chat_messages_max` of the API).
+/// The most messages in one response (`chat_messages_max` of the API).
 const SHOWN_MAX: usize = 1_000;
 
 /// A time before all messages.
@@ -56,13 +56,13 @@ struct Cursor {
 }
 
 struct Chat {
-    stage: Stage,
+    stage: WorkloadContext,
     conversations: Rotation<Conversation>,
     /// By client, conversation and side.
     cursors: Mutex<BTreeMap<(usize, String, usize), Cursor>>,
 }
 
-pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
         let chat = Chat {
             stage: stage.clone(),
@@ -79,7 +79,11 @@ pub(super) fn check(calls: &[Call]) -> Verdict {
 }
 
 /// Each new user talks to every user of the pool. `last` is the conversation before.
-async fn conversation(stage: &Stage, n: u64, last: Option<Conversation>) -> Result<Conversation> {
+async fn conversation(
+    stage: &WorkloadContext,
+    n: u64,
+    last: Option<Conversation>,
+) -> Result<Conversation> {
     let per_user = stage.pool.len() as u64;
     let other = usize::try_from(n % per_user)?;
     let user = match last {
@@ -143,7 +147,7 @@ impl Chat {
     ) -> bool {
         let sender = &conversation.sides[side].id;
         let text = format!("{unique}{BY}{sender}");
-        let request = asking("/douyin/message/action/", conversation, side)
+        let request = chat_request("/douyin/message/action/", conversation, side)
             .with("action_type", "1")
             .with("content", &text);
         let action = Action::Append {
@@ -155,7 +159,7 @@ impl Chat {
     }
 
     async fn read(&self, client: &mut Client, conversation: &Conversation, side: usize) -> bool {
-        let request = asking("/douyin/message/chat/", conversation, side);
+        let request = chat_request("/douyin/message/chat/", conversation, side);
         let read = client.read(&request, |body| Action::ReadLog {
             key: conversation.key.clone(),
             after: None,
@@ -170,7 +174,7 @@ impl Chat {
         !is_full || self.read_first(client, conversation, side).await
     }
 
-    /// Asks for the first messages of the other side, which a full answer leaves out.
+    /// Requests the first messages of the other side, which a full response leaves out.
     async fn read_first(
         &self,
         client: &mut Client,
@@ -178,7 +182,7 @@ impl Chat {
         side: usize,
     ) -> bool {
         let request =
-            asking("/douyin/message/chat/", conversation, side).with("pre_msg_time", START);
+            chat_request("/douyin/message/chat/", conversation, side).with("pre_msg_time", START);
         let read = client.read(&request, |body| Action::ReadLog {
             key: conversation.key.clone(),
             after: None,
@@ -188,13 +192,13 @@ impl Chat {
         read.await.is_some()
     }
 
-    /// Asks for the other side's messages after the last one that this client has.
+    /// Requests the other side's messages after the last one that this client has.
     async fn poll(&self, client: &mut Client, conversation: &Conversation, side: usize) {
         let Some(cursor) = self.cursor(client, conversation, side) else {
             self.read(client, conversation, side).await;
             return;
         };
-        let request = asking("/douyin/message/chat/", conversation, side)
+        let request = chat_request("/douyin/message/chat/", conversation, side)
             .with("pre_msg_time", cursor.time.to_string());
         let request = match client.rng.below(3) {
             0 => request.with("wait_ms", LONG_POLL_MS.to_string()),
@@ -212,7 +216,7 @@ impl Chat {
     }
 
     /// A client that waits at this node must get a message that is sent meanwhile. Returns whether
-    /// the node answered.
+    /// the node responded.
     async fn last_poll(&self, client: &mut Client) -> bool {
         let newest = self.conversations.all().pop().expect("never empty");
         let mut late_polls = 0;
@@ -231,24 +235,24 @@ impl Chat {
                 texts,
             };
             client.invoke(action(None));
-            let (sent, heard, answer) = self.send_to_waiting(client, &newest, cursor.time).await;
+            let (sent, heard, response) = self.send_to_waiting(client, &newest, cursor.time).await;
             let late = sent.map_or(Duration::ZERO, |sent| heard.saturating_duration_since(sent));
             let is_late = late > LATE;
             late_polls += u32::from(is_late);
-            match answer {
-                Answer::Done(_) if is_late && late_polls < LATE_POLLS => {
+            match response {
+                ApiResponse::Done(_) if is_late && late_polls < LATE_POLLS => {
                     client.end(Kind::Fail, action(None), Some("told late".to_owned()));
                 }
-                Answer::Done(body) => {
-                    let told = if is_late {
+                ApiResponse::Done(body) => {
+                    let reported = if is_late {
                         vec![format!(
                             "delivered to a waiting client {late:?} after it was sent"
                         )]
                     } else {
                         texts(&body.json)
                     };
-                    let has_heard = !told.is_empty();
-                    client.end(Kind::Ok, action(Some(told)), None);
+                    let has_heard = !reported.is_empty();
+                    client.end(Kind::Ok, action(Some(reported)), None);
                     if has_heard || sent.is_none() {
                         return sent.is_some();
                     }
@@ -263,13 +267,13 @@ impl Chat {
     }
 
     /// One client waits for messages after `time`, while another one sends one. Returns when that
-    /// was acknowledged (if it was), when the first client got its answer, and the answer.
+    /// was acknowledged (if it was), when the first client got its response, and the response.
     async fn send_to_waiting(
         &self,
         client: &mut Client,
         conversation: &Conversation,
         time: i64,
-    ) -> (Option<Instant>, Instant, Answer) {
+    ) -> (Option<Instant>, Instant, ApiResponse) {
         let mut sender = client.fork();
         let number = client.next_number();
         let unique = format!("last-{}-{number}", client.node);
@@ -278,15 +282,15 @@ impl Chat {
             let sent = self.send_in(&mut sender, conversation, 1, &unique).await;
             sent.then(Instant::now)
         };
-        let request = asking("/douyin/message/chat/", conversation, 0)
+        let request = chat_request("/douyin/message/chat/", conversation, 0)
             .with("pre_msg_time", time.to_string())
             .with("wait_ms", LAST_POLL_MS.to_string());
         let waiting = async {
-            let answer = client.target.get(client.node, &request).await;
-            (Instant::now(), answer)
+            let response = client.target.get(client.node, &request).await;
+            (Instant::now(), response)
         };
-        let (sent, (heard, answer)) = tokio::join!(sending, waiting);
-        (sent, heard, answer)
+        let (sent, (heard, response)) = tokio::join!(sending, waiting);
+        (sent, heard, response)
     }
 
     fn cursor(&self, client: &Client, conversation: &Conversation, side: usize) -> Option<Cursor> {
@@ -308,7 +312,7 @@ impl Chat {
     }
 }
 
-fn asking(path: &'static str, conversation: &Conversation, side: usize) -> Request {
+fn chat_request(path: &'static str, conversation: &Conversation, side: usize) -> Request {
     Request::new(path)
         .with("token", &conversation.sides[side].token)
         .with("to_user_id", &conversation.sides[1 - side].id)
@@ -341,14 +345,14 @@ mod tests {
 
     #[test]
     fn a_message_with_another_sender_or_an_older_id_is_not_the_one_that_was_sent() {
-        let told = |id: i64, from: i64| json!({"id": id, "from_user_id": from, "to_user_id": 9, "content": "a by 7"});
+        let reported = |id: i64, from: i64| json!({"id": id, "from_user_id": from, "to_user_id": 9, "content": "a by 7"});
         let is_right = |messages: &[Value]| {
             texts(&json!({ "message_list": messages }))
                 .iter()
                 .all(|text| text == "a by 7")
         };
-        assert!(is_right(&[told(1, 7), told(2, 7)]));
-        assert!(!is_right(&[told(1, 8)]));
-        assert!(!is_right(&[told(2, 7), told(1, 7)]));
+        assert!(is_right(&[reported(1, 7), reported(2, 7)]));
+        assert!(!is_right(&[reported(1, 8)]));
+        assert!(!is_right(&[reported(2, 7), reported(1, 7)]));
     }
 }

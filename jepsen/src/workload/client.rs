@@ -2,12 +2,12 @@
 use std::pin::Pin;
 
 use checkers::history::{Action, Kind};
-use checkers::refusals::REFUSED;
+use checkers::rejections::REJECTED;
 use harness::rng::Rng;
 use serde_json::Value;
 
 use crate::record::Recorder;
-use crate::target::{Answer, Body, Request, Target};
+use crate::target::{ApiResponse, Body, Request, Target};
 
 /// A future behind a function pointer.
 pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -96,29 +96,29 @@ impl Client {
         }
     }
 
-    /// Sends and records a write. Returns the answer if it was done.
+    /// Sends and records a write. Returns the response if it was done.
     pub(crate) async fn write(&mut self, request: &Request, action: Action) -> Option<Body> {
         self.invoke(action.clone());
-        let answer = self.target.post(self.node, request).await;
-        self.wrote(answer, action)
+        let response = self.target.post(self.node, request).await;
+        self.wrote(response, action)
     }
 
-    pub(crate) fn wrote(&mut self, answer: Answer, action: Action) -> Option<Body> {
-        match answer {
-            Answer::Done(body) => {
+    pub(crate) fn wrote(&mut self, response: ApiResponse, action: Action) -> Option<Body> {
+        match response {
+            ApiResponse::Done(body) => {
                 self.end(Kind::Ok, action, None);
                 return Some(body);
             }
-            Answer::Refused(code, why) => {
-                self.end(Kind::Fail, action, Some(refused(code, &why)));
+            ApiResponse::Rejected(code, reason) => {
+                self.end(Kind::Fail, action, Some(rejected(code, &reason)));
             }
-            Answer::NotDone(why) => self.end(Kind::Fail, action, Some(why)),
-            Answer::Unknown(why) => self.end(Kind::Info, action, Some(why)),
+            ApiResponse::NotDone(reason) => self.end(Kind::Fail, action, Some(reason)),
+            ApiResponse::Unknown(reason) => self.end(Kind::Info, action, Some(reason)),
         }
         None
     }
 
-    /// Sends and records a read. `action` makes the record from the answer (`None`: before it, or
+    /// Sends and records a read. `action` makes the record from the response (`None`: before it, or
     /// if the read failed). A failed read changed nothing, so its outcome is never unknown.
     pub(crate) async fn read(
         &mut self,
@@ -126,8 +126,8 @@ impl Client {
         action: impl Fn(Option<&Value>) -> Action,
     ) -> Option<Body> {
         self.invoke(action(None));
-        let answer = self.target.get(self.node, request).await;
-        self.has_read(answer, action)
+        let response = self.target.get(self.node, request).await;
+        self.has_read(response, action)
     }
 
     /// Like [`Client::read`], for a path of `/v1`, as a guest.
@@ -139,26 +139,26 @@ impl Client {
         self.invoke(action(None));
         let request = self.target.request(self.node, "GET", path);
         let response = self.target.v1(self.node, request).await;
-        self.has_read(response.map_or_else(|it| it, Answer::from), action)
+        self.has_read(response.map_or_else(|it| it, ApiResponse::from), action)
     }
 
     /// Records the end of a read.
     pub(crate) fn has_read(
         &mut self,
-        answer: Answer,
+        response: ApiResponse,
         action: impl Fn(Option<&Value>) -> Action,
     ) -> Option<Body> {
-        match answer {
-            Answer::Done(body) => {
+        match response {
+            ApiResponse::Done(body) => {
                 self.end(Kind::Ok, action(Some(&body.json)), None);
                 Some(body)
             }
-            Answer::Refused(code, why) => {
-                self.end(Kind::Fail, action(None), Some(refused(code, &why)));
+            ApiResponse::Rejected(code, reason) => {
+                self.end(Kind::Fail, action(None), Some(rejected(code, &reason)));
                 None
             }
-            Answer::NotDone(why) | Answer::Unknown(why) => {
-                self.end(Kind::Fail, action(None), Some(why));
+            ApiResponse::NotDone(reason) | ApiResponse::Unknown(reason) => {
+                self.end(Kind::Fail, action(None), Some(reason));
                 None
             }
         }
@@ -166,8 +166,8 @@ impl Client {
 }
 
 /// Returns the error for the history.
-pub(crate) fn refused(code: i64, why: &str) -> String {
-    format!("{REFUSED}{code} {why}")
+pub(crate) fn rejected(code: i64, reason: &str) -> String {
+    format!("{REJECTED}{code} {reason}")
 }
 
 /// The beginning of an error is enough for a reader.
@@ -187,7 +187,7 @@ pub(crate) fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-/// Returns the video with this id from the answer.
+/// Returns the video with this id from the response.
 pub(crate) fn find<'a>(body: &'a Value, video: &str) -> Option<&'a Value> {
     let mut videos = items(&body["video_list"]).iter();
     videos.find(|listed| id(&listed["id"]) == video)

@@ -9,10 +9,10 @@ use checkers::verdict::Verdict;
 use checkers::{counter, newest_first, pages, set_full};
 use parking_lot::Mutex;
 
-use crate::target::{Answer, Request};
+use crate::target::{ApiResponse, Request};
 use crate::workload::Workload;
-use crate::workload::client::{Boxed, Client, find, id, items, refused};
-use crate::workload::stage::{Rotation, Stage, User};
+use crate::workload::client::{Boxed, Client, find, id, items, rejected};
+use crate::workload::stage::{Rotation, User, WorkloadContext};
 
 /// After so many comments comes the next video. Every read lists them all.
 const COMMENTS_MAX: u64 = 120;
@@ -35,13 +35,13 @@ struct Own {
 }
 
 struct Comments {
-    stage: Stage,
+    stage: WorkloadContext,
     videos: Rotation<String>,
     /// Acknowledged and not deleted yet.
     own: Mutex<Vec<Own>>,
 }
 
-pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
         let first = stage.video(stage.author(0), "comments-0").await?;
         let made: Arc<dyn Workload> = Arc::new(Comments {
@@ -169,8 +169,8 @@ impl Comments {
                 client.end(Kind::Ok, action(Some(pages)), None);
                 true
             }
-            Err(why) => {
-                client.end(Kind::Fail, action(None), Some(why));
+            Err(reason) => {
+                client.end(Kind::Fail, action(None), Some(reason));
                 false
             }
         }
@@ -188,8 +188,8 @@ impl Comments {
                 request = request.with("cursor", cursor);
             }
             let body = match client.target.get(client.node, &request).await {
-                Answer::Done(body) => body.json,
-                Answer::Refused(code, why) => return Err(refused(code, &why)),
+                ApiResponse::Done(body) => body.json,
+                ApiResponse::Rejected(code, reason) => return Err(rejected(code, &reason)),
                 other => return Err(format!("{other:?}")),
             };
             let comments = items(&body["comment_list"]);

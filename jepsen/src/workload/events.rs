@@ -17,15 +17,15 @@ use tokio::time::timeout;
 use crate::target::Request;
 use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client};
-use crate::workload::stage::{Rotation, Stage, TRIES, User};
+use crate::workload::stage::{Rotation, TRIES, User, WorkloadContext};
 
 /// The number of messages after which the next recipient is used.
 const MESSAGES_MAX: u64 = 200;
 /// The timeout of a connection that must reach a certain event.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 struct Events {
-    stage: Stage,
+    stage: WorkloadContext,
     inboxes: Rotation<Arc<Inbox>>,
 }
 
@@ -41,7 +41,7 @@ struct Listener {
     texts: Vec<String>,
 }
 
-pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
         let made: Arc<dyn Workload> = Arc::new(Events {
             stage: stage.clone(),
@@ -52,12 +52,12 @@ pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
 }
 
 /// Registers a recipient, and gives its listeners a position before the first message.
-async fn inbox(stage: &Stage, number: u64) -> Result<Arc<Inbox>> {
+async fn inbox(stage: &WorkloadContext, number: u64) -> Result<Arc<Inbox>> {
     let user = stage.user(&format!("events-{number}")).await?;
     let (nodes, mut first) = (0..stage.target.node_count(), Listener::default());
     for node in nodes.clone().cycle().take(TRIES) {
         let connected = first.follow(stage.target.events(node, &user.token), Some(1));
-        if matches!(timeout(PATIENCE, connected).await, Ok(Ok(()))) {
+        if matches!(timeout(TIMEOUT, connected).await, Ok(Ok(()))) {
             let listeners = nodes.map(|_| Mutex::new(first.clone())).collect();
             return Ok(Arc::new(Inbox { user, listeners }));
         }
@@ -109,7 +109,7 @@ impl Inbox {
             return false;
         };
         let (level, limit) = match count {
-            None => (Level::Fresh, PATIENCE),
+            None => (Level::Fresh, TIMEOUT),
             Some(_) => (Level::Local, Duration::from_millis(client.rng.below(800))),
         };
         let action = |texts| Action::SessionRead {

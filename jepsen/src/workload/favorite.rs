@@ -11,17 +11,17 @@ use checkers::verdict::Verdict;
 use crate::target::Request;
 use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client, find};
-use crate::workload::stage::{Rotation, Stage, User};
+use crate::workload::stage::{Rotation, User, WorkloadContext};
 
 /// After so many changes comes the next video.
 const TOGGLES_MAX: u64 = 900;
 
 struct Favorite {
-    stage: Stage,
+    stage: WorkloadContext,
     videos: Rotation<String>,
 }
 
-pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
         let first = stage.video(stage.author(1), "favorite-0").await?;
         let made: Arc<dyn Workload> = Arc::new(Favorite {

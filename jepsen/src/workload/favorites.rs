@@ -10,7 +10,7 @@ use checkers::{counter, members};
 use crate::target::Request;
 use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client, find};
-use crate::workload::stage::{Rotation, Stage, User};
+use crate::workload::stage::{Rotation, User, WorkloadContext};
 
 /// After so many changes comes the next video.
 const CHANGES_MAX: u64 = 500;
@@ -19,11 +19,11 @@ const CHANGES_MAX: u64 = 500;
 const AUTHOR: usize = 2;
 
 struct Favorites {
-    stage: Stage,
+    stage: WorkloadContext,
     videos: Rotation<String>,
 }
 
-pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
         let first = stage.video(stage.author(AUTHOR), "favorites-0").await?;
         let made: Arc<dyn Workload> = Arc::new(Favorites {

@@ -8,10 +8,10 @@ use checkers::history::{Action, Call, Kind};
 use checkers::pages;
 use checkers::verdict::Verdict;
 
-use crate::target::{Answer, Body, Request};
+use crate::target::{ApiResponse, Body, Request};
 use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client, items};
-use crate::workload::stage::Stage;
+use crate::workload::stage::WorkloadContext;
 
 /// Pages of one walk. Short walks begin at the newest video often enough.
 const PAGES_MAX: u64 = 12;
@@ -28,12 +28,12 @@ const AUTHOR: usize = 4;
 const KEY: &str = "feed";
 
 struct Feed {
-    stage: Stage,
+    stage: WorkloadContext,
     /// The titles of this workload begin with it. The feed also shows other videos.
     mark: String,
 }
 
-pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
         let made: Arc<dyn Workload> = Arc::new(Feed {
             stage: stage.clone(),
@@ -77,8 +77,8 @@ impl Feed {
         let sent = client
             .target
             .publish(client.node, token, &title, clip, None);
-        let answer = sent.await;
-        client.wrote(answer, action);
+        let response = sent.await;
+        client.wrote(response, action);
     }
 
     /// One walk is one operation over several nodes.
@@ -99,9 +99,9 @@ impl Feed {
             let got = self.page(client, bound, has_token).await;
             let body = match got {
                 Ok(body) => body,
-                Err(why) => {
+                Err(reason) => {
                     client.node = began_at;
-                    client.end(Kind::Fail, action(false, None), Some(why));
+                    client.end(Kind::Fail, action(false, None), Some(reason));
                     return false;
                 }
             };
@@ -133,17 +133,17 @@ impl Feed {
         if has_token {
             request = request.with("token", &self.stage.any_user(&mut client.rng).token);
         }
-        let mut told = String::new();
+        let mut reported = String::new();
         for _ in 0..TRIES {
             match client.target.get(client.node, &request).await {
-                Answer::Done(body) => {
+                ApiResponse::Done(body) => {
                     client.roam();
                     return Ok(body);
                 }
-                other => told = format!("{other:?}"),
+                other => reported = format!("{other:?}"),
             }
             client.roam();
         }
-        Err(told)
+        Err(reported)
     }
 }

@@ -10,17 +10,17 @@ use checkers::{counter, members};
 use crate::target::Request;
 use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client, id, items};
-use crate::workload::stage::{Rotation, Stage, User};
+use crate::workload::stage::{Rotation, User, WorkloadContext};
 
 /// After so many changes comes the next user.
 const CHANGES_MAX: u64 = 500;
 
 struct Followers {
-    stage: Stage,
+    stage: WorkloadContext,
     followed: Rotation<User>,
 }
 
-pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
         let first = stage.user("followed-0").await?;
         let made: Arc<dyn Workload> = Arc::new(Followers {

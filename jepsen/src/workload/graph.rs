@@ -10,7 +10,7 @@ use checkers::verdict::Verdict;
 use crate::target::Request;
 use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client, id, items};
-use crate::workload::stage::{Rotation, Stage, User};
+use crate::workload::stage::{Rotation, User, WorkloadContext};
 
 /// After so many changes comes the next group.
 const CHANGES_MAX: u64 = 400;
@@ -24,11 +24,11 @@ const LAST_ROUNDS: usize = 3;
 type Group = Arc<Vec<User>>;
 
 struct Graph {
-    stage: Stage,
+    stage: WorkloadContext,
     groups: Rotation<Group>,
 }
 
-pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
         let made: Arc<dyn Workload> = Arc::new(Graph {
             stage: stage.clone(),
@@ -42,7 +42,7 @@ pub(super) fn check(calls: &[Call]) -> Verdict {
     graph::check(calls)
 }
 
-async fn group(stage: &Stage, n: u64) -> Result<Group> {
+async fn group(stage: &WorkloadContext, n: u64) -> Result<Group> {
     let mut users = Vec::new();
     for k in 0..GROUP {
         users.push(stage.user(&format!("graph-{n}-{k}")).await?);

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::target::Request;
 use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client};
-use crate::workload::stage::{Stage, User};
+use crate::workload::stage::{User, WorkloadContext};
 use crate::world::receiver::Receiver;
 
 /// The queues count as empty after this time without a request. A sender waits at most 30 s before a retry.
@@ -25,7 +25,7 @@ const DRAINED_AFTER: Duration = Duration::from_secs(45);
 const KEY: &str = "delivered";
 
 struct Outbox {
-    stage: Stage,
+    stage: WorkloadContext,
     receiver: Receiver,
     sender: User,
     /// Any valid P-256 key, because the messages are not decrypted.
@@ -36,7 +36,7 @@ struct Outbox {
     healed: OnceLock<Instant>,
 }
 
-pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
         let world = stage.world()?;
         let url = format!("{}/webhook", world.receiver.origin);
@@ -120,11 +120,11 @@ impl Outbox {
             .with("to_user_id", &user.id)
             .with("action_type", "1")
             .with("content", &path);
-        let answer = match client.target.v1(client.node, subscribe).await {
+        let response = match client.target.v1(client.node, subscribe).await {
             Ok(_) => client.target.post(client.node, &cause).await,
-            Err(answer) => answer,
+            Err(response) => response,
         };
-        self.expect(&path, client.wrote(answer, action).is_some());
+        self.expect(&path, client.wrote(response, action).is_some());
     }
 
     /// Notes a delivery, and returns the action to record for its cause.

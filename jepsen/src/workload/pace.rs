@@ -84,21 +84,21 @@ impl Pace {
         }
     }
 
-    /// Gives the whole turns that are due, if there is room. Returns the remaining fraction.
+    /// Gives the whole turns that are due, if there is space. Returns the remaining fraction.
     fn give(&self, lane: usize, mut due: f64) -> f64 {
         let waiting = self.0.lanes[lane].available_permits();
-        let room = self.0.waiting_max.saturating_sub(waiting);
+        let space = self.0.waiting_max.saturating_sub(waiting);
         if self.rate() <= 0.0 {
-            self.0.lanes[lane].add_permits(room);
+            self.0.lanes[lane].add_permits(space);
             return 0.0;
         }
         let mut given = 0;
         while due >= 1.0 {
             due -= 1.0;
-            if given < room {
+            if given < space {
                 given += 1;
             }
-            if given == room {
+            if given == space {
                 due = due.fract();
             }
         }

@@ -9,11 +9,11 @@ use checkers::history::{ABSENT, Action, Call, Kind};
 use checkers::verdict::Verdict;
 use serde_json::Value;
 
-use crate::target::Answer;
+use crate::target::ApiResponse;
 use crate::workload::Workload;
 use crate::workload::blob::{digest, titles};
 use crate::workload::client::{Boxed, Client, items, text};
-use crate::workload::stage::{Rotation, Stage, User};
+use crate::workload::stage::{Rotation, User, WorkloadContext};
 
 const CLIP: &[u8] = include_bytes!("../../../tests/fixtures/hevc.mp4");
 /// The number of uploads after which the next author is used. One page lists them all.
@@ -22,11 +22,11 @@ const UPLOADS_MAX: u64 = 20;
 const UPLOAD_ONE_IN: u64 = 8;
 
 struct Renditions {
-    stage: Stage,
+    stage: WorkloadContext,
     authors: Rotation<User>,
 }
 
-pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
         let made: Arc<dyn Workload> = Arc::new(Renditions {
             stage: stage.clone(),
@@ -46,12 +46,12 @@ pub(super) fn check(calls: &[Call]) -> Verdict {
             _ => {}
         }
     }
-    let why = match listed.difference(&played).next() {
+    let reason = match listed.difference(&played).next() {
         Some(name) => format!("{name} got no rendition in time; is ffmpeg installed?"),
         None if played.is_empty() => "no video was uploaded".into(),
         None => return checkers::blob::check(calls),
     };
-    checkers::blob::check(calls).and(Verdict::Unknown { why })
+    checkers::blob::check(calls).and(Verdict::Unknown { reason })
 }
 
 #[async_trait]
@@ -95,11 +95,11 @@ impl Renditions {
             digest: digest(CLIP),
         };
         client.invoke(action.clone());
-        let answer = client
+        let response = client
             .target
             .publish(client.node, &author.token, &title, CLIP.into(), None)
             .await;
-        client.wrote(answer, action);
+        client.wrote(response, action);
     }
 }
 
@@ -112,7 +112,7 @@ async fn list(client: &mut Client, author: &User) -> Option<Vec<Value>> {
         .target
         .v1(client.node, request.bearer_auth(&author.token))
         .await;
-    let body = client.has_read(response.map_or_else(|it| it, Answer::from), |page| {
+    let body = client.has_read(response.map_or_else(|it| it, ApiResponse::from), |page| {
         titles(author, page)
     })?;
     Some(items(&body.json["items"]).to_vec())

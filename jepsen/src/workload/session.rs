@@ -18,7 +18,7 @@ use serde_json::Value;
 use crate::target::{CONSISTENCY, POSITION, Request};
 use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client, items};
-use crate::workload::stage::{Rotation, Stage, User};
+use crate::workload::stage::{Rotation, User, WorkloadContext};
 
 const LOGS: usize = 3;
 
@@ -38,7 +38,7 @@ type Logs = Arc<Vec<String>>;
 
 /// What a client carries from node to node.
 #[derive(Clone)]
-struct Carried {
+struct ClientState {
     name: String,
     position: Option<String>,
     /// It never sends a position, so its token alone has to do.
@@ -47,7 +47,7 @@ struct Carried {
     stay: u64,
 }
 
-impl Carried {
+impl ClientState {
     fn saw(&mut self, position: Option<String>) {
         if !self.is_app {
             self.position = position.or(self.position.take());
@@ -56,13 +56,13 @@ impl Carried {
 }
 
 struct Session {
-    stage: Stage,
+    stage: WorkloadContext,
     logs: Rotation<Logs>,
     /// By client.
-    carried: Mutex<BTreeMap<usize, Carried>>,
+    carried: Mutex<BTreeMap<usize, ClientState>>,
 }
 
-pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
         let made: Arc<dyn Workload> = Arc::new(Session {
             stage: stage.clone(),
@@ -77,7 +77,7 @@ pub(super) fn check(calls: &[Call]) -> Verdict {
     session::check(calls)
 }
 
-async fn logs(stage: &Stage, n: u64) -> Result<Logs> {
+async fn logs(stage: &WorkloadContext, n: u64) -> Result<Logs> {
     let mut videos = Vec::new();
     for k in 0..LOGS {
         let title = format!("session-{n}-{k}");
@@ -96,7 +96,7 @@ impl Workload for Session {
         }
         carried.stay -= 1;
         if client.rng.below(5) < 2 {
-            self.say(client, &mut carried).await;
+            self.append(client, &mut carried).await;
         } else {
             let logs = self.logs.any(&mut client.rng);
             let log = &logs[client.rng.index(LOGS)];
@@ -112,7 +112,7 @@ impl Workload for Session {
     }
 
     async fn last_reads(&self, client: &mut Client) -> bool {
-        let mut carried = Carried {
+        let mut carried = ClientState {
             is_app: false,
             ..self.new_session(client)
         };
@@ -128,7 +128,7 @@ impl Workload for Session {
 }
 
 impl Session {
-    fn take(&self, client: &mut Client) -> Carried {
+    fn take(&self, client: &mut Client) -> ClientState {
         let carried = {
             let mut all = self.carried.lock();
             all.remove(&client.number)
@@ -139,8 +139,8 @@ impl Session {
         }
     }
 
-    fn new_session(&self, client: &mut Client) -> Carried {
-        Carried {
+    fn new_session(&self, client: &mut Client) -> ClientState {
+        ClientState {
             name: client.unique("s"),
             position: None,
             is_app: client.rng.below(2) == 0,
@@ -152,7 +152,7 @@ impl Session {
         &self.stage.pool[client.number % self.stage.pool.len()]
     }
 
-    async fn say(&self, client: &mut Client, carried: &mut Carried) {
+    async fn append(&self, client: &mut Client, carried: &mut ClientState) {
         let logs = self.logs.take(|n| logs(&self.stage, n)).await;
         let log = logs[client.rng.index(LOGS)].clone();
         let text = client.unique(&self.stage.run);
@@ -177,7 +177,7 @@ impl Session {
     async fn hear(
         &self,
         client: &mut Client,
-        carried: &mut Carried,
+        carried: &mut ClientState,
         log: &str,
         level: Level,
     ) -> bool {

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail};
 use harness::rng::Rng;
 use parking_lot::Mutex;
 
-use crate::target::{Answer, Body, Request, Target};
+use crate::target::{ApiResponse, Body, Request, Target};
 use crate::workload::client::{id, items};
 use crate::world::World;
 
@@ -21,7 +21,7 @@ pub(crate) struct User {
 
 /// What all workloads share.
 #[derive(Clone)]
-pub(crate) struct Stage {
+pub(crate) struct WorkloadContext {
     pub(crate) target: Target,
     pub(crate) clip: Vec<u8>,
     /// They like, comment, follow and chat.
@@ -37,7 +37,7 @@ pub(crate) const PASSWORD: &str = "jepsen-1";
 /// How often an operation is tried that must work on a healthy cluster.
 pub(crate) const TRIES: usize = 5;
 
-impl Stage {
+impl WorkloadContext {
     /// Registers the pool.
     pub(crate) async fn set(
         target: Target,
@@ -66,7 +66,7 @@ impl Stage {
             .context("only `jepsen chaos` can run this workload")
     }
 
-    /// Returns the name under which [`Stage::user`] registers `name`.
+    /// Returns the name under which [`WorkloadContext::user`] registers `name`.
     pub(crate) fn account_name(&self, name: &str) -> String {
         format!("j{}-{name}", self.run)
     }
@@ -95,43 +95,43 @@ impl Stage {
                 .with("username", &name)
                 .with("password", PASSWORD)
         };
-        let mut told = String::new();
+        let mut reported = String::new();
         for node in (0..self.target.node_count()).cycle().take(TRIES) {
             let register = request("/douyin/user/register/");
-            let mut answer = self.target.post(node, &register).await;
-            if !matches!(answer, Answer::Done(_)) {
-                // It exists, because the seed was used before or the first answer was lost.
+            let mut response = self.target.post(node, &register).await;
+            if !matches!(response, ApiResponse::Done(_)) {
+                // It exists, because the seed was used before or the first response was lost.
                 let login = request("/douyin/user/login/");
-                answer = self.target.post(node, &login).await;
+                response = self.target.post(node, &login).await;
             }
-            match answer {
-                Answer::Done(body) => return Ok(user_of(&body)),
-                other => told = format!("{other:?}"),
+            match response {
+                ApiResponse::Done(body) => return Ok(user_of(&body)),
+                other => reported = format!("{other:?}"),
             }
         }
-        bail!("registering {name}: {told}")
+        bail!("registering {name}: {reported}")
     }
 
     /// Publishes a video and returns its id.
     pub(crate) async fn video(&self, author: &User, title: &str) -> Result<String> {
         let title = format!("j{}-{title}", self.run);
-        let mut told = String::new();
+        let mut reported = String::new();
         for node in (0..self.target.node_count()).cycle().take(TRIES) {
             let clip = self.clip.clone();
             let sent = self.target.publish(node, &author.token, &title, clip, None);
-            told = format!("{:?}", sent.await);
+            reported = format!("{:?}", sent.await);
             if let Some(video) = self.find(node, author, &title).await {
                 return Ok(video);
             }
         }
-        bail!("publishing {title}: {told}")
+        bail!("publishing {title}: {reported}")
     }
 
     async fn find(&self, node: usize, author: &User, title: &str) -> Option<String> {
         let request = Request::new("/douyin/publish/list/")
             .with("user_id", &author.id)
             .with("token", &author.token);
-        let Answer::Done(body) = self.target.get(node, &request).await else {
+        let ApiResponse::Done(body) = self.target.get(node, &request).await else {
             return None;
         };
         let mut videos = items(&body.json["video_list"]).iter();
@@ -161,7 +161,7 @@ struct Rotated<T> {
     used: u64,
 }
 
-/// One read in so many goes back to an old key, because damage may show late.
+/// One read in so many goes back to an old key, because corruption may show late.
 const BACK_ONE_IN: u64 = 8;
 
 impl<T: Clone> Rotation<T> {

@@ -11,10 +11,10 @@ use checkers::unique;
 use checkers::verdict::Verdict;
 use parking_lot::Mutex;
 
-use crate::target::{Answer, Request};
+use crate::target::{ApiResponse, Request};
 use crate::workload::Workload;
-use crate::workload::client::{Boxed, Client, id, refused};
-use crate::workload::stage::Stage;
+use crate::workload::client::{Boxed, Client, id, rejected};
+use crate::workload::stage::WorkloadContext;
 
 /// How many clients claim one name.
 const RACERS: usize = 3;
@@ -34,15 +34,15 @@ struct Unique {
     run: String,
     names: AtomicU64,
     /// The names that were checked at the end, and at which node.
-    asked: Mutex<BTreeSet<(u64, usize)>>,
+    requested: Mutex<BTreeSet<(u64, usize)>>,
 }
 
-pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
         let made: Arc<dyn Workload> = Arc::new(Unique {
             run: stage.run.clone(),
             names: AtomicU64::new(0),
-            asked: Mutex::default(),
+            requested: Mutex::default(),
         });
         Ok(made)
     })
@@ -54,7 +54,7 @@ pub(super) fn check(calls: &[Call]) -> Verdict {
 
 /// The request for a name.
 #[derive(Clone, Copy)]
-enum Door {
+enum Endpoint {
     Register,
     Login,
 }
@@ -74,7 +74,7 @@ impl Workload for Unique {
         futures_util::future::join_all(claims).await;
         for racer in 0..RACERS {
             client.roam();
-            knock(client, Door::Login, &name, &password(racer)).await;
+            knock(client, Endpoint::Login, &name, &password(racer)).await;
         }
     }
 
@@ -83,16 +83,16 @@ impl Workload for Unique {
         for (turn, n) in (count.saturating_sub(LAST_NAMES)..count).enumerate() {
             // Wrong passwords cause delays in the whole cluster. So each node is asked once, with
             // the password of one racer.
-            let asked = || self.asked.lock();
-            if asked().contains(&(n, client.node)) {
+            let requested = || self.requested.lock();
+            if requested().contains(&(n, client.node)) {
                 continue;
             }
             let racer = (client.node + turn) % RACERS;
-            let kind = knock(client, Door::Login, &self.name(n), &password(racer)).await;
+            let kind = knock(client, Endpoint::Login, &self.name(n), &password(racer)).await;
             if kind != Kind::Ok {
                 return false;
             }
-            asked().insert((n, client.node));
+            requested().insert((n, client.node));
         }
         true
     }
@@ -106,7 +106,7 @@ impl Unique {
     /// Claims a name, and repeats the claim at another node while its outcome is unknown.
     async fn claim(&self, client: &mut Client, name: &str, password: &str) {
         for _ in 0..=REPEATS {
-            if knock(client, Door::Register, name, password).await != Kind::Info {
+            if knock(client, Endpoint::Register, name, password).await != Kind::Info {
                 return;
             }
             client.roam();
@@ -118,21 +118,21 @@ fn password(racer: usize) -> String {
     format!("password-{racer}")
 }
 
-/// Sends a registration or a login. A refusal counts as a normal answer.
-async fn knock(client: &mut Client, door: Door, name: &str, password: &str) -> Kind {
-    let (path, no) = match door {
-        Door::Register => ("/douyin/user/register/", NAME_TAKEN),
-        Door::Login => ("/douyin/user/login/", CREDENTIALS_WRONG),
+/// Sends a registration or a login. A rejection counts as a normal response.
+async fn knock(client: &mut Client, endpoint: Endpoint, name: &str, password: &str) -> Kind {
+    let (path, no) = match endpoint {
+        Endpoint::Register => ("/douyin/user/register/", NAME_TAKEN),
+        Endpoint::Login => ("/douyin/user/login/", CREDENTIALS_WRONG),
     };
     let action = |granted| {
         let (name, password) = (name.to_owned(), password.to_owned());
-        match door {
-            Door::Register => Action::Register {
+        match endpoint {
+            Endpoint::Register => Action::Register {
                 name,
                 password,
                 granted,
             },
-            Door::Login => Action::Login {
+            Endpoint::Login => Action::Login {
                 name,
                 password,
                 granted,
@@ -144,14 +144,14 @@ async fn knock(client: &mut Client, door: Door, name: &str, password: &str) -> K
         .with("password", password);
     client.invoke(action(None));
     let (kind, granted, error) = match client.target.post(client.node, &request).await {
-        Answer::Done(body) => (Kind::Ok, Some(Grant::To(id(&body.json["user_id"]))), None),
-        Answer::Refused(code, _) if code == no => (Kind::Ok, Some(Grant::Refused), None),
-        Answer::Refused(code, why) => (Kind::Fail, None, Some(refused(code, &why))),
-        Answer::NotDone(why) => (Kind::Fail, None, Some(why)),
-        // A login without an answer has changed nothing.
-        Answer::Unknown(why) => match door {
-            Door::Register => (Kind::Info, None, Some(why)),
-            Door::Login => (Kind::Fail, None, Some(why)),
+        ApiResponse::Done(body) => (Kind::Ok, Some(Grant::To(id(&body.json["user_id"]))), None),
+        ApiResponse::Rejected(code, _) if code == no => (Kind::Ok, Some(Grant::Rejected), None),
+        ApiResponse::Rejected(code, reason) => (Kind::Fail, None, Some(rejected(code, &reason))),
+        ApiResponse::NotDone(reason) => (Kind::Fail, None, Some(reason)),
+        // A login without a response has changed nothing.
+        ApiResponse::Unknown(reason) => match endpoint {
+            Endpoint::Register => (Kind::Info, None, Some(reason)),
+            Endpoint::Login => (Kind::Fail, None, Some(reason)),
         },
     };
     client.end(kind, action(granted), error);

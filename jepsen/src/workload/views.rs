@@ -7,10 +7,10 @@ use checkers::history::{Action, Call};
 use checkers::verdict::Verdict;
 use serde_json::json;
 
-use crate::target::Answer;
+use crate::target::ApiResponse;
 use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client};
-use crate::workload::stage::{Rotation, Stage};
+use crate::workload::stage::{Rotation, WorkloadContext};
 
 /// The number of reports after which the next video is used.
 const REPORTS_MAX: u64 = 40;
@@ -19,11 +19,11 @@ const REPORTS_MAX: u64 = 40;
 const AUTHOR: usize = 5;
 
 struct Views {
-    stage: Stage,
+    stage: WorkloadContext,
     videos: Rotation<String>,
 }
 
-pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
         let first = stage.video(stage.author(AUTHOR), "views-0").await?;
         let made: Arc<dyn Workload> = Arc::new(Views {
@@ -45,8 +45,8 @@ pub(super) fn check(calls: &[Call]) -> Verdict {
         )
     };
     if !calls.iter().any(is_counted) {
-        let why = "no view was counted".into();
-        return Verdict::Unknown { why };
+        let reason = "no view was counted".into();
+        return Verdict::Unknown { reason };
     }
     checkers::counter::check(calls)
 }
@@ -86,9 +86,12 @@ impl Views {
         client.invoke(action.clone());
         let request = client.target.request(client.node, "POST", "/v1/views");
         let request = request.bearer_auth(&user.token).json(&body);
-        let answer = client.target.v1(client.node, request).await.err();
+        let response = client.target.v1(client.node, request).await.err();
         // An accepted view is counted later, or is lost in a crash.
-        client.wrote(answer.unwrap_or(Answer::Unknown("accepted".into())), action);
+        client.wrote(
+            response.unwrap_or(ApiResponse::Unknown("accepted".into())),
+            action,
+        );
     }
 }
 

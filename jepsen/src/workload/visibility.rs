@@ -10,10 +10,10 @@ use async_trait::async_trait;
 use checkers::history::{Action, Kind};
 use checkers::visibility::requests::{self, Account, Probe, Subject, is_conclusive};
 
-use crate::target::{Answer, Request, classify};
+use crate::target::{ApiResponse, Request, classify};
 use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client, id};
-use crate::workload::stage::{PASSWORD, Rotation, Stage, TRIES, User};
+use crate::workload::stage::{PASSWORD, Rotation, TRIES, User, WorkloadContext};
 
 /// The number of changes after which the next video is used.
 const CHANGES_MAX: u64 = 10;
@@ -21,25 +21,25 @@ const CHANGES_MAX: u64 = 10;
 const LAST_SUBJECTS: usize = 8;
 
 struct Visibility {
-    studio: Studio,
+    factory: SubjectFactory,
     subjects: Rotation<Subject>,
     moderator: Option<User>,
 }
 
 /// Creates the subjects.
-struct Studio {
-    stage: Stage,
+struct SubjectFactory {
+    stage: WorkloadContext,
     /// The beginning of the authors' names.
     prefix: &'static str,
     viewer: User,
     attempts: AtomicUsize,
 }
 
-pub(super) fn make(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(prepare(stage, "visibility", None))
 }
 
-pub(super) fn make_moderated(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload>>> {
+pub(super) fn make_moderated(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
         let (moderator, name) = (stage.user("mod").await?, stage.account_name("mod"));
         stage
@@ -51,25 +51,25 @@ pub(super) fn make_moderated(stage: &Stage) -> Boxed<'_, Result<Arc<dyn Workload
 }
 
 async fn prepare(
-    stage: &Stage,
+    stage: &WorkloadContext,
     prefix: &'static str,
     moderator: Option<User>,
 ) -> Result<Arc<dyn Workload>> {
-    let studio = Studio {
+    let factory = SubjectFactory {
         stage: stage.clone(),
         prefix,
         viewer: stage.user(&format!("{prefix}-viewer")).await?,
         attempts: AtomicUsize::new(0),
     };
-    let mut first = studio.subject().await;
+    let mut first = factory.subject().await;
     for _ in 1..TRIES {
         if first.is_err() {
-            first = studio.subject().await;
+            first = factory.subject().await;
         }
     }
     let subjects = Rotation::new(first?, CHANGES_MAX);
     Ok(Arc::new(Visibility {
-        studio,
+        factory,
         subjects,
         moderator,
     }))
@@ -80,7 +80,7 @@ impl Workload for Visibility {
     async fn step(&self, client: &mut Client) {
         client.roam();
         if client.rng.below(4) == 0 {
-            let subject = self.subjects.take(|_| self.studio.subject()).await;
+            let subject = self.subjects.take(|_| self.factory.subject()).await;
             let (request, action) = match &self.moderator {
                 Some(it) => subject.moderation(client.rng.index(Subject::MODERATIONS), &it.token),
                 None => subject.change(client.rng.index(Subject::CHANGES)),
@@ -104,7 +104,7 @@ impl Workload for Visibility {
     }
 }
 
-impl Studio {
+impl SubjectFactory {
     /// Each attempt has a new author and uploads once, because an author must have exactly one video.
     async fn subject(&self) -> Result<Subject> {
         let (stage, target) = (&self.stage, &self.stage.target);
@@ -119,7 +119,7 @@ impl Studio {
         let list = Request::new("/douyin/publish/list/")
             .with("user_id", &author.id)
             .with("token", &author.token);
-        let Answer::Done(listed) = target.get(node, &list).await else {
+        let ApiResponse::Done(listed) = target.get(node, &list).await else {
             bail!("listing the videos of {name} failed");
         };
         let video = listed.json["video_list"].get(0);
@@ -154,17 +154,22 @@ async fn change(
         return;
     };
     let lifts = matches!(action, Action::Restrict { is_on: false, .. });
-    let is_deleted = |why: &str| why.contains("token_invalid") || why.contains("video_not_found");
-    let answer = match classify(exchanged) {
+    let is_deleted =
+        |reason: &str| reason.contains("token_invalid") || reason.contains("video_not_found");
+    let response = match classify(exchanged) {
         Ok(_) => return client.end(Kind::Ok, action, None),
-        Err(Answer::Refused(_, why)) if may_delete && is_deleted(&why) => Answer::Unknown(why),
+        Err(ApiResponse::Rejected(_, reason)) if may_delete && is_deleted(&reason) => {
+            ApiResponse::Unknown(reason)
+        }
         // The node claims that the restriction is already lifted, so later reads must agree.
-        Err(Answer::Refused(_, why)) if lifts && why.contains("action_not_applicable") => {
+        Err(ApiResponse::Rejected(_, reason))
+            if lifts && reason.contains("action_not_applicable") =>
+        {
             return client.end(Kind::Ok, action, None);
         }
-        Err(answer) => answer,
+        Err(response) => response,
     };
-    client.wrote(answer, action);
+    client.wrote(response, action);
 }
 
 /// Returns whether the node responded.
@@ -172,7 +177,7 @@ async fn read(client: &mut Client, probe: &Probe) -> bool {
     client.invoke(probe.action(None));
     let mut action = probe.action(None);
     for request in probe.barrier.iter().chain([&probe.request]) {
-        let why = match client.target.exchange(client.node, request).await {
+        let reason = match client.target.exchange(client.node, request).await {
             Ok(response) if is_conclusive(response.status) => {
                 action = probe.action(Some((response.status, &response.body)));
                 continue;
@@ -184,7 +189,7 @@ async fn read(client: &mut Client, probe: &Probe) -> bool {
             ),
             Err(error) => format!("{error:?}"),
         };
-        client.end(Kind::Fail, probe.action(None), Some(why));
+        client.end(Kind::Fail, probe.action(None), Some(reason));
         return false;
     }
     client.end(Kind::Ok, action, None);

@@ -4,9 +4,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use harness::client::ask_admin;
+use harness::client::admin_request;
 use harness::process::run_within;
-use harness::wait::PATIENCE;
+use harness::wait::TIMEOUT;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -29,9 +29,9 @@ pub(crate) struct Status {
 /// Sends a request to the admin socket in `data`.
 ///
 /// # Errors
-/// If the answer is late or an error.
-pub(crate) async fn ask(data: &Path, what: &str, within: Duration) -> Result<Value> {
-    let (status, body) = ask_admin(data, what, within).await?;
+/// If the response is late or an error.
+pub(crate) async fn send_request(data: &Path, what: &str, timeout: Duration) -> Result<Value> {
+    let (status, body) = admin_request(data, what, timeout).await?;
     if !status.is_success() {
         bail!("{what}: {status}: {body}");
     }
@@ -76,8 +76,8 @@ pub(crate) async fn token(yin: &Path, data: &Path) -> Result<String> {
 /// If the command fails, e.g. because the target is down.
 pub(crate) async fn transfer(yin: &Path, data: &Path, to: u64) -> Result<()> {
     let to = to.to_string();
-    let asked = command(yin, &["transfer", "--data", text(data), "--to", &to]).await;
-    asked.map(drop)
+    let requested = command(yin, &["transfer", "--data", text(data), "--to", &to]).await;
+    requested.map(drop)
 }
 
 /// Returns what `yin --version` prints.
@@ -91,5 +91,5 @@ pub(crate) async fn version(yin: &Path) -> Result<String> {
 pub(super) async fn command(yin: &Path, arguments: &[&str]) -> Result<String> {
     let mut command = Command::new(yin);
     command.args(arguments);
-    run_within(PATIENCE, command).await
+    run_within(TIMEOUT, command).await
 }

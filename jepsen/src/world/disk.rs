@@ -38,7 +38,7 @@ impl Disk {
     /// tells whether any data was lost.
     ///
     /// # Errors
-    /// If the kernel refuses.
+    /// If the kernel rejects.
     pub(crate) fn cut_power(&self) -> Result<()> {
         std::fs::write(self.canary(), [7; 4_096]).context("writing the canary")?;
         power::cut(&self.at).context("cutting the power")
@@ -63,7 +63,7 @@ impl Disk {
     /// Writes until the disk is almost full.
     ///
     /// # Errors
-    /// If the disk refuses a write before that.
+    /// If the disk rejects a write before that.
     pub(crate) fn fill(&self) -> Result<()> {
         let mut file = File::create(self.ballast()).context("creating the ballast file")?;
         let block = vec![1; 1 << 20];
@@ -109,7 +109,7 @@ impl Disk {
     async fn unmount(&self) -> Result<()> {
         let unmount = || async { super::run("umount", &[super::text(&self.at)]).await };
         // The ffmpeg of a killed node closes its files a moment later.
-        match wait::within(wait::PATIENCE, || async { unmount().await.ok() }).await {
+        match wait::within(wait::TIMEOUT, || async { unmount().await.ok() }).await {
             Some(()) => Ok(()),
             None => unmount().await,
         }

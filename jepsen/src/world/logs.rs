@@ -6,7 +6,7 @@ use serde_json::Value;
 
 const TAIL: usize = 40;
 /// Limit on the panics, and on the errors, of each node.
-const TELLING_MAX: usize = 50;
+const REPORTING_MAX: usize = 50;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Log {
@@ -55,7 +55,7 @@ fn understand(text: &str) -> Log {
 }
 
 fn push(lines: &mut Vec<String>, line: &str) {
-    if lines.len() < TELLING_MAX {
+    if lines.len() < REPORTING_MAX {
         lines.push(line.to_owned());
     }
 }

@@ -1,11 +1,11 @@
 //! The cluster under test: an S3 server and N real nodes. Each has an address, a disk and a clock
 //! that can be made to fail.
 //!
-//! [`Ground`] holds the namespaces, which must exist before any thread starts. [`World`] is the running
+//! [`Environment`] holds the namespaces, which must exist before any thread starts. [`World`] is the running
 //! cluster. Without root, both use plain processes and directories, and faults that need root report that
 //! they are unavailable.
-pub(crate) mod abilities;
 pub(crate) mod admin;
+pub(crate) mod capabilities;
 pub(crate) mod config;
 pub(crate) mod disk;
 pub(crate) mod logs;
@@ -25,12 +25,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use harness::clock::{self, Clock};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use parking_lot::RwLock;
 use router::{Member, Network};
 
-use crate::evidence::{Begun, NodeStatus};
-use abilities::Abilities;
+use crate::evidence::{NodeStatus, RunStart};
+use capabilities::Capabilities;
 use disk::Disk;
 use net::{Net, Spawner};
 use node::Node;
@@ -59,35 +59,35 @@ pub(crate) struct Options {
 const UNCACHED: &str = "uncached.toml";
 
 /// What must exist before any thread runs.
-pub(crate) struct Ground {
-    pub(crate) abilities: Abilities,
+pub(crate) struct Environment {
+    pub(crate) capabilities: Capabilities,
     pub(crate) net: Net,
 }
 
-impl Ground {
+impl Environment {
     /// Makes the namespaces. Call it first, on the main thread.
     ///
     /// # Errors
     /// If something fails that should be possible here.
     pub(crate) fn prepare(seed: u64, nodes: usize, is_without_root: bool) -> Result<Self> {
-        let abilities = Abilities::look(is_without_root);
-        if abilities.mounts.is_ok() {
+        let capabilities = Capabilities::look(is_without_root);
+        if capabilities.mounts.is_ok() {
             mounts::enter()?;
         }
-        let net = if abilities.network.is_ok() {
+        let net = if capabilities.network.is_ok() {
             Net::Router(Network::start(seed, nodes).context("starting the network")?)
         } else {
             Net::Loopback(Spawner::start())
         };
-        Ok(Self { abilities, net })
+        Ok(Self { capabilities, net })
     }
 }
 
 /// The cluster under test.
 pub(crate) struct World {
     pub(crate) options: Options,
-    pub(crate) abilities: Abilities,
-    pub(crate) begun: Begun,
+    pub(crate) capabilities: Capabilities,
+    pub(crate) begun: RunStart,
     pub(crate) net: Net,
     pub(crate) s3: S3,
     pub(crate) receiver: Receiver,
@@ -104,13 +104,13 @@ impl World {
     /// # Errors
     /// If something does not start.
     pub(crate) async fn start(
-        ground: Ground,
+        environment: Environment,
         mut options: Options,
-        begun: Begun,
+        begun: RunStart,
     ) -> Result<Arc<Self>> {
         let scratch = Scratch::make()?;
         logs::make_folder(&options.out.join("logs")).context("creating the log folder")?;
-        let s3 = S3::start(&ground.net, &options, &scratch.plain).await?;
+        let s3 = S3::start(&environment.net, &options, &scratch.plain).await?;
         let receiver = Receiver::start(s3.address.ip()).await?;
         options.config += &format!("[api]\npush_trusted_origins = [{:?}]\n", receiver.origin);
         let config = scratch.plain.join("yin.toml");
@@ -119,16 +119,16 @@ impl World {
             .config
             .replace("[storage]\n", "[storage]\nmedia_cache_bytes = 0\n");
         std::fs::write(config.with_file_name(UNCACHED), uncached)?;
-        let clock_library = if options.has_clocks && ground.abilities.clocks.is_ok() {
+        let clock_library = if options.has_clocks && environment.capabilities.clocks.is_ok() {
             Some(clock::build(&scratch.plain)?)
         } else {
             None
         };
         let mut world = Self {
             options,
-            abilities: ground.abilities,
+            capabilities: environment.capabilities,
             begun,
-            net: ground.net,
+            net: environment.net,
             s3,
             receiver,
             nodes: RwLock::default(),
@@ -145,7 +145,7 @@ impl World {
         let world = Arc::new(world);
         for node in world.nodes() {
             node.start(&world)?;
-            node.ready(PATIENCE).await?;
+            node.ready(TIMEOUT).await?;
         }
         world.voters(world.options.nodes.min(3)).await?;
         Ok(world)
@@ -193,7 +193,7 @@ impl World {
     async fn make_node(&self, n: usize, member: Member) -> Result<Arc<Node>> {
         let name = format!("n{}", n + 1);
         let at = self.scratch.plain.join(&name);
-        let disk = if self.abilities.mounts.is_ok() {
+        let disk = if self.capabilities.mounts.is_ok() {
             let image = self.scratch.images.join(format!("{name}.img"));
             Some(Disk::make(image, at.clone()).await?)
         } else {
@@ -241,16 +241,16 @@ impl World {
         flags
     }
 
-    /// The status is `None` if the node does not answer.
+    /// The status is `None` if the node does not respond.
     pub(crate) async fn statuses(&self) -> Vec<(Arc<Node>, Option<admin::Status>)> {
-        let mut asked = tokio::task::JoinSet::new();
+        let mut requested = tokio::task::JoinSet::new();
         for (n, node) in self.nodes().into_iter().enumerate() {
-            asked.spawn(async move {
+            requested.spawn(async move {
                 let status = node.status().await.ok();
                 (n, node, status)
             });
         }
-        let mut statuses = asked.join_all().await;
+        let mut statuses = requested.join_all().await;
         statuses.sort_by_key(|(n, ..)| *n);
         let pairs = statuses.into_iter();
         pairs.map(|(_, node, status)| (node, status)).collect()
@@ -276,12 +276,12 @@ impl World {
     }
 
     async fn voters(&self, count: usize) -> Result<()> {
-        let voters = wait::within(PATIENCE, || async {
+        let voters = wait::within(TIMEOUT, || async {
             let status = self.node(0).status().await.ok()?;
             (status.voters.len() == count).then_some(())
         });
         if voters.await.is_none() {
-            bail!("the cluster does not have {count} voters after {PATIENCE:?}");
+            bail!("the cluster does not have {count} voters after {TIMEOUT:?}");
         }
         Ok(())
     }

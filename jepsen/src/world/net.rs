@@ -102,28 +102,28 @@ pub(crate) fn ending_with_us() -> Command {
     command
 }
 
-type Ask = (Command, mpsc::SyncSender<io::Result<Child>>);
+type SpawnRequest = (Command, mpsc::SyncSender<io::Result<Child>>);
 
 /// Starts processes from one thread that lives as long as the harness. The kernel kills the
 /// children when the *thread* that started them ends.
-pub(crate) struct Spawner(mpsc::SyncSender<Ask>);
+pub(crate) struct Spawner(mpsc::SyncSender<SpawnRequest>);
 
 impl Spawner {
     pub(crate) fn start() -> Self {
-        let (sender, asks) = mpsc::sync_channel::<Ask>(16);
+        let (sender, requests) = mpsc::sync_channel::<SpawnRequest>(16);
         std::thread::spawn(move || {
-            for (mut command, answer) in asks {
+            for (mut command, response) in requests {
                 // It fails only if the harness is ending.
-                drop(answer.send(command.spawn()));
+                drop(response.send(command.spawn()));
             }
         });
         Self(sender)
     }
 
     fn spawn(&self, command: Command) -> io::Result<Child> {
-        let (sender, answer) = mpsc::sync_channel(1);
+        let (sender, response) = mpsc::sync_channel(1);
         let gone = || io::Error::other("the thread that starts processes has exited");
         self.0.send((command, sender)).map_err(|_| gone())?;
-        answer.recv().map_err(|_| gone())?
+        response.recv().map_err(|_| gone())?
     }
 }

@@ -20,7 +20,7 @@ use super::disk::Disk;
 use super::net::ending_with_us;
 
 /// Time limit for cheap requests.
-const ANSWER: Duration = Duration::from_millis(700);
+const RESPONSE: Duration = Duration::from_millis(700);
 /// Time limit for the reason why a node is not ready. Without a quorum, it looks for one first.
 const REASONS: Duration = Duration::from_secs(2);
 const USUAL: &str = "info,access=warn,openraft=warn,chitchat=warn,s3s=warn";
@@ -31,7 +31,7 @@ const PIPE_BYTES: usize = 4_096;
 /// With this many bytes in the pipe, no further line fits.
 const FULL_FROM: u64 = 4_000;
 /// A killed process is gone within this time, or something is wrong with the machine.
-const GONE_WITHIN: Duration = wait::PATIENCE;
+const GONE_TIMEOUT: Duration = wait::TIMEOUT;
 
 pub(crate) struct Node {
     /// `n1`, `n2`, …
@@ -44,15 +44,15 @@ pub(crate) struct Node {
     pub(crate) clock: Option<Clock>,
     /// All that it has printed since the run began.
     pub(crate) log: PathBuf,
-    life: Mutex<Life>,
+    life: Mutex<ProcessState>,
 }
 
 #[derive(Default)]
-struct Life {
+struct ProcessState {
     process: Option<Process>,
     /// The reading end of a standard error that is never read.
     unread: Option<std::io::PipeReader>,
-    /// A token for this node alone, if it joins anew.
+    /// A token for this node alone, if it joins again.
     token: Option<String>,
     /// The address for other nodes, from the next start on.
     cluster: Option<SocketAddr>,
@@ -76,9 +76,9 @@ impl Node {
             disk,
             clock,
             log,
-            life: Mutex::new(Life {
+            life: Mutex::new(ProcessState {
                 cluster: Some(cluster),
-                ..Life::default()
+                ..ProcessState::default()
             }),
         }
     }
@@ -158,7 +158,7 @@ impl Node {
         })
     }
 
-    fn start_with(&self, world: &World, errors: Option<Stdio>, says: &str) -> Result<()> {
+    fn start_with(&self, world: &World, errors: Option<Stdio>, message: &str) -> Result<()> {
         if self.is_running() {
             bail!("{} is already running", self.name);
         }
@@ -177,7 +177,7 @@ impl Node {
             .args(serve(&self.data, self.http, &cluster, world.s3.address))
             .args(world.serve_flags(self, life.token.as_deref()))
             .envs(KEYS)
-            .env("YIN_LOG", says)
+            .env("YIN_LOG", message)
             .env("RUST_BACKTRACE", "0");
         print_to(&mut command, &self.log)?;
         if let Some(errors) = errors {
@@ -204,7 +204,7 @@ impl Node {
     /// If it did not run, or had ended by itself.
     pub(crate) async fn kill(&self) -> Result<()> {
         self.signal(Signal::KILL)?;
-        let status = self.gone(GONE_WITHIN).await?;
+        let status = self.gone(GONE_TIMEOUT).await?;
         if status.signal() != Some(9) {
             bail!("{} had exited: {status}", self.name);
         }
@@ -221,16 +221,16 @@ impl Node {
         {
             return Err(error);
         }
-        self.gone(GONE_WITHIN).await
+        self.gone(GONE_TIMEOUT).await
     }
 
     /// Sends SIGTERM, and waits. A process that does not stop in time is killed.
     ///
     /// # Errors
     /// If it did not run, or did not stop in time.
-    pub(crate) async fn terminate(&self, within: Duration) -> Result<ExitStatus> {
+    pub(crate) async fn terminate(&self, timeout: Duration) -> Result<ExitStatus> {
         self.signal(Signal::TERM)?;
-        match self.gone(within).await {
+        match self.gone(timeout).await {
             Ok(status) => Ok(status),
             Err(error) => {
                 self.kill().await?;
@@ -239,9 +239,9 @@ impl Node {
         }
     }
 
-    async fn gone(&self, within: Duration) -> Result<ExitStatus> {
-        let ended = wait::within(within, || async { self.ended() }).await;
-        ended.with_context(|| format!("{} is still running after {within:?}", self.name))
+    async fn gone(&self, timeout: Duration) -> Result<ExitStatus> {
+        let ended = wait::within(timeout, || async { self.ended() }).await;
+        ended.with_context(|| format!("{} is still running after {timeout:?}", self.name))
     }
 
     /// Returns how its last process ended, if it did.
@@ -257,34 +257,38 @@ impl Node {
     /// Returns what the node reports about itself.
     ///
     /// # Errors
-    /// If it does not answer in time.
+    /// If it does not respond in time.
     pub(crate) async fn status(&self) -> Result<Status> {
-        let status = admin::ask(&self.data, "status", ANSWER).await?;
+        let status = admin::send_request(&self.data, "status", RESPONSE).await?;
         serde_json::from_value(status).context("reading the status")
     }
 
     /// Asks the node whether it is ready.
     ///
     /// # Errors
-    /// If it is not ready, or does not answer.
+    /// If it is not ready, or does not respond.
     pub(crate) async fn is_ready(&self) -> Result<()> {
         let client = reqwest::Client::builder()
             .timeout(Duration::from_secs(2))
             .build()
             .context("creating a client")?;
-        let answer = client.get(format!("{}/readyz", self.url())).send().await?;
-        if !answer.status().is_success() {
-            bail!("{}: {}", self.name, answer.text().await.unwrap_or_default());
+        let response = client.get(format!("{}/readyz", self.url())).send().await?;
+        if !response.status().is_success() {
+            bail!(
+                "{}: {}",
+                self.name,
+                response.text().await.unwrap_or_default()
+            );
         }
         Ok(())
     }
 
     /// Returns the reason, as its admin socket gives it. Older builds give it to all clients, in
     /// the error of [`Node::is_ready`].
-    pub(crate) async fn why_not_ready(&self) -> String {
-        match admin::ask(&self.data, "readyz", REASONS).await {
+    pub(crate) async fn unready_reason(&self) -> String {
+        match admin::send_request(&self.data, "readyz", REASONS).await {
             Ok(_) => "it is by now".to_owned(),
-            Err(why) => format!("{why:#}"),
+            Err(reason) => format!("{reason:#}"),
         }
     }
 
@@ -292,8 +296,8 @@ impl Node {
     ///
     /// # Errors
     /// If it does not get ready in time, or ends.
-    pub(crate) async fn ready(&self, within: Duration) -> Result<()> {
-        let ready = wait::within(within, || async {
+    pub(crate) async fn ready(&self, timeout: Duration) -> Result<()> {
+        let ready = wait::within(timeout, || async {
             match self.is_ready().await {
                 Ok(()) => Some(Ok(())),
                 Err(_) => self.ended().map(Err),
@@ -304,7 +308,7 @@ impl Node {
             Some(Err(status)) => {
                 bail!("{} exited: {status}; see {}", self.name, self.log.display())
             }
-            None => bail!("{} is not ready after {within:?}", self.name),
+            None => bail!("{} is not ready after {timeout:?}", self.name),
         }
     }
 }

@@ -22,6 +22,6 @@ const NO_LOG_FLUSH: u32 = 2;
 pub(crate) fn cut(mount_point: &Path) -> io::Result<()> {
     let directory = File::open(mount_point)?;
     // SAFETY: for this request the kernel's ext4 reads one u32 through the pointer and keeps
-    // nothing (fs/ext4/ioctl.c, `ext4_ioctl_shutdown`). Other file systems refuse the request.
+    // nothing (fs/ext4/ioctl.c, `ext4_ioctl_shutdown`). Other file systems reject the request.
     unsafe { ioctl(&directory, Setter::<SHUTDOWN, u32>::new(NO_LOG_FLUSH)) }.map_err(Into::into)
 }

@@ -13,25 +13,25 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mood {
+pub(crate) enum ProxyMode {
     Up,
-    /// Connections are refused.
+    /// Connections are rejected.
     Down,
-    /// Connections are accepted and nothing is answered.
+    /// Connections are accepted and nothing is served.
     Hang,
     /// Each piece of data is delayed by this time.
     Slow(Duration),
-    /// Every request is answered `503 SlowDown`.
+    /// Every request is served `503 SlowDown`.
     Busy,
-    /// Answers break off after this number of bytes.
-    CutAnswers(u64),
+    /// Responses break off after this number of bytes.
+    CutResponses(u64),
     /// Requests break off after this number of bytes.
     CutRequests(u64),
 }
 
 pub(crate) struct Proxy {
-    mood: watch::Sender<Mood>,
-    spoilt: Arc<AtomicU64>,
+    mode: watch::Sender<ProxyMode>,
+    corrupted: Arc<AtomicU64>,
     _task: JoinSet<()>,
 }
 
@@ -43,24 +43,24 @@ const CONNECTIONS_MAX: usize = 256;
 impl Proxy {
     pub(crate) async fn start(listen: SocketAddr, behind: SocketAddr) -> Result<Self> {
         let listener = bind(listen).await?;
-        let (mood, moods) = watch::channel(Mood::Up);
-        let spoilt = Arc::<AtomicU64>::default();
+        let (mode, modes) = watch::channel(ProxyMode::Up);
+        let corrupted = Arc::<AtomicU64>::default();
         let mut task = JoinSet::new();
-        task.spawn(serve(listener, listen, behind, moods, spoilt.clone()));
+        task.spawn(serve(listener, listen, behind, modes, corrupted.clone()));
         Ok(Self {
-            mood,
-            spoilt,
+            mode,
+            corrupted,
             _task: task,
         })
     }
 
-    pub(crate) fn set(&self, mood: Mood) {
-        self.mood.send_replace(mood);
+    pub(crate) fn set(&self, mode: ProxyMode) {
+        self.mode.send_replace(mode);
     }
 
     /// Returns how many requests and connections the moods have spoilt.
-    pub(crate) fn spoilt(&self) -> u64 {
-        self.spoilt.load(Ordering::Relaxed)
+    pub(crate) fn corrupted(&self) -> u64 {
+        self.corrupted.load(Ordering::Relaxed)
     }
 }
 
@@ -74,18 +74,18 @@ async fn serve(
     first: TcpListener,
     listen: SocketAddr,
     behind: SocketAddr,
-    mut moods: watch::Receiver<Mood>,
-    spoilt: Arc<AtomicU64>,
+    mut modes: watch::Receiver<ProxyMode>,
+    corrupted: Arc<AtomicU64>,
 ) {
     let mut listener = Some(first);
     loop {
-        let mood = *moods.borrow_and_update();
-        let changed = if mood == Mood::Down {
+        let mode = *modes.borrow_and_update();
+        let changed = if mode == ProxyMode::Down {
             // Closed, so that the kernel refuses connections. They can't be counted here, so the
             // mood counts as one.
             listener = None;
-            spoilt.fetch_add(1, Ordering::Relaxed);
-            moods.changed().await
+            corrupted.fetch_add(1, Ordering::Relaxed);
+            modes.changed().await
         } else {
             let open = match listener.take() {
                 Some(open) => open,
@@ -97,10 +97,10 @@ async fn serve(
                     }
                 },
             };
-            let accept = accept(&open, behind, mood, &spoilt);
+            let accept = accept(&open, behind, mode, &corrupted);
             let changed = tokio::select! {
                 () = accept => return,
-                changed = moods.changed() => changed,
+                changed = modes.changed() => changed,
             };
             listener = Some(open);
             changed
@@ -112,16 +112,21 @@ async fn serve(
 }
 
 /// Accepts connections until it is dropped, which closes them.
-async fn accept(listener: &TcpListener, behind: SocketAddr, mood: Mood, spoilt: &Arc<AtomicU64>) {
+async fn accept(
+    listener: &TcpListener,
+    behind: SocketAddr,
+    mode: ProxyMode,
+    corrupted: &Arc<AtomicU64>,
+) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => {
                 if let Ok((client, _)) = accepted {
-                    let spoilt = spoilt.clone();
+                    let corrupted = corrupted.clone();
                     connections.spawn(async move {
                         // Errors are expected, and both sides notice them.
-                        drop(connection(client, behind, mood, &spoilt).await);
+                        drop(connection(client, behind, mode, &corrupted).await);
                     });
                 }
             }
@@ -133,34 +138,34 @@ async fn accept(listener: &TcpListener, behind: SocketAddr, mood: Mood, spoilt: 
 async fn connection(
     mut client: TcpStream,
     behind: SocketAddr,
-    mood: Mood,
-    spoilt: &AtomicU64,
+    mode: ProxyMode,
+    corrupted: &AtomicU64,
 ) -> std::io::Result<()> {
-    let spoil = || spoilt.fetch_add(1, Ordering::Relaxed);
-    match mood {
-        Mood::Down => return Ok(()),
-        Mood::Hang => {
-            spoil();
+    let corrupt = || corrupted.fetch_add(1, Ordering::Relaxed);
+    match mode {
+        ProxyMode::Down => return Ok(()),
+        ProxyMode::Hang => {
+            corrupt();
             // Held until the mood changes, which drops this task.
             return std::future::pending().await;
         }
-        Mood::Busy => {
-            spoil();
-            return say_busy(&mut client).await;
+        ProxyMode::Busy => {
+            corrupt();
+            return report_busy(&mut client).await;
         }
-        Mood::Slow(_) => drop(spoil()),
-        Mood::Up | Mood::CutAnswers(_) | Mood::CutRequests(_) => {}
+        ProxyMode::Slow(_) => drop(corrupt()),
+        ProxyMode::Up | ProxyMode::CutResponses(_) | ProxyMode::CutRequests(_) => {}
     }
     let mut server = TcpStream::connect(behind).await?;
     let (from_client, to_client) = client.split();
     let (from_server, to_server) = server.split();
-    let requests = Pipe::of(mood, true).run(from_client, to_server, spoilt);
-    let answers = Pipe::of(mood, false).run(from_server, to_client, spoilt);
-    tokio::try_join!(requests, answers).map(drop)
+    let requests = Pipe::of(mode, true).run(from_client, to_server, corrupted);
+    let responses = Pipe::of(mode, false).run(from_server, to_client, corrupted);
+    tokio::try_join!(requests, responses).map(drop)
 }
 
-/// Reads a piece of the request, answers 503 and closes.
-async fn say_busy(client: &mut TcpStream) -> std::io::Result<()> {
+/// Reads a piece of the request, responses 503 and closes.
+async fn report_busy(client: &mut TcpStream) -> std::io::Result<()> {
     let mut head = [0; 4_096];
     let read = client.read(&mut head).await?;
     if read == 0 {
@@ -168,31 +173,31 @@ async fn say_busy(client: &mut TcpStream) -> std::io::Result<()> {
     }
     let body = "<?xml version=\"1.0\"?><Error><Code>SlowDown</Code>\
                 <Message>Please reduce your request rate.</Message></Error>";
-    let answer = format!(
+    let response = format!(
         "HTTP/1.1 503 Slow Down\r\nContent-Type: application/xml\r\nContent-Length: {}\r\n\
          Connection: close\r\n\r\n{body}",
         body.len()
     );
-    client.write_all(answer.as_bytes()).await?;
+    client.write_all(response.as_bytes()).await?;
     client.shutdown().await
 }
 
 /// One direction of a connection.
 struct Pipe {
     delay: Duration,
-    /// The connection breaks off after this many bytes.
+    /// The connection is interrupted after this many bytes.
     limit: Option<u64>,
 }
 
 impl Pipe {
-    fn of(mood: Mood, is_request: bool) -> Self {
-        let delay = match mood {
-            Mood::Slow(delay) => delay,
+    fn of(mode: ProxyMode, is_request: bool) -> Self {
+        let delay = match mode {
+            ProxyMode::Slow(delay) => delay,
             _ => Duration::ZERO,
         };
-        let limit = match mood {
-            Mood::CutAnswers(limit) if !is_request => Some(limit),
-            Mood::CutRequests(limit) if is_request => Some(limit),
+        let limit = match mode {
+            ProxyMode::CutResponses(limit) if !is_request => Some(limit),
+            ProxyMode::CutRequests(limit) if is_request => Some(limit),
             _ => None,
         };
         Self { delay, limit }
@@ -202,7 +207,7 @@ impl Pipe {
         self,
         mut from: impl AsyncRead + Unpin,
         mut to: impl AsyncWrite + Unpin,
-        spoilt: &AtomicU64,
+        corrupted: &AtomicU64,
     ) -> std::io::Result<()> {
         let mut piece = vec![0; PIECE];
         let mut left = self.limit;
@@ -217,7 +222,7 @@ impl Pipe {
             let passes = left.map_or(read, |left| read.min(usize::try_from(left).unwrap_or(read)));
             to.write_all(&piece[..passes]).await?;
             if passes < read {
-                spoilt.fetch_add(1, Ordering::Relaxed);
+                corrupted.fetch_add(1, Ordering::Relaxed);
                 return Err(std::io::Error::other("aborted deliberately"));
             }
             left = left.map(|left| left - passes as u64);
@@ -227,7 +232,7 @@ impl Pipe {
 
 #[cfg(test)]
 mod tests {
-    use harness::wait::{PATIENCE, until};
+    use harness::wait::{TIMEOUT, until};
 
     use super::*;
 
@@ -277,44 +282,44 @@ mod tests {
     async fn each_mood_bites_and_passes() {
         let (proxy, address, _tasks) = proxied().await;
         let all = || async { (echoed(address).await.ok()? == 64 << 10).then_some(()) };
-        until("all to come back", PATIENCE, all).await;
-        for (mood, most) in [
-            (Mood::Hang, 0),
-            (Mood::CutAnswers(1_000), 1_000),
-            (Mood::CutRequests(2_000), 2_000),
+        until("all to come back", TIMEOUT, all).await;
+        for (mode, most) in [
+            (ProxyMode::Hang, 0),
+            (ProxyMode::CutResponses(1_000), 1_000),
+            (ProxyMode::CutRequests(2_000), 2_000),
         ] {
             // The mood takes effect a little later.
-            proxy.set(mood);
-            until(&format!("{mood:?} to bite"), PATIENCE, || async {
-                let before = proxy.spoilt();
+            proxy.set(mode);
+            until(&format!("{mode:?} to bite"), TIMEOUT, || async {
+                let before = proxy.corrupted();
                 let echoed = echoed(address).await.unwrap_or(0);
-                (echoed <= most && proxy.spoilt() > before).then_some(())
+                (echoed <= most && proxy.corrupted() > before).then_some(())
             })
             .await;
         }
-        proxy.set(Mood::Down);
-        let refused = || async { TcpStream::connect(address).await.err() };
-        until("connections to be refused", PATIENCE, refused).await;
-        proxy.set(Mood::Up);
-        until("all to come back again", PATIENCE, all).await;
+        proxy.set(ProxyMode::Down);
+        let rejected = || async { TcpStream::connect(address).await.err() };
+        until("connections to be refused", TIMEOUT, rejected).await;
+        proxy.set(ProxyMode::Up);
+        until("all to come back again", TIMEOUT, all).await;
     }
 
     #[tokio::test]
-    async fn a_busy_bucket_says_so() {
+    async fn a_busy_bucket_reports_it() {
         let (proxy, address, _tasks) = proxied().await;
-        proxy.set(Mood::Busy);
+        proxy.set(ProxyMode::Busy);
         // The mood takes effect a little later. Until then, the server sends the request back, and waits.
-        until("the answer of a busy bucket", PATIENCE, || async {
+        until("the answer of a busy bucket", TIMEOUT, || async {
             let mut client = TcpStream::connect(address).await.ok()?;
             let request = b"PUT /yin/x HTTP/1.1\r\n\r\n";
             client.write_all(request).await.ok()?;
-            let mut answer = String::new();
-            let read = client.read_to_string(&mut answer);
+            let mut response = String::new();
+            let read = client.read_to_string(&mut response);
             tokio::time::timeout(Duration::from_secs(1), read)
                 .await
                 .ok()?
                 .ok()?;
-            let is_busy = answer.starts_with("HTTP/1.1 503") && answer.contains("SlowDown");
+            let is_busy = response.starts_with("HTTP/1.1 503") && response.contains("SlowDown");
             is_busy.then_some(())
         })
         .await;

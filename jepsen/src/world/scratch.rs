@@ -27,7 +27,11 @@ impl Scratch {
             remove_leftovers(place);
         }
         let name = format!("{PREFIX}{}", std::process::id());
-        let images = if has_room(memory) { memory } else { &temporary };
+        let images = if has_capacity(memory) {
+            memory
+        } else {
+            &temporary
+        };
         let scratch = Self {
             plain: temporary.join(&name),
             images: images.join(format!("{name}-images")),
@@ -82,7 +86,7 @@ fn is_mount_point(path: &Path) -> bool {
     path.parent().map(device) != Some(device(path))
 }
 
-fn has_room(place: &Path) -> bool {
+fn has_capacity(place: &Path) -> bool {
     rustix::fs::statvfs(place).is_ok_and(|free| free.f_bavail * free.f_frsize > MEMORY_WANTED)
 }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::evidence::Begun;
+use crate::evidence::RunStart;
 
 const TICK: Duration = Duration::from_millis(10);
 /// Limit on the recorded stalls, which are rare.
@@ -26,7 +26,7 @@ struct Shared {
 }
 
 impl Probe {
-    pub(crate) fn start(begun: Begun) -> Self {
+    pub(crate) fn start(begun: RunStart) -> Self {
         let shared = Arc::<Shared>::default();
         let its = shared.clone();
         std::thread::spawn(move || {
@@ -42,15 +42,15 @@ impl Probe {
     /// Returns the longest stall between two moments, in milliseconds.
     pub(crate) fn worst_ms(&self, from_ns: u64, until_ns: u64) -> u64 {
         let stalls = self.shared.stalls.lock();
-        let within = stalls
+        let timeout = stalls
             .iter()
             .filter(|(time, _)| (from_ns..=until_ns).contains(time));
-        within.map(|(_, stall)| *stall).max().unwrap_or(0)
+        timeout.map(|(_, stall)| *stall).max().unwrap_or(0)
     }
 }
 
 impl Shared {
-    fn note(&self, begun: Begun, stall: Duration) {
+    fn note(&self, begun: RunStart, stall: Duration) {
         if stall < WORTH_KEEPING {
             return;
         }

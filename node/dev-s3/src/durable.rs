@@ -171,7 +171,7 @@ struct CompletedUpload {
     e_tag: Option<ETag>,
 }
 
-/// The answers by upload, with the newest last.
+/// The responses by upload, with the newest last.
 #[derive(Default)]
 struct CompletedUploads(Mutex<VecDeque<(String, Arc<OnceCell<CompletedUpload>>)>>);
 
@@ -432,7 +432,7 @@ impl S3 for DurableStore {
             let done = cell.get_or_try_init(|| store.complete(req, paths)).await;
             done.cloned()
         });
-        let answer = async move {
+        let response = async move {
             let done = task.await.map_err(S3Error::internal_error)??;
             Ok(CompleteMultipartUploadOutput {
                 bucket: Some(bucket),
@@ -442,7 +442,7 @@ impl S3 for DurableStore {
             })
         };
         Ok(S3Response::new(CompleteMultipartUploadOutput {
-            future: Some(Box::pin(answer)),
+            future: Some(Box::pin(response)),
             ..Default::default()
         }))
     }
@@ -467,8 +467,8 @@ impl S3 for DurableStore {
 /// s3s-fs calls every fault of a body an internal error, and clients repeat requests after those.
 fn blame_sender(error: S3Error) -> S3Error {
     // The type of the source is private.
-    let why = error.source().map(ToString::to_string);
-    if why.is_some_and(|why| why.contains("Sha256Mismatch")) {
+    let reason = error.source().map(ToString::to_string);
+    if reason.is_some_and(|reason| reason.contains("Sha256Mismatch")) {
         return s3_error!(BadDigest, "the body does not match its signature");
     }
     error

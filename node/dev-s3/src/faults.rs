@@ -23,7 +23,7 @@ pub enum InjectedFault {
     /// The connection closes without a response, and the request is not run.
     Reset,
     /// The request is run, but the connection closes without a response.
-    LoseAnswer,
+    LoseResponse,
     /// The response body and the connection end after this many bytes.
     Truncate(usize),
     /// The response body stops after this many bytes. The connection stays open until
@@ -128,17 +128,17 @@ impl FaultInjector {
     ) -> Result<HttpResponse, HttpError> {
         let cleared = self.shared.cleared.notified();
         match fault {
-            InjectedFault::Busy => refusal(s3_error!(SlowDown, "injected fault")),
-            InjectedFault::Broken => refusal(s3_error!(InternalError, "injected fault")),
+            InjectedFault::Busy => rejection(s3_error!(SlowDown, "injected fault")),
+            InjectedFault::Broken => rejection(s3_error!(InternalError, "injected fault")),
             InjectedFault::Hang => {
                 cleared.await;
                 request.await
             }
             InjectedFault::Reset => Err(planned()),
-            InjectedFault::LoseAnswer => {
+            InjectedFault::LoseResponse => {
                 // The server may do some work while the body is read. That work belongs to the request.
-                let answer = request.await?;
-                BodyExt::collect(answer.into_body())
+                let response = request.await?;
+                BodyExt::collect(response.into_body())
                     .await
                     .map_err(HttpError::new)?;
                 Err(planned())
@@ -154,16 +154,16 @@ impl FaultInjector {
                 request.await
             }
             InjectedFault::CallWhole => {
-                let mut answer = request.await?;
-                if answer.status() == StatusCode::PARTIAL_CONTENT {
-                    *answer.status_mut() = StatusCode::OK;
+                let mut response = request.await?;
+                if response.status() == StatusCode::PARTIAL_CONTENT {
+                    *response.status_mut() = StatusCode::OK;
                 }
-                Ok(answer)
+                Ok(response)
             }
             InjectedFault::Bare => {
-                let mut answer = request.await?;
-                answer.headers_mut().clear();
-                Ok(answer)
+                let mut response = request.await?;
+                response.headers_mut().clear();
+                Ok(response)
             }
         }
     }
@@ -196,7 +196,7 @@ impl FaultInjector {
     }
 }
 
-fn refusal(error: s3s::S3Error) -> Result<HttpResponse, HttpError> {
+fn rejection(error: s3s::S3Error) -> Result<HttpResponse, HttpError> {
     error
         .to_http_response()
         .map_err(|error| HttpError::new(Box::new(error)))

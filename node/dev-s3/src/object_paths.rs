@@ -30,7 +30,7 @@ pub(crate) struct ObjectPaths {
 }
 
 impl ObjectPaths {
-    /// Refuses keys that would leave the bucket or do not fit the file system.
+    /// Rejects keys that would leave the bucket or do not fit the file system.
     pub(crate) fn of(root: &Path, bucket: &str, key: &str) -> S3Result<Self> {
         if !s3s::path::check_bucket_name(bucket) {
             return Err(s3_error!(InvalidBucketName));
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn long_keys_are_refused_before_the_file_system_does() {
+    fn long_keys_are_rejected_before_the_file_system_does() {
         assert!(ObjectPaths::of(Path::new("/"), "bucket", &"k".repeat(129)).is_ok());
         assert!(ObjectPaths::of(Path::new("/"), "bucket", &"k".repeat(140)).is_err());
     }

@@ -26,9 +26,9 @@ use crate::durable::DurableStore;
 use crate::faults::FaultInjector;
 
 /// Running requests have this much time to end when the server stops.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// A client must send the headers of a request within this time.
-const HEADER_PATIENCE: Duration = Duration::from_secs(30);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The settings of the server.
 #[derive(Clone)]
@@ -85,12 +85,12 @@ pub enum Error {
         "{name:?} is not a valid bucket name: use 3 to 63 lower-case letters, digits, '-' and '.'"
     )]
     BucketName { name: String },
-    #[error("the S3 server cannot use its directory {dir}: {why}")]
-    Dir { dir: String, why: String },
-    #[error("the S3 server cannot listen on {listen}: {why}; choose another address or port")]
+    #[error("the S3 server cannot use its directory {dir}: {reason}")]
+    Dir { dir: String, reason: String },
+    #[error("the S3 server cannot listen on {listen}: {reason}; choose another address or port")]
     Listen {
         listen: SocketAddr,
-        why: std::io::Error,
+        reason: std::io::Error,
     },
 }
 
@@ -118,19 +118,19 @@ impl Server {
             return Err(Error::BucketName { name: name.clone() });
         }
         let dir = options.dir.clone();
-        let refused = |why: String| Error::Dir {
+        let rejected = |reason: String| Error::Dir {
             dir: dir.display().to_string(),
-            why,
+            reason,
         };
         let prepared = {
             let options = options.clone();
             tokio::task::spawn_blocking(move || prepare(&options)).await
         };
         let root = prepared
-            .map_err(|error| refused(error.to_string()))?
-            .map_err(|error| refused(error.to_string()))?;
+            .map_err(|error| rejected(error.to_string()))?
+            .map_err(|error| rejected(error.to_string()))?;
         let store = DurableStore::new(&root, options.disk)
-            .map_err(|error| refused(format!("{error:?}")))?;
+            .map_err(|error| rejected(format!("{error:?}")))?;
         let tasks = store.tasks.clone();
         let mut builder = S3ServiceBuilder::new(store);
         builder.set_auth(SimpleAuth::from_single(
@@ -142,10 +142,10 @@ impl Server {
         let listen = options.listen;
         let listener = TcpListener::bind(listen)
             .await
-            .map_err(|why| Error::Listen { listen, why })?;
+            .map_err(|reason| Error::Listen { listen, reason })?;
         let addr = listener
             .local_addr()
-            .map_err(|why| Error::Listen { listen, why })?;
+            .map_err(|reason| Error::Listen { listen, reason })?;
         tracing::info!(%addr, dir = %root.display(), buckets = ?options.buckets, "S3 server listening");
         let stop = CancellationToken::new();
         let permits = Arc::new(Semaphore::new(options.connections_max.max(1)));
@@ -172,7 +172,7 @@ impl Server {
             tracing::error!(%error, "the S3 server's listener failed");
         }
         self.tasks.close();
-        if tokio::time::timeout(PATIENCE, self.tasks.wait())
+        if tokio::time::timeout(TIMEOUT, self.tasks.wait())
             .await
             .is_err()
         {
@@ -226,7 +226,7 @@ async fn accept(
         builder
             .http1()
             .timer(TokioTimer::new())
-            .header_read_timeout(HEADER_PATIENCE);
+            .header_read_timeout(HEADER_TIMEOUT);
         let connection = builder
             .serve_connection(TokioIo::new(stream), serve)
             .into_owned();
@@ -240,7 +240,7 @@ async fn accept(
         });
     }
     drop(listener);
-    if tokio::time::timeout(PATIENCE, graceful.shutdown())
+    if tokio::time::timeout(TIMEOUT, graceful.shutdown())
         .await
         .is_err()
     {
@@ -259,7 +259,7 @@ async fn next(
     let permit = permits.clone().acquire_owned().await.ok()?;
     match listener.accept().await {
         Ok((stream, _)) => {
-            // Without this option, small answers wait for the next packet.
+            // Without this option, small responses wait for the next packet.
             stream.set_nodelay(true).ok()?;
             Some((stream, permit))
         }
@@ -281,9 +281,9 @@ async fn handle(
         let fault = faults.take(request.method(), request.uri())?;
         Some((faults, fault))
     });
-    let answer = Service::call(&service, request);
+    let response = Service::call(&service, request);
     match fault {
-        Some((faults, fault)) => faults.apply(fault, answer).await,
-        None => answer.await,
+        Some((faults, fault)) => faults.apply(fault, response).await,
+        None => response.await,
     }
 }

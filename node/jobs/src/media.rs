@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use api::processing::{ProcessError, Processor};
-use api::seam::Random;
+use api::runtime::Random;
 use async_trait::async_trait;
 use model::command::{Operation, Reply};
 use model::error::Rejection;
@@ -236,10 +236,10 @@ impl Worker {
         };
         let result = match result {
             Ok(result) => result,
-            Err(ProcessError::Permanent(why)) => {
+            Err(ProcessError::Permanent(reason)) => {
                 let (video, task) = (job.video.0, job.task.name());
-                tracing::warn!(video, task, why, "a media job has failed");
-                JobResult::Failed(why)
+                tracing::warn!(video, task, reason, "a media job has failed");
+                JobResult::Failed(reason)
             }
             Err(error @ ProcessError::Transient(_)) => return Err(error.into()),
         };

@@ -11,17 +11,17 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::error::LoadError;
 use crate::rng::Rng;
-use crate::trouble::Trouble;
 
 /// Longer than any deadline of a server.
-pub const ANSWER_MAX: Duration = Duration::from_secs(60);
+pub const RESPONSE_MAX: Duration = Duration::from_secs(60);
 
 /// The client's position in the log (`docs/concepts/consistency.md`).
 const POSITION: HeaderName = HeaderName::from_static("x-yin-session");
 const CONSISTENCY: HeaderName = HeaderName::from_static("x-yin-consistency");
 
-/// `status_code` comes first in an answer, so only this many bytes are kept to find it.
+/// `status_code` comes first in a response, so only this many bytes are kept to find it.
 const HEAD_BYTES: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl Node {
 
 /// The consistency level of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fresh {
+pub enum Consistency {
     /// The server's default for this kind of request.
     Default,
     /// At least as recent as this client's previous response.
@@ -82,11 +82,11 @@ pub enum Fresh {
 }
 
 #[derive(Clone, Debug)]
-pub struct Ask {
+pub struct ApiRequest {
     pub method: Method,
     /// Path and query, percent-encoded.
     pub path: String,
-    pub fresh: Fresh,
+    pub fresh: Consistency,
     pub authorization: Option<HeaderValue>,
     pub content_type: Option<HeaderValue>,
     pub body: Bytes,
@@ -96,12 +96,12 @@ pub struct Ask {
     pub is_kept: bool,
 }
 
-impl Ask {
+impl ApiRequest {
     pub fn get(path: String) -> Self {
         Self {
             method: Method::GET,
             path,
-            fresh: Fresh::Default,
+            fresh: Consistency::Default,
             authorization: None,
             content_type: None,
             body: Bytes::new(),
@@ -118,7 +118,7 @@ impl Ask {
     }
 
     #[must_use]
-    pub fn fresh(mut self, fresh: Fresh) -> Self {
+    pub fn fresh(mut self, fresh: Consistency) -> Self {
         self.fresh = fresh;
         self
     }
@@ -166,8 +166,8 @@ impl Client {
     /// Connects, unless the connection is already open.
     ///
     /// # Errors
-    /// [`Trouble::Broken`] when the connection cannot be made.
-    pub async fn connect(&mut self) -> Result<(), Trouble> {
+    /// [`LoadError::Broken`] when the connection cannot be made.
+    pub async fn connect(&mut self) -> Result<(), LoadError> {
         if self
             .sender
             .as_ref()
@@ -189,34 +189,34 @@ impl Client {
     /// Sends one request and reads the whole response. Returns its body if `is_kept` is set.
     ///
     /// # Errors
-    /// Every outcome other than a full success; see [`Trouble`].
-    pub async fn send(&mut self, ask: Ask) -> Result<Bytes, Trouble> {
-        let answered = match timeout(ANSWER_MAX, self.exchange(ask)).await {
-            Ok(answered) => answered,
-            Err(_) => Err(Trouble::Late),
+    /// Every outcome other than a full success; see [`LoadError`].
+    pub async fn send(&mut self, request: ApiRequest) -> Result<Bytes, LoadError> {
+        let responded = match timeout(RESPONSE_MAX, self.exchange(request)).await {
+            Ok(responded) => responded,
+            Err(_) => Err(LoadError::Late),
         };
-        if matches!(answered, Err(Trouble::Broken(_) | Trouble::Late)) {
-            // Otherwise a late answer would be taken for the answer to the next request.
+        if matches!(responded, Err(LoadError::Broken(_) | LoadError::Late)) {
+            // Otherwise a late response would be taken for the response to the next request.
             self.sender = None;
         }
-        answered
+        responded
     }
 
-    async fn exchange(&mut self, ask: Ask) -> Result<Bytes, Trouble> {
+    async fn exchange(&mut self, query: ApiRequest) -> Result<Bytes, LoadError> {
         self.connect().await?;
-        let (is_contract, is_kept) = (ask.is_contract, ask.is_kept);
-        let request = self.request(ask)?;
+        let (is_contract, is_kept) = (query.is_contract, query.is_kept);
+        let request = self.request(query)?;
         let sender = self.sender.as_mut().expect("just connected");
         sender.ready().await.map_err(broken)?;
-        let mut answer = sender.send_request(request).await.map_err(broken)?;
-        let status = answer.status();
-        if let Some(position) = answer.headers_mut().remove(POSITION) {
+        let mut response = sender.send_request(request).await.map_err(broken)?;
+        let status = response.status();
+        if let Some(position) = response.headers_mut().remove(POSITION) {
             self.position = Some(position);
         }
         let mut head = [0; HEAD_BYTES];
         let mut head_bytes = 0;
         let mut kept = BytesMut::new();
-        let mut body = answer.into_body();
+        let mut body = response.into_body();
         while let Some(frame) = body.frame().await {
             let frame = frame.map_err(broken)?;
             let Some(data) = frame.data_ref() else {
@@ -230,49 +230,51 @@ impl Client {
             }
         }
         if !status.is_success() {
-            return Err(Trouble::Http(status.as_u16()));
+            return Err(LoadError::Http(status.as_u16()));
         }
         if is_contract {
             match status_code(&head[..head_bytes]) {
                 Some(0) => {}
-                Some(code) => return Err(Trouble::Code(code)),
-                None => return Err(Trouble::Wrong("status_code is not the first field")),
+                Some(code) => return Err(LoadError::Code(code)),
+                None => return Err(LoadError::Wrong("status_code is not the first field")),
             }
         }
         Ok(kept.freeze())
     }
 
-    fn request(&self, ask: Ask) -> Result<Request<Full<Bytes>>, Trouble> {
+    fn request(&self, query: ApiRequest) -> Result<Request<Full<Bytes>>, LoadError> {
         let mut request = Request::builder()
-            .method(ask.method)
-            .uri(ask.path)
+            .method(query.method)
+            .uri(query.path)
             .header(HOST, self.node.host.clone());
-        if let Some(authorization) = ask.authorization {
+        if let Some(authorization) = query.authorization {
             request = request.header(AUTHORIZATION, authorization);
         }
-        if let Some(content_type) = ask.content_type {
+        if let Some(content_type) = query.content_type {
             request = request.header(CONTENT_TYPE, content_type);
         }
-        let level = match ask.fresh {
-            Fresh::Default => None,
-            Fresh::Position => self.position.clone().map(|seen| (POSITION, seen)),
-            Fresh::Local => Some((CONSISTENCY, HeaderValue::from_static("local"))),
-            Fresh::Linearizable => Some((CONSISTENCY, HeaderValue::from_static("linearizable"))),
+        let level = match query.fresh {
+            Consistency::Default => None,
+            Consistency::Position => self.position.clone().map(|seen| (POSITION, seen)),
+            Consistency::Local => Some((CONSISTENCY, HeaderValue::from_static("local"))),
+            Consistency::Linearizable => {
+                Some((CONSISTENCY, HeaderValue::from_static("linearizable")))
+            }
         };
         if let Some((name, value)) = level {
             request = request.header(name, value);
         }
-        request.body(Full::new(ask.body)).map_err(broken)
+        request.body(Full::new(query.body)).map_err(broken)
     }
 }
 
-fn broken(error: impl std::error::Error) -> Trouble {
+fn broken(error: impl std::error::Error) -> LoadError {
     // The source says more than hyper's own message.
     let cause = error.source().map(|cause| format!(": {cause}"));
-    Trouble::Broken(format!("{error}{}", cause.unwrap_or_default()))
+    LoadError::Broken(format!("{error}{}", cause.unwrap_or_default()))
 }
 
-/// Returns the number after `"status_code":`, with which every answer of the contract begins.
+/// Returns the number after `"status_code":`, with which every response of the contract begins.
 fn status_code(head: &[u8]) -> Option<i64> {
     let rest = head.strip_prefix(br#"{"status_code":"#)?;
     let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
@@ -292,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn urls_that_cannot_be_asked_are_named() {
+    fn unusable_urls_are_named() {
         let node = Node::parse("http://127.0.0.1:8080/").unwrap();
         assert_eq!(node, Node::at("127.0.0.1:8080".parse().unwrap()));
         for bad in ["https://a:1", "127.0.0.1:80", "http://", "http://a:1/b"] {

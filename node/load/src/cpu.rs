@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn work_is_seen() {
+    fn cpu_time_is_measured() {
         let before = own();
         let mut sum = 0_u64;
         // A tick is 10 ms, so some work is needed before the counter moves.

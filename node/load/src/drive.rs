@@ -13,11 +13,11 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use crate::cpu;
-use crate::figures::Figures;
+use crate::error::LoadError;
 use crate::record::{Record, Window};
-use crate::shift::Shift;
-use crate::trouble::Trouble;
+use crate::stats::Stats;
 use crate::work::Work;
+use crate::worker::Worker;
 
 /// How operations are started.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -63,15 +63,15 @@ pub enum Moment {
 /// Runs the plan and blocks until its end.
 ///
 /// # Errors
-/// [`Trouble::Broken`] when a node cannot be reached or a thread cannot be started. Later failures
-/// are counted in the figures.
+/// [`LoadError::Broken`] when a node cannot be reached or a thread cannot be started. Later failures
+/// are counted in the results.
 pub fn drive<W: Work>(
     plan: &Plan,
     work: &W,
-    tell: &mut dyn FnMut(Moment),
-) -> Result<Figures, Trouble> {
-    let crew = Crew::hire(plan, work)?;
-    crew.await_ready()?;
+    report: &mut dyn FnMut(Moment),
+) -> Result<Stats, LoadError> {
+    let pool = WorkerPool::hire(plan, work)?;
+    pool.await_ready()?;
     let begin = Instant::now() + plan.warm_up;
     let window = Window {
         begin,
@@ -80,67 +80,67 @@ pub fn drive<W: Work>(
             Until::Count(_) => None,
         },
     };
-    crew.start(window)?;
+    pool.start(window)?;
     wait_until(begin);
     let before = cpu::own();
-    tell(Moment::Begin);
+    report(Moment::Begin);
     let (record, used, length) = match window.end {
         Some(end) => {
-            let end = crew.await_end(end, work);
+            let end = pool.await_end(end, work);
             let used = cpu::own().saturating_sub(before);
-            tell(Moment::End);
-            (crew.finish()?, used, end.duration_since(begin))
+            report(Moment::End);
+            (pool.finish()?, used, end.duration_since(begin))
         }
         None => {
-            let record = crew.finish()?;
+            let record = pool.finish()?;
             let used = cpu::own().saturating_sub(before);
-            tell(Moment::End);
+            report(Moment::End);
             (record, used, begin.elapsed())
         }
     };
-    Ok(Figures {
+    Ok(Stats {
         scenario: work.name().to_owned(),
         connections: plan.connections,
         rate: match plan.pace {
             Pace::Closed => None,
             Pace::Open { per_second } => Some(per_second),
         },
-        ..Figures::new(&record, length, used)
+        ..Stats::new(&record, length, used)
     })
 }
 
 /// The threads of one run.
-struct Crew {
-    ready: Receiver<Result<(), Trouble>>,
+struct WorkerPool {
+    ready: Receiver<Result<(), LoadError>>,
     starts: Vec<SyncSender<Window>>,
-    threads: Vec<JoinHandle<Result<Record, Trouble>>>,
+    threads: Vec<JoinHandle<Result<Record, LoadError>>>,
 }
 
-impl Crew {
-    fn hire<W: Work>(plan: &Plan, work: &W) -> Result<Self, Trouble> {
+impl WorkerPool {
+    fn hire<W: Work>(plan: &Plan, work: &W) -> Result<Self, LoadError> {
         let count = plan.threads.clamp(1, plan.connections.max(1));
         let left = Arc::new(AtomicU64::new(match plan.until {
             Until::Count(count) => count,
             Until::Time(_) => u64::MAX,
         }));
-        let (tell_ready, ready) = sync_channel(count);
+        let (report_ready, ready) = sync_channel(count);
         let (mut starts, mut threads) = (Vec::new(), Vec::new());
         for number in 0..count {
             let (start, started) = sync_channel(1);
-            let shift = Shift {
+            let worker = Worker {
                 plan: *plan,
                 work: work.clone(),
                 number,
                 count,
                 left: Arc::clone(&left),
             };
-            let tell_ready = tell_ready.clone();
+            let report_ready = report_ready.clone();
             // If a later thread cannot be started, the channels are dropped and the earlier threads
             // end.
             let thread = std::thread::Builder::new()
                 .name(format!("load-{number}"))
-                .spawn(move || shift.work(&tell_ready, &started))
-                .map_err(|error| Trouble::Broken(format!("starting a thread: {error}")))?;
+                .spawn(move || worker.work(&report_ready, &started))
+                .map_err(|error| LoadError::Broken(format!("starting a thread: {error}")))?;
             starts.push(start);
             threads.push(thread);
         }
@@ -152,14 +152,14 @@ impl Crew {
     }
 
     /// Waits until all clients are connected, since connecting is not measured.
-    fn await_ready(&self) -> Result<(), Trouble> {
+    fn await_ready(&self) -> Result<(), LoadError> {
         for _ in &self.threads {
             self.ready.recv().map_err(|_| ended())??;
         }
         Ok(())
     }
 
-    fn start(&self, window: Window) -> Result<(), Trouble> {
+    fn start(&self, window: Window) -> Result<(), LoadError> {
         self.starts
             .iter()
             .try_for_each(|start| start.send(window).map_err(|_| ended()))
@@ -178,7 +178,7 @@ impl Crew {
         end
     }
 
-    fn finish(self) -> Result<Record, Trouble> {
+    fn finish(self) -> Result<Record, LoadError> {
         let mut whole = Record::new();
         for thread in self.threads {
             whole.add(&thread.join().map_err(|_| ended())??);
@@ -187,8 +187,8 @@ impl Crew {
     }
 }
 
-fn ended() -> Trouble {
-    Trouble::Broken("a client thread exited unexpectedly".to_owned())
+fn ended() -> LoadError {
+    LoadError::Broken("a client thread exited unexpectedly".to_owned())
 }
 
 fn wait_until(moment: Instant) {

@@ -5,27 +5,27 @@
 //! - [`scenario`]: the operations
 //! - [`mod@drive`]: closed-loop and open-loop scheduling
 //! - [`record`]: latency histograms
-//! - [`figures`]: the results
-mod alarm;
+//! - [`stats`]: the results
 pub mod client;
 pub mod cpu;
 pub mod drive;
-pub mod figures;
+pub mod error;
 mod liked;
 mod record;
 pub mod rng;
 pub mod scenario;
 mod schedule;
-mod shift;
-pub mod trouble;
+pub mod stats;
+mod timer;
 pub mod work;
+mod worker;
 pub mod world;
 
 pub use crate::client::Node;
 pub use crate::drive::{Moment, Pace, Plan, Until, drive};
-pub use crate::figures::Figures;
+pub use crate::error::LoadError;
 pub use crate::liked::Liked;
 pub use crate::scenario::Scenario;
-pub use crate::trouble::Trouble;
+pub use crate::stats::Stats;
 pub use crate::work::{Api, Work};
 pub use crate::world::{CLIP, Progress, Sizes, User, Video, World};

@@ -17,8 +17,8 @@ impl Liked {
     /// like or `false` for taking it back. Consecutive operations use different users. Within a
     /// turn all pairs differ, if enough pairs are not liked at the start.
     pub(crate) fn next(&self, number: u64, videos: usize) -> (usize, usize, bool) {
-        let (turn, within) = (number / self.turn, number % self.turn);
-        let pair = index(turn / 2 * self.turn + within);
+        let (turn, timeout) = (number / self.turn, number % self.turn);
+        let pair = index(turn / 2 * self.turn + timeout);
         let users = self.from.len();
         let (user, step) = (pair % users, pair / users % (videos - self.each));
         let video = (self.from[user] + self.each + step) % videos;
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn likes_are_new_and_then_taken_back() {
+    fn likes_are_new_and_then_revoked() {
         let (videos, turn) = (8, 9);
         let liked = Liked {
             from: vec![0, 6, 3],

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 
-use crate::trouble::Trouble;
+use crate::error::LoadError;
 
 /// Number of slots that the window is divided into, for plots over time.
 pub(crate) const SLOTS: u32 = 20;
@@ -66,11 +66,11 @@ impl Record {
         window: &Window,
         begin: Instant,
         end: Instant,
-        became: Result<(), Trouble>,
+        became: Result<(), LoadError>,
     ) {
-        if let Err(trouble) = became {
+        if let Err(error) = became {
             if window.has_begun(end) {
-                *self.errors.entry(trouble.to_string()).or_default() += 1;
+                *self.errors.entry(error.to_string()).or_default() += 1;
             }
             return;
         }
@@ -118,7 +118,7 @@ mod tests {
         record.note(&window, at(900), at(1_100), Ok(()));
         record.note(&window, at(1_500), at(1_510), Ok(()));
         record.note(&window, at(1_999), at(9_999), Ok(()));
-        record.note(&window, at(1_500), at(1_600), Err(Trouble::Http(503)));
+        record.note(&window, at(1_500), at(1_600), Err(LoadError::Http(503)));
         record.note(&window, at(2_000), at(2_001), Ok(()));
         assert_eq!(record.done, 2);
         assert_eq!(record.latency.len(), 2);

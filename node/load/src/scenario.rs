@@ -4,8 +4,8 @@
 //! paired in sequence. When all pairs are used, the likes are removed in the same order, and the cycle repeats.
 use http::HeaderValue;
 
-use crate::client::{Ask, Client, Fresh};
-use crate::trouble::Trouble;
+use crate::client::{ApiRequest, Client, Consistency};
+use crate::error::LoadError;
 use crate::world::{PASSWORD, User, World};
 
 /// One kind of operation.
@@ -110,7 +110,7 @@ impl Scenario {
     ///
     /// # Errors
     /// Every outcome other than a full success.
-    pub async fn perform(self, world: &World, client: &mut Client) -> Result<(), Trouble> {
+    pub async fn perform(self, world: &World, client: &mut Client) -> Result<(), LoadError> {
         match self {
             Self::Like => like(world, client).await,
             Self::LikeHot => like_hot(world, client).await,
@@ -123,35 +123,37 @@ impl Scenario {
                 let name = world.login_name(client.rng.next_u64());
                 login(client, name).await
             }
-            Self::Feed => feed(client, None, Fresh::Default).await,
-            Self::FeedViewer => feed(client, Some(world), Fresh::Position).await,
-            Self::FeedRoaming => feed(client, Some(world), Fresh::Default).await,
+            Self::Feed => feed(client, None, Consistency::Default).await,
+            Self::FeedViewer => feed(client, Some(world), Consistency::Position).await,
+            Self::FeedRoaming => feed(client, Some(world), Consistency::Default).await,
             Self::FeedV1 => feed_v1(world, client).await,
-            Self::Read => read(world, client, Fresh::Position).await,
-            Self::ReadRoaming => read(world, client, Fresh::Default).await,
-            Self::ReadStaying => profile(world.user(client.index), client, Fresh::Default).await,
-            Self::ReadLocal => read(world, client, Fresh::Local).await,
-            Self::ReadLinearizable => read(world, client, Fresh::Linearizable).await,
+            Self::Read => read(world, client, Consistency::Position).await,
+            Self::ReadRoaming => read(world, client, Consistency::Default).await,
+            Self::ReadStaying => {
+                profile(world.user(client.index), client, Consistency::Default).await
+            }
+            Self::ReadLocal => read(world, client, Consistency::Local).await,
+            Self::ReadLinearizable => read(world, client, Consistency::Linearizable).await,
             Self::Publish => publish(world, client).await,
             Self::Media => {
                 let path = world.any_video(&mut client.rng).path.clone();
-                client.send(Ask::get(path).plain()).await.map(drop)
+                client.send(ApiRequest::get(path).plain()).await.map(drop)
             }
         }
     }
 }
 
-async fn post(client: &mut Client, path: String) -> Result<(), Trouble> {
-    client.send(Ask::post(path)).await.map(drop)
+async fn post(client: &mut Client, path: String) -> Result<(), LoadError> {
+    client.send(ApiRequest::post(path)).await.map(drop)
 }
 
-async fn like(world: &World, client: &mut Client) -> Result<(), Trouble> {
+async fn like(world: &World, client: &mut Client) -> Result<(), LoadError> {
     let (user, video, action) = world.next_like();
     let path = like_path(user, video, action);
     post(client, path).await
 }
 
-async fn like_hot(world: &World, client: &mut Client) -> Result<(), Trouble> {
+async fn like_hot(world: &World, client: &mut Client) -> Result<(), LoadError> {
     let (user, video, action) = world.next_hot_like();
     let path = like_path(user, video, action);
     post(client, path).await
@@ -162,7 +164,7 @@ pub(crate) fn like_path(user: &User, video: i64, action: u8) -> String {
     format!("/douyin/favorite/action/?token={token}&video_id={video}&action_type={action}")
 }
 
-async fn follow(world: &World, client: &mut Client) -> Result<(), Trouble> {
+async fn follow(world: &World, client: &mut Client) -> Result<(), LoadError> {
     let (user, whom, action) = world.next_follow();
     let token = &user.token;
     let path =
@@ -170,7 +172,7 @@ async fn follow(world: &World, client: &mut Client) -> Result<(), Trouble> {
     post(client, path).await
 }
 
-async fn comment(world: &World, client: &mut Client) -> Result<(), Trouble> {
+async fn comment(world: &World, client: &mut Client) -> Result<(), LoadError> {
     let token = &world.any_user(&mut client.rng).token;
     let video = world.any_video(&mut client.rng).id;
     let word = client.rng.next_u64();
@@ -182,13 +184,13 @@ async fn comment(world: &World, client: &mut Client) -> Result<(), Trouble> {
 }
 
 /// Sender and receiver of a chat. Each connection has its own pair, if there are enough users.
-struct Talk<'a> {
+struct ChatPair<'a> {
     sender: &'a User,
     receiver: &'a User,
     word: u64,
 }
 
-impl<'a> Talk<'a> {
+impl<'a> ChatPair<'a> {
     fn new(world: &'a World, client: &mut Client) -> Self {
         Self {
             sender: world.user(client.index * 2),
@@ -197,15 +199,15 @@ impl<'a> Talk<'a> {
         }
     }
 
-    fn message(&self) -> Ask {
-        Ask::post(format!(
+    fn message(&self) -> ApiRequest {
+        ApiRequest::post(format!(
             "/douyin/message/action/?token={}&to_user_id={}&action_type=1&content=hello+{}",
             self.sender.token, self.receiver.id, self.word
         ))
     }
 
-    /// Asks for messages newer than `last`; the server may wait up to `wait_ms` for one.
-    fn poll(&self, last: i64, wait_ms: u64) -> Ask {
+    /// Requests messages newer than `last`; the server may wait up to `wait_ms` for one.
+    fn poll(&self, last: i64, wait_ms: u64) -> ApiRequest {
         let (token, peer) = (&self.receiver.token, self.sender.id);
         let wait = match wait_ms {
             0 => String::new(),
@@ -214,46 +216,50 @@ impl<'a> Talk<'a> {
         let path = format!(
             "/douyin/message/chat/?token={token}&to_user_id={peer}&pre_msg_time={last}{wait}"
         );
-        Ask::get(path).kept()
+        ApiRequest::get(path).kept()
     }
 
-    /// Returns the time stamp of the last message in an answer. The answer must contain this talk's
+    /// Returns the time stamp of the last message in a response. The response must contain this talk's
     /// message.
-    fn last_with_this(&self, answer: &[u8]) -> Result<i64, Trouble> {
-        let text = std::str::from_utf8(answer).map_err(|_| Trouble::Wrong("invalid UTF-8"))?;
+    fn last_with_this(&self, response: &[u8]) -> Result<i64, LoadError> {
+        let text = std::str::from_utf8(response).map_err(|_| LoadError::Wrong("invalid UTF-8"))?;
         if !text.contains(&format!("hello {}", self.word)) {
-            return Err(Trouble::Wrong("the poll omits an acknowledged message"));
+            return Err(LoadError::Wrong("the poll omits an acknowledged message"));
         }
-        last_number(text, STAMP).ok_or(Trouble::Wrong("a message has no timestamp"))
+        last_number(text, STAMP).ok_or(LoadError::Wrong("a message has no timestamp"))
     }
 }
 
 /// The JSON key in front of a message's time stamp.
 const STAMP: &str = "\"create_time\":";
 
-async fn chat(world: &World, client: &mut Client) -> Result<(), Trouble> {
-    let talk = Talk::new(world, client);
+async fn chat(world: &World, client: &mut Client) -> Result<(), LoadError> {
+    let talk = ChatPair::new(world, client);
     client.send(talk.message()).await?;
-    let answer = client.send(talk.poll(client.last_message, 0)).await?;
-    client.last_message = talk.last_with_this(&answer)?;
+    let response = client.send(talk.poll(client.last_message, 0)).await?;
+    client.last_message = talk.last_with_this(&response)?;
     Ok(())
 }
 
 /// Longer than any delivery takes.
 const WAIT_MS: u64 = 10_000;
 
-async fn chat_wait(world: &World, client: &mut Client) -> Result<(), Trouble> {
-    let talk = Talk::new(world, client);
+async fn chat_wait(world: &World, client: &mut Client) -> Result<(), LoadError> {
+    let talk = ChatPair::new(world, client);
     let mut other = client
         .other
         .take()
-        .ok_or(Trouble::Wrong("no user is available to poll"))?;
+        .ok_or(LoadError::Wrong("no user is available to poll"))?;
     let delivered = deliver(&talk, client, &mut other).await;
     client.other = Some(other);
     delivered
 }
 
-async fn deliver(talk: &Talk<'_>, client: &mut Client, other: &mut Client) -> Result<(), Trouble> {
+async fn deliver(
+    talk: &ChatPair<'_>,
+    client: &mut Client,
+    other: &mut Client,
+) -> Result<(), LoadError> {
     if other.last_message == 0 {
         // Messages of earlier runs must not end the wait.
         let before = other.send(talk.poll(0, 0)).await?;
@@ -262,39 +268,43 @@ async fn deliver(talk: &Talk<'_>, client: &mut Client, other: &mut Client) -> Re
     }
     let poll = other.send(talk.poll(other.last_message, WAIT_MS));
     // `join!` starts with the poll, so that is sent before the message.
-    let (answer, sent) = tokio::join!(poll, client.send(talk.message()));
+    let (response, sent) = tokio::join!(poll, client.send(talk.message()));
     sent?;
-    other.last_message = talk.last_with_this(&answer?)?;
+    other.last_message = talk.last_with_this(&response?)?;
     Ok(())
 }
 
-async fn register(world: &World, client: &mut Client) -> Result<(), Trouble> {
+async fn register(world: &World, client: &mut Client) -> Result<(), LoadError> {
     let name = world.next_name();
     sign_up(client, &name).await?;
     login(client, &name).await
 }
 
-pub(crate) async fn sign_up(client: &mut Client, name: &str) -> Result<User, Trouble> {
+pub(crate) async fn sign_up(client: &mut Client, name: &str) -> Result<User, LoadError> {
     let path = format!("/douyin/user/register/?username={name}&password={PASSWORD}");
-    let body = client.send(Ask::post(path).kept()).await?;
+    let body = client.send(ApiRequest::post(path).kept()).await?;
     let body: serde_json::Value =
-        serde_json::from_slice(&body).map_err(|_| Trouble::Wrong("invalid JSON"))?;
+        serde_json::from_slice(&body).map_err(|_| LoadError::Wrong("invalid JSON"))?;
     match (body["user_id"].as_i64(), body["token"].as_str()) {
         (Some(id), Some(token)) => Ok(User {
             id,
             name: name.to_owned(),
             token: token.to_owned(),
         }),
-        (Some(_) | None, _) => Err(Trouble::Wrong("the registration returned no id or token")),
+        (Some(_) | None, _) => Err(LoadError::Wrong("the registration returned no id or token")),
     }
 }
 
-async fn login(client: &mut Client, name: &str) -> Result<(), Trouble> {
+async fn login(client: &mut Client, name: &str) -> Result<(), LoadError> {
     let path = format!("/douyin/user/login/?username={name}&password={PASSWORD}");
     post(client, path).await
 }
 
-async fn feed(client: &mut Client, world: Option<&World>, fresh: Fresh) -> Result<(), Trouble> {
+async fn feed(
+    client: &mut Client,
+    world: Option<&World>,
+    fresh: Consistency,
+) -> Result<(), LoadError> {
     let path = match world {
         None => "/douyin/feed/".to_owned(),
         Some(world) => {
@@ -302,36 +312,42 @@ async fn feed(client: &mut Client, world: Option<&World>, fresh: Fresh) -> Resul
             format!("/douyin/feed/?token={token}")
         }
     };
-    client.send(Ask::get(path).fresh(fresh)).await.map(drop)
-}
-
-/// Requests 30 videos, as many as a page of the Douyin feed has.
-async fn feed_v1(world: &World, client: &mut Client) -> Result<(), Trouble> {
-    let token = &world.any_user(&mut client.rng).token;
-    let authorization = HeaderValue::try_from(format!("Bearer {token}"))
-        .map_err(|_| Trouble::Wrong("the token is not a valid header value"))?;
-    let ask = Ask {
-        authorization: Some(authorization),
-        ..Ask::get("/v1/feeds/latest?limit=30".to_owned())
-    };
     client
-        .send(ask.fresh(Fresh::Position).plain())
+        .send(ApiRequest::get(path).fresh(fresh))
         .await
         .map(drop)
 }
 
-async fn read(world: &World, client: &mut Client, fresh: Fresh) -> Result<(), Trouble> {
+/// Requests 30 videos, as many as a page of the Douyin feed has.
+async fn feed_v1(world: &World, client: &mut Client) -> Result<(), LoadError> {
+    let token = &world.any_user(&mut client.rng).token;
+    let authorization = HeaderValue::try_from(format!("Bearer {token}"))
+        .map_err(|_| LoadError::Wrong("the token is not a valid header value"))?;
+    let request = ApiRequest {
+        authorization: Some(authorization),
+        ..ApiRequest::get("/v1/feeds/latest?limit=30".to_owned())
+    };
+    client
+        .send(request.fresh(Consistency::Position).plain())
+        .await
+        .map(drop)
+}
+
+async fn read(world: &World, client: &mut Client, fresh: Consistency) -> Result<(), LoadError> {
     profile(world.any_user(&mut client.rng), client, fresh).await
 }
 
-async fn profile(user: &User, client: &mut Client, fresh: Fresh) -> Result<(), Trouble> {
+async fn profile(user: &User, client: &mut Client, fresh: Consistency) -> Result<(), LoadError> {
     let path = format!("/douyin/user/?user_id={}&token={}", user.id, user.token);
-    client.send(Ask::get(path).fresh(fresh)).await.map(drop)
+    client
+        .send(ApiRequest::get(path).fresh(fresh))
+        .await
+        .map(drop)
 }
 
-async fn publish(world: &World, client: &mut Client) -> Result<(), Trouble> {
-    let ask = world.publish(world.any_user(&mut client.rng));
-    client.send(ask).await.map(drop)
+async fn publish(world: &World, client: &mut Client) -> Result<(), LoadError> {
+    let request = world.publish(world.any_user(&mut client.rng));
+    client.send(request).await.map(drop)
 }
 
 /// Returns the number after the last `name` in the text.

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::client::{Client, Node};
+use crate::error::LoadError;
 use crate::scenario::Scenario;
-use crate::trouble::Trouble;
 use crate::world::World;
 
 /// A kind of operation and its clients. Clones share their data.
@@ -23,17 +23,17 @@ pub trait Work: Clone + Send + 'static {
         &self,
         index: usize,
         seed: u64,
-    ) -> impl Future<Output = Result<Self::Client, Trouble>>;
+    ) -> impl Future<Output = Result<Self::Client, LoadError>>;
 
     /// Does one operation.
     ///
     /// # Errors
     /// Every outcome other than a full success.
-    fn perform(&self, client: &mut Self::Client) -> impl Future<Output = Result<(), Trouble>>;
+    fn perform(&self, client: &mut Self::Client) -> impl Future<Output = Result<(), LoadError>>;
 
     /// Called after each operation, for callers that need more than the aggregated results. Latency
     /// counts from `due`.
-    fn note(&self, _due: Instant, _end: Instant, _became: &Result<(), Trouble>) {}
+    fn note(&self, _due: Instant, _end: Instant, _became: &Result<(), LoadError>) {}
 
     /// Returns `true` to end an open loop early, when its length is not known beforehand. Checked
     /// before each arrival.
@@ -57,7 +57,7 @@ impl Work for Api {
         self.scenario.name()
     }
 
-    async fn connect(&self, index: usize, seed: u64) -> Result<Client, Trouble> {
+    async fn connect(&self, index: usize, seed: u64) -> Result<Client, LoadError> {
         let mut client = self.connect_to(index, index, seed).await?;
         if self.scenario.takes_two() {
             let other = self.connect_to(index + 1, index, seed).await?;
@@ -66,7 +66,7 @@ impl Work for Api {
         Ok(client)
     }
 
-    async fn perform(&self, client: &mut Client) -> Result<(), Trouble> {
+    async fn perform(&self, client: &mut Client) -> Result<(), LoadError> {
         let became = self.scenario.perform(&self.world, client).await;
         self.world.count_done();
         became
@@ -74,9 +74,14 @@ impl Work for Api {
 }
 
 impl Api {
-    async fn connect_to(&self, place: usize, index: usize, seed: u64) -> Result<Client, Trouble> {
-        let node = self.nodes.get(place % self.nodes.len().max(1));
-        let node = node.ok_or_else(|| Trouble::Broken("no node was specified".to_owned()))?;
+    async fn connect_to(
+        &self,
+        position: usize,
+        index: usize,
+        seed: u64,
+    ) -> Result<Client, LoadError> {
+        let node = self.nodes.get(position % self.nodes.len().max(1));
+        let node = node.ok_or_else(|| LoadError::Broken("no node was specified".to_owned()))?;
         let mut client = Client::new(index, node.clone(), seed);
         client.connect().await?;
         Ok(client)

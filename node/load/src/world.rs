@@ -9,12 +9,12 @@ use futures_util::future::try_join_all;
 use http::HeaderValue;
 use serde_json::Value;
 
-use crate::client::{Ask, Client, Node};
+use crate::client::{ApiRequest, Client, Node};
 use crate::drive::{Pace, Plan, Until, drive};
+use crate::error::LoadError;
 use crate::liked::Liked;
 use crate::rng::Rng;
 use crate::scenario::{Scenario, like_path, sign_up};
-use crate::trouble::Trouble;
 use crate::work::Api;
 
 /// The default video to publish: a copy of `tests/fixtures/clip3.mp4`.
@@ -128,13 +128,13 @@ impl World {
         prefix: &str,
         clip: Bytes,
         progress: &dyn Progress,
-    ) -> Result<Arc<Self>, Trouble> {
+    ) -> Result<Arc<Self>, LoadError> {
         let mut world = Self::new(prefix.to_owned(), clip);
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
-            .map_err(|error| Trouble::Broken(format!("starting a runtime: {error}")))?;
-        let crowd = Crowd { nodes, connections };
+            .map_err(|error| LoadError::Broken(format!("starting a runtime: {error}")))?;
+        let crowd = Loader { nodes, connections };
         world.begin(progress, "users", sizes.users as u64);
         world.users =
             runtime.block_on(crowd.each(sizes.users, &world.done, async |client, n| {
@@ -154,7 +154,7 @@ impl World {
         world.videos = lists.into_iter().flatten().collect();
         world.videos.retain(|video| known.insert(video.id));
         if world.videos.len() < sizes.videos {
-            return Err(Trouble::Wrong("published videos are missing"));
+            return Err(LoadError::Wrong("published videos are missing"));
         }
         let world = Arc::new(world);
         world.fill(&crowd, Scenario::Like, sizes.likes, progress)?;
@@ -167,12 +167,12 @@ impl World {
     ///
     /// # Errors
     /// The first request that failed permanently.
-    pub fn enrol(&mut self, nodes: &[Node], count: usize) -> Result<(), Trouble> {
+    pub fn enrol(&mut self, nodes: &[Node], count: usize) -> Result<(), LoadError> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
-            .map_err(|error| Trouble::Broken(format!("starting a runtime: {error}")))?;
-        let crowd = Crowd {
+            .map_err(|error| LoadError::Broken(format!("starting a runtime: {error}")))?;
+        let crowd = Loader {
             nodes,
             connections: nodes.len(),
         };
@@ -191,11 +191,11 @@ impl World {
 
     fn fill(
         self: &Arc<Self>,
-        crowd: &Crowd<'_>,
+        crowd: &Loader<'_>,
         scenario: Scenario,
         count: u64,
         progress: &dyn Progress,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), LoadError> {
         self.begin(progress, scenario.name(), count);
         let plan = Plan {
             connections: crowd.connections,
@@ -210,10 +210,10 @@ impl World {
             world: Arc::clone(self),
             scenario,
         };
-        let figures = drive(&plan, &work, &mut |_| {})?;
-        match figures.errors.into_keys().next() {
+        let stats = drive(&plan, &work, &mut |_| {})?;
+        match stats.errors.into_keys().next() {
             None => Ok(()),
-            Some(error) => Err(Trouble::Broken(format!("loading: {error}"))),
+            Some(error) => Err(LoadError::Broken(format!("loading: {error}"))),
         }
     }
 
@@ -275,7 +275,7 @@ impl World {
         (&self.users[user], self.users[whom].id, action(is_on))
     }
 
-    pub(crate) fn publish(&self, author: &User) -> Ask {
+    pub(crate) fn publish(&self, author: &User) -> ApiRequest {
         let mut body = Vec::with_capacity(self.clip.len() + 512);
         for (name, value) in [("token", author.token.as_str()), ("title", "under load")] {
             body.extend_from_slice(
@@ -296,10 +296,10 @@ impl World {
         body.extend_from_slice(&self.clip);
         body.extend_from_slice(format!("\r\n--{BOUNDARY}--\r\n").as_bytes());
         let content_type = format!("multipart/form-data; boundary={BOUNDARY}");
-        Ask {
+        ApiRequest {
             content_type: Some(HeaderValue::try_from(content_type).expect("plain letters")),
             body: Bytes::from(body),
-            ..Ask::post("/douyin/publish/action/".to_owned())
+            ..ApiRequest::post("/douyin/publish/action/".to_owned())
         }
     }
 }
@@ -313,9 +313,9 @@ fn action(is_on: bool) -> u8 {
 /// and so on.
 pub fn pair(number: u64, lefts: usize, rights: usize) -> (usize, usize, bool) {
     let (lefts, rights) = (lefts.max(1) as u64, rights.max(1) as u64);
-    let within = number % (lefts * rights);
-    let left = within % lefts;
-    let right = (within / lefts + left) % rights;
+    let timeout = number % (lefts * rights);
+    let left = timeout % lefts;
+    let right = (timeout / lefts + left) % rights;
     let index = |number| usize::try_from(number).expect("below a usize");
     let is_on = (number / (lefts * rights)).is_multiple_of(2);
     (index(left), index(right), is_on)
@@ -328,16 +328,17 @@ pub fn two_of(number: u64, count: usize) -> (usize, usize, bool) {
     (one, (one + 1 + step) % count, is_on)
 }
 
-async fn published(client: &mut Client, author: &User) -> Result<Vec<Video>, Trouble> {
+async fn published(client: &mut Client, author: &User) -> Result<Vec<Video>, LoadError> {
     let path = format!(
         "/douyin/publish/list/?user_id={}&token={}",
         author.id, author.token
     );
-    let body = client.send(Ask::get(path).kept()).await?;
-    let body: Value = serde_json::from_slice(&body).map_err(|_| Trouble::Wrong("invalid JSON"))?;
+    let body = client.send(ApiRequest::get(path).kept()).await?;
+    let body: Value =
+        serde_json::from_slice(&body).map_err(|_| LoadError::Wrong("invalid JSON"))?;
     let videos = body["video_list"].as_array();
     videos
-        .ok_or(Trouble::Wrong("video_list is missing"))?
+        .ok_or(LoadError::Wrong("video_list is missing"))?
         .iter()
         .map(|video| {
             let id = video["id"].as_i64();
@@ -346,25 +347,25 @@ async fn published(client: &mut Client, author: &User) -> Result<Vec<Video>, Tro
             let path = url.and_then(|url| Some(format!("/{}", url.splitn(4, '/').nth(3)?)));
             match (id, path) {
                 (Some(id), Some(path)) => Ok(Video { id, path }),
-                (Some(_) | None, _) => Err(Trouble::Wrong("a video has no id or URL")),
+                (Some(_) | None, _) => Err(LoadError::Wrong("a video has no id or URL")),
             }
         })
         .collect()
 }
 
-struct Crowd<'a> {
+struct Loader<'a> {
     nodes: &'a [Node],
     connections: usize,
 }
 
-impl Crowd<'_> {
+impl Loader<'_> {
     /// Calls `work` with each number below `count` and returns the results in that order.
     async fn each<T>(
         &self,
         count: usize,
         done: &AtomicU64,
-        work: impl AsyncFn(&mut Client, usize) -> Result<T, Trouble>,
-    ) -> Result<Vec<T>, Trouble> {
+        work: impl AsyncFn(&mut Client, usize) -> Result<T, LoadError>,
+    ) -> Result<Vec<T>, LoadError> {
         let next = AtomicUsize::new(0);
         let clients = (0..self.connections.clamp(1, count.max(1))).map(async |index| {
             let node = self.nodes[index % self.nodes.len()].clone();
@@ -390,11 +391,11 @@ impl Crowd<'_> {
 async fn insist<T>(
     client: &mut Client,
     number: usize,
-    work: &impl AsyncFn(&mut Client, usize) -> Result<T, Trouble>,
-) -> Result<T, Trouble> {
+    work: &impl AsyncFn(&mut Client, usize) -> Result<T, LoadError>,
+) -> Result<T, LoadError> {
     for attempt in 1..ATTEMPTS {
         match work(client, number).await {
-            Err(Trouble::Http(429 | 503)) => tokio::time::sleep(PAUSE * attempt).await,
+            Err(LoadError::Http(429 | 503)) => tokio::time::sleep(PAUSE * attempt).await,
             other => return other,
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use load::{Moment, Pace, Plan, Trouble, Until, Work, drive};
+use load::{LoadError, Moment, Pace, Plan, Until, Work, drive};
 
 /// A server that stalls once per connection, for `length`, and is quick otherwise.
 #[derive(Clone)]
@@ -30,11 +30,11 @@ impl Work for StandsStill {
         "stands still"
     }
 
-    async fn connect(&self, _: usize, _: u64) -> Result<Cell<bool>, Trouble> {
+    async fn connect(&self, _: usize, _: u64) -> Result<Cell<bool>, LoadError> {
         Ok(Cell::new(false))
     }
 
-    async fn perform(&self, has_stood: &mut Cell<bool>) -> Result<(), Trouble> {
+    async fn perform(&self, has_stood: &mut Cell<bool>) -> Result<(), LoadError> {
         self.operations.fetch_add(1, Ordering::Relaxed);
         if !has_stood.replace(true) {
             tokio::time::sleep(self.length).await;
@@ -61,30 +61,30 @@ fn an_open_loop_charges_for_everybody_who_came_meanwhile() {
         per_second: 1_000.0,
     };
     let plan = plan(pace, Until::Time(Duration::from_millis(1_000)));
-    let figures = drive(&plan, &work, &mut |_| {}).unwrap();
-    assert_eq!(figures.rate, Some(1_000.0));
+    let stats = drive(&plan, &work, &mut |_| {}).unwrap();
+    assert_eq!(stats.rate, Some(1_000.0));
     let served = work.operations.load(Ordering::Relaxed);
     // Half of the operations arrived during the stall and waited 250 ms on average. A busy machine only adds to that.
-    let (median, p90) = (figures.latency.p50_us, figures.latency.p90_us);
-    assert!(p90 >= 300_000.0 && served < 1_150, "{served}: {figures:?}");
+    let (median, p90) = (stats.latency.p50_us, stats.latency.p90_us);
+    assert!(p90 >= 300_000.0 && served < 1_150, "{served}: {stats:?}");
     if harness::tier::is_long() {
         let is_exact = (100.0..150_000.0).contains(&median) && p90 < 900_000.0 && served >= 850;
-        assert!(is_exact, "{served}: {figures:?}");
+        assert!(is_exact, "{served}: {stats:?}");
     }
 }
 
 #[test]
 fn a_closed_loop_counts_one_slow_operation_once() {
     let work = StandsStill::new(Duration::from_millis(200));
-    let figures = drive(
+    let stats = drive(
         &plan(Pace::Closed, Until::Count(10_000)),
         &work,
         &mut |_| {},
     )
     .unwrap();
-    assert_eq!(figures.done, 10_000);
-    assert!(figures.latency.max_us >= 199_000.0, "{:?}", figures.latency);
-    assert!(figures.latency.p999_us < 100_000.0, "{:?}", figures.latency);
+    assert_eq!(stats.done, 10_000);
+    assert!(stats.latency.max_us >= 199_000.0, "{:?}", stats.latency);
+    assert!(stats.latency.p999_us < 100_000.0, "{:?}", stats.latency);
 }
 
 /// Only its first operation fails.
@@ -98,37 +98,37 @@ impl Work for FailsFirst {
         "fails first"
     }
 
-    async fn connect(&self, _: usize, _: u64) -> Result<(), Trouble> {
+    async fn connect(&self, _: usize, _: u64) -> Result<(), LoadError> {
         Ok(())
     }
 
-    async fn perform(&self, (): &mut ()) -> Result<(), Trouble> {
+    async fn perform(&self, (): &mut ()) -> Result<(), LoadError> {
         match self.0.fetch_add(1, Ordering::Relaxed) {
-            0 => Err(Trouble::Code(1)),
+            0 => Err(LoadError::Code(1)),
             _ => Ok(()),
         }
     }
 }
 
 #[test]
-fn the_caller_is_told_the_window_and_the_warm_up_is_left_out() {
+fn the_caller_is_reported_the_window_and_the_warm_up_is_left_out() {
     let work = FailsFirst::default();
     let plan = Plan {
         warm_up: Duration::from_secs(2),
         ..plan(Pace::Closed, Until::Time(Duration::from_secs(2)))
     };
-    let mut told = Vec::new();
-    let figures = drive(&plan, &work, &mut |moment| {
-        told.push((moment, work.0.load(Ordering::Relaxed)));
+    let mut reported = Vec::new();
+    let stats = drive(&plan, &work, &mut |moment| {
+        reported.push((moment, work.0.load(Ordering::Relaxed)));
     })
     .unwrap();
-    let [(Moment::Begin, before), (Moment::End, after)] = told[..] else {
-        panic!("{told:?}");
+    let [(Moment::Begin, before), (Moment::End, after)] = reported[..] else {
+        panic!("{reported:?}");
     };
     let all = work.0.load(Ordering::Relaxed);
-    assert!(0 < before && before < after, "{told:?}");
-    assert_eq!(figures.error_count(), 0, "the failure was in the warm-up");
-    assert!(0 < figures.done && figures.done < all, "{all}: {figures:?}");
+    assert!(0 < before && before < after, "{reported:?}");
+    assert_eq!(stats.error_count(), 0, "the failure was in the warm-up");
+    assert!(0 < stats.done && stats.done < all, "{all}: {stats:?}");
 }
 
 /// Has enough after [`ENOUGH`] operations.
@@ -147,18 +147,18 @@ impl Work for HasEnough {
         "has enough"
     }
 
-    async fn connect(&self, _: usize, _: u64) -> Result<Cell<bool>, Trouble> {
+    async fn connect(&self, _: usize, _: u64) -> Result<Cell<bool>, LoadError> {
         Ok(Cell::new(false))
     }
 
-    async fn perform(&self, has_stood: &mut Cell<bool>) -> Result<(), Trouble> {
+    async fn perform(&self, has_stood: &mut Cell<bool>) -> Result<(), LoadError> {
         if !has_stood.replace(true) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         Ok(())
     }
 
-    fn note(&self, due: Instant, end: Instant, became: &Result<(), Trouble>) {
+    fn note(&self, due: Instant, end: Instant, became: &Result<(), LoadError>) {
         assert_eq!(*became, Ok(()));
         self.noted.fetch_add(1, Ordering::Relaxed);
         let latency = u64::try_from(end.duration_since(due).as_nanos());
@@ -179,11 +179,11 @@ fn an_open_loop_ends_when_it_is_enough_and_every_operation_was_noted() {
     };
     let began = Instant::now();
     let plan = plan(pace, Until::Time(Duration::from_secs(60)));
-    let figures = drive(&plan, &work, &mut |_| {}).unwrap();
+    let stats = drive(&plan, &work, &mut |_| {}).unwrap();
     assert!(began.elapsed() < Duration::from_secs(30));
-    assert!(figures.seconds < 30.0, "{}", figures.seconds);
+    assert!(stats.seconds < 30.0, "{}", stats.seconds);
     let noted = work.noted.load(Ordering::Relaxed);
-    assert!(figures.done <= noted, "{}", figures.done);
+    assert!(stats.done <= noted, "{}", stats.done);
     let slowest = work.slowest_ns.load(Ordering::Relaxed);
     assert!(slowest >= 19_000_000, "waiting counts: {slowest}");
     let limit = if harness::tier::is_long() {
@@ -196,41 +196,46 @@ fn an_open_loop_ends_when_it_is_enough_and_every_operation_was_noted() {
 
 /// Accepts the first connection only, and fails every operation.
 #[derive(Clone)]
-struct Refuses;
+struct Rejecting;
 
-impl Work for Refuses {
+impl Work for Rejecting {
     type Client = ();
 
     fn name(&self) -> &str {
         "refuses"
     }
 
-    async fn connect(&self, index: usize, _: u64) -> Result<(), Trouble> {
+    async fn connect(&self, index: usize, _: u64) -> Result<(), LoadError> {
         match index {
             0 => Ok(()),
-            _ => Err(Trouble::Broken("refused".to_owned())),
+            _ => Err(LoadError::Broken("refused".to_owned())),
         }
     }
 
-    async fn perform(&self, (): &mut ()) -> Result<(), Trouble> {
-        Err(Trouble::Code(1_009))
+    async fn perform(&self, (): &mut ()) -> Result<(), LoadError> {
+        Err(LoadError::Code(1_009))
     }
 }
 
 #[test]
-fn errors_are_counted_by_what_they_say_and_are_no_operations() {
-    let figures = drive(&plan(Pace::Closed, Until::Count(30)), &Refuses, &mut |_| {}).unwrap();
-    assert_eq!(figures.errors["status_code 1009"], 30);
-    assert_eq!((figures.done, figures.latency.max_us), (0, 0.0));
+fn errors_are_counted_by_message_and_are_no_operations() {
+    let stats = drive(
+        &plan(Pace::Closed, Until::Count(30)),
+        &Rejecting,
+        &mut |_| {},
+    )
+    .unwrap();
+    assert_eq!(stats.errors["status_code 1009"], 30);
+    assert_eq!((stats.done, stats.latency.max_us), (0, 0.0));
 }
 
 #[test]
-fn a_server_that_is_not_there_is_said_before_anything_starts() {
+fn a_server_that_is_not_there_is_reported_before_anything_starts() {
     let plan = Plan {
         connections: 2,
         threads: 2,
         ..plan(Pace::Closed, Until::Count(30))
     };
-    let error = drive(&plan, &Refuses, &mut |_| {}).unwrap_err();
-    assert_eq!(error, Trouble::Broken("refused".to_owned()));
+    let error = drive(&plan, &Rejecting, &mut |_| {}).unwrap_err();
+    assert_eq!(error, LoadError::Broken("refused".to_owned()));
 }

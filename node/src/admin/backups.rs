@@ -31,12 +31,12 @@ pub(crate) async fn make(
     ReadyNode(admin): ReadyNode,
     Json(request): Json<BackupRequest>,
 ) -> Result<Json<u64>, Response> {
-    let reject = |why: String| failure(StatusCode::CONFLICT, why);
+    let reject = |reason: String| failure(StatusCode::CONFLICT, reason);
     let mut options = admin.settings.used().backup.clone();
     options.to = request.to.or(options.to);
     let Some(to) = options.location().map_err(reject)? else {
-        let why = "specify a location with --to, or set one for the cluster: `yin config set backup.to LOCATION`";
-        return Err(reject(why.to_owned()));
+        let reason = "specify a location with --to, or set one for the cluster: `yin config set backup.to LOCATION`";
+        return Err(reject(reason.to_owned()));
     };
     let order = BackupOrder {
         to,
@@ -58,11 +58,11 @@ pub(crate) async fn progress(ReadyNode(admin): ReadyNode) -> Json<BackupProgress
 
 /// Lists the backups in the cluster's backup location.
 pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<Vec<ListedBackup>>, Response> {
-    let reject = |why: String| failure(StatusCode::CONFLICT, why);
+    let reject = |reason: String| failure(StatusCode::CONFLICT, reason);
     let options = admin.settings.used().backup.clone();
     let Some(location) = options.location().map_err(reject)? else {
-        let why = "this cluster has no backup location: specify one with --from";
-        return Err(reject(why.to_owned()));
+        let reason = "this cluster has no backup location: specify one with --from";
+        return Err(reject(reason.to_owned()));
     };
     let listed = async { listing::of_location(&admin.backups.access.open(&location)?).await };
     let listed: anyhow::Result<_> = listed.await;
@@ -75,7 +75,7 @@ pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<Vec<ListedB
 /// there: `backup.node`, or else every live voter.
 ///
 /// # Errors
-/// Says which node fails, and why.
+/// Reports which node fails, and why.
 pub(crate) async fn check_settings(
     admin: &AdminContext,
     edits: &[SettingEdit],
@@ -138,8 +138,9 @@ async fn probe(
     });
     let mut first = None;
     for (node, result) in join_all(probing).await.into_iter().flatten() {
-        let result = result
-            .map_err(|why| format!("node {node} cannot store backups in {location}: {why}"))?;
+        let result = result.map_err(|reason| {
+            format!("node {node} cannot store backups in {location}: {reason}")
+        })?;
         let (other, expected) = first.get_or_insert_with(|| (node, result.clone()));
         if result != *expected {
             return Err(format!(

@@ -28,7 +28,7 @@ const CHECKUP: Service = Service {
     name: "checkup",
 };
 /// How long a command waits for a member, and for a change of the voters to end.
-const WITHIN: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What a node reports about itself. It is encoded as JSON, so builds may add fields.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -57,14 +57,14 @@ impl Availability {
     pub(crate) async fn now(state: &AdminState, admin: &AdminContext) -> Result<Self> {
         // During a change, `voters` has the old and the new ones. If it does not end, all of them count.
         let mut status = admin.replica.watch();
-        drop(timeout(WITHIN, status.wait_for(|it| !it.is_changing)).await);
+        drop(timeout(TIMEOUT, status.wait_for(|it| !it.is_changing)).await);
         let committed = admin.replica.status().committed_index;
         let mut found = Self {
             standing: admin.observer.standing().await?,
             ..Self::default()
         };
         let members: Vec<NodeId> = found.standing.addresses.keys().copied().collect();
-        let checkups = ask_all(state, admin, &members, false, WITHIN).await;
+        let checkups = query_all(state, admin, &members, false, TIMEOUT).await;
         found.standing.alive = checkups.keys().copied().collect();
         for node in members {
             let Some(checkup) = checkups.get(&node) else {
@@ -94,8 +94,8 @@ impl Availability {
         without: NodeId,
     ) -> Result<(), String> {
         let others = voters.iter().filter(|node| **node != without);
-        let why = |node: &NodeId| Some(format!("node {node} {}", self.unavailable.get(node)?));
-        let missing: Vec<String> = others.clone().filter_map(why).collect();
+        let reason = |node: &NodeId| Some(format!("node {node} {}", self.unavailable.get(node)?));
+        let missing: Vec<String> = others.clone().filter_map(reason).collect();
         if 2 * (others.count() - missing.len()) > voters.len() {
             return Ok(());
         }
@@ -110,17 +110,20 @@ pub(crate) fn service(state: &AdminState) -> (Service, Arc<dyn Handler>) {
     (CHECKUP, Arc::new(CheckupHandler(state.clone())))
 }
 
-/// Queries `nodes` concurrently. Returns the responses that arrived `within` the timeout.
-pub(crate) async fn ask_all(
+/// Queries `nodes` concurrently. Returns the responses that arrived `timeout` the timeout.
+pub(crate) async fn query_all(
     state: &AdminState,
     admin: &AdminContext,
     nodes: &[NodeId],
     with_settings: bool,
-    within: Duration,
+    time_limit: Duration,
 ) -> BTreeMap<NodeId, Checkup> {
-    let asked = nodes.iter().map(|&node| async move {
-        let asking = timeout(within, ask(state, admin, node, with_settings, within));
-        match asking.await.context("timed out").and_then(|it| it) {
+    let requested = nodes.iter().map(|&node| async move {
+        let pending = timeout(
+            time_limit,
+            send_request(state, admin, node, with_settings, time_limit),
+        );
+        match pending.await.context("timed out").and_then(|it| it) {
             Ok(checkup) => Some((node, checkup)),
             Err(error) => {
                 tracing::debug!(%error, peer = node.0, "a member did not report its state");
@@ -128,26 +131,26 @@ pub(crate) async fn ask_all(
             }
         }
     });
-    let asked: Vec<_> = asked.collect();
-    join_all(asked).await.into_iter().flatten().collect()
+    let requested: Vec<_> = requested.collect();
+    join_all(requested).await.into_iter().flatten().collect()
 }
 
-async fn ask(
+async fn send_request(
     state: &AdminState,
     admin: &AdminContext,
     node: NodeId,
     with_settings: bool,
-    within: Duration,
+    timeout: Duration,
 ) -> Result<Checkup> {
     if node == admin.me {
         return own(state, admin, with_settings).await;
     }
     let (peer, body) = (PeerId(node.0), serde_json::to_vec(&with_settings)?);
-    let response = admin.network.request(peer, CHECKUP, body.into(), within);
+    let response = admin.network.request(peer, CHECKUP, body.into(), timeout);
     match response.await {
         // An older build lacks this service, but reports the settings that it cannot use.
-        Err(NetworkError::Refused { .. }) => {
-            let used = admin.settings.ask(node, 0).await?;
+        Err(NetworkError::Rejected { .. }) => {
+            let used = admin.settings.send_request(node, 0).await?;
             let members = admin.members.borrow().clone();
             let role = members.get(&peer).map(|it| it.report.role.as_str());
             Ok(Checkup {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::server::{AdminContext, ReadyNode, failure, unavailable};
 
-const WITHIN: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The clock offsets that the queried node measured, at most a few seconds ago.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -51,7 +51,7 @@ pub(crate) async fn show(ReadyNode(admin): ReadyNode) -> Json<ClocksResponse> {
 }
 
 pub(crate) async fn accept(ReadyNode(admin): ReadyNode) -> Result<Json<AcceptedClocks>, Response> {
-    check(&admin.replica.survey()).map_err(|why| failure(StatusCode::CONFLICT, why))?;
+    check(&admin.replica.survey()).map_err(|reason| failure(StatusCode::CONFLICT, reason))?;
     let before = log_time_ms(&admin, Consistency::Local).await?;
     admin.replica.accept_clocks().await.map_err(unavailable)?;
     let after = log_time_ms(&admin, Consistency::Linearizable).await?;
@@ -87,7 +87,7 @@ fn check(survey: &Survey) -> Result<(), String> {
 }
 
 async fn log_time_ms(admin: &AdminContext, consistency: Consistency) -> Result<u64, Response> {
-    let reading = admin.replica.read(consistency, WITHIN).await;
+    let reading = admin.replica.read(consistency, TIMEOUT).await;
     let reading = reading.map_err(unavailable)?;
     let time = model::time::log_time(&reading.view).map_err(unavailable)?;
     Ok(time.0)

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use api::codes;
-use api::seam::SystemRandom;
+use api::runtime::SystemRandom;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -96,8 +96,8 @@ pub(crate) async fn change_webhook(
     let (operation, what) = match change {
         WebhookChange::Set { url, new_secret } => {
             if !Url::parse(&url).is_ok_and(|url| matches!(url.scheme(), "http" | "https")) {
-                let why = "the URL is not valid: use the form https://HOST/PATH";
-                return Err(failure(StatusCode::BAD_REQUEST, why));
+                let reason = "the URL is not valid: use the form https://HOST/PATH";
+                return Err(failure(StatusCode::BAD_REQUEST, reason));
             }
             let kept = old.target.filter(|_| !new_secret).map(|it| it.secret);
             let secret = kept.unwrap_or_else(crate::random::bytes);

@@ -42,11 +42,11 @@ pub(crate) async fn begin(
 ) -> Result<Json<()>, Response> {
     let me = admin.me;
     if retire && admin.replica.status().voters.contains(&me) {
-        let why = format!(
+        let reason = format!(
             "node {me} is a voter: use `yin retire {me}`, which checks that the others keep a quorum, or drain it \
              without --retire"
         );
-        return Err(failure(StatusCode::CONFLICT, why));
+        return Err(failure(StatusCode::CONFLICT, reason));
     }
     // Of two nodes that are drained concurrently, at least one sees that the other is leaving.
     let _checking = state.drain_check.write().await;
@@ -54,7 +54,7 @@ pub(crate) async fn begin(
         let members = Availability::now(&state, &admin).await;
         let members = members.map_err(|error| unavailable(format!("{error:#}. {FORCE}")))?;
         check(&members, me, retire)
-            .map_err(|why| failure(StatusCode::CONFLICT, format!("{why}. {FORCE}")))?;
+            .map_err(|reason| failure(StatusCode::CONFLICT, format!("{reason}. {FORCE}")))?;
     }
     admin.leave.send_replace(Some(Departure {
         wait: Duration::from_secs(wait_s),
@@ -91,8 +91,8 @@ pub(crate) async fn finish(departure: Option<Departure>, replica: &Replica, me: 
         return;
     }
     match server::write(replica, Operation::RetireNode(RetireNode { node: me })).await {
-        Ok(Reply::Rejected(why)) => {
-            tracing::warn!(%why, "the cluster rejected this node's retirement");
+        Ok(Reply::Rejected(reason)) => {
+            tracing::warn!(%reason, "the cluster rejected this node's retirement");
         }
         Ok(_) => tracing::info!(target: "audit", peer = me.0, "a node was retired"),
         Err(error) => tracing::warn!(

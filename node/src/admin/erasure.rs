@@ -13,15 +13,15 @@ use raft::replica::Replica;
 
 use crate::data::cluster_settings::ClusterSettings;
 
-const READ_WITHIN: Duration = Duration::from_secs(1);
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns what prevents the deadline. A warning begins an eighth of the deadline before it is missed.
 pub(crate) async fn warnings(replica: &Replica, settings: &ClusterSettings) -> Result<Vec<String>> {
-    let view = replica.read(Consistency::Local, READ_WITHIN).await?.view;
+    let view = replica.read(Consistency::Local, READ_TIMEOUT).await?.view;
     let location = settings.used().backup.location();
     let location = location.map_err(anyhow::Error::msg)?;
     let obstacles = obstacles(&view, location.map(|it| it.to_string()).as_deref())?;
-    let warning = |why| format!("deleted data may outlast erasure.deadline_s, because {why}");
+    let warning = |reason| format!("deleted data may outlast erasure.deadline_s, because {reason}");
     Ok(obstacles.into_iter().map(warning).collect())
 }
 

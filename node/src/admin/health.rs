@@ -14,11 +14,11 @@ use crate::telemetry::process_metrics;
 /// `GET /readyz`: 200 if this node is ready for clients, otherwise 503 with the reasons.
 pub(crate) async fn readyz(
     State(state): State<AdminState>,
-    Query(asked): Query<ReadyFor>,
+    Query(requested): Query<ReadyFor>,
 ) -> Response {
     match state.serving() {
         Some(health) => {
-            let readiness = health.check_for(asked).await;
+            let readiness = health.check_for(requested).await;
             respond(readiness.ready, readiness)
         }
         None => respond(

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::server::{AdminState, ReadyNode, unavailable};
 
-const WITHIN: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The maximum size of a request without a video. A batch of long texts exceeds axum's default of 2 MB.
 const RECORDS_BYTES_MAX: usize = 32 << 20;
@@ -38,8 +38,12 @@ pub(crate) struct DigestsRequest {
 /// The result of uploading a video file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum VideoResponse {
-    Stored { video: BlobRef, cover: BlobRef },
-    Refused(String),
+    Stored {
+        video: BlobRef,
+        cover: BlobRef,
+    },
+    #[serde(alias = "Refused", alias = "refused")]
+    Rejected(String),
 }
 
 pub(crate) fn routes() -> Router<AdminState> {
@@ -67,7 +71,7 @@ async fn known(
     ReadyNode(admin): ReadyNode,
     Json(request): Json<KnownRequest>,
 ) -> Result<Json<Vec<bool>>, Response> {
-    let reading = admin.replica.read(Consistency::Linearizable, WITHIN).await;
+    let reading = admin.replica.read(Consistency::Linearizable, TIMEOUT).await;
     let view = reading.map_err(unavailable)?.view;
     let known = model::import::known(&view, request.noun, &request.old);
     known.map(Json).map_err(unavailable)
@@ -98,8 +102,8 @@ async fn video(
     }
     match stored {
         Ok((video, cover)) => Ok(Json(VideoResponse::Stored { video, cover })),
-        Err(ImportError::Refused(why)) => Ok(Json(VideoResponse::Refused(why))),
-        Err(ImportError::Unavailable(why)) => Err(unavailable(why)),
+        Err(ImportError::Rejected(reason)) => Ok(Json(VideoResponse::Rejected(reason))),
+        Err(ImportError::Unavailable(reason)) => Err(unavailable(reason)),
     }
 }
 

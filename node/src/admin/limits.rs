@@ -3,7 +3,7 @@
 //! An overloaded node may be unable to reach a quorum, so its limits can be tightened without changing a cluster
 //! setting.
 use anyhow::Result;
-use api::RefusedClient;
+use api::RejectedClient;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -18,10 +18,10 @@ const CLIENTS: usize = 10;
 
 pub(crate) async fn show(
     State(state): State<AdminState>,
-) -> Result<Json<Vec<RefusedClient>>, Response> {
-    let refusals = state.refusals();
-    let refusals = refusals.ok_or_else(|| unavailable(state.startup_progress()))?;
-    Ok(Json(refusals.most(CLIENTS)))
+) -> Result<Json<Vec<RejectedClient>>, Response> {
+    let rejections = state.rejections();
+    let rejections = rejections.ok_or_else(|| unavailable(state.startup_progress()))?;
+    Ok(Json(rejections.most(CLIENTS)))
 }
 
 /// Tightens or resets this node's limits. Returns the limits now in effect.
@@ -30,7 +30,7 @@ pub(crate) async fn tighten(
     Json(request): Json<OwnLimits>,
 ) -> Result<Json<OwnLimits>, Response> {
     let limits = cluster_options::check_own_limits(request);
-    let limits = limits.map_err(|why| failure(StatusCode::BAD_REQUEST, why))?;
+    let limits = limits.map_err(|reason| failure(StatusCode::BAD_REQUEST, reason))?;
     let limited = admin.settings.limit_this_node(&limits).await;
     limited.map_err(|error| unavailable(format!("{error:#}")))?;
     tracing::info!(target: "audit", ?limits, "an operator changed this node's rate limits");

@@ -29,7 +29,7 @@ pub(crate) const LOGS: Service = Service {
 };
 
 /// How long reading a page may take.
-const WITHIN: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Limits concurrent reads, because each blocks a thread until the disk responds.
 static READS: Semaphore = Semaphore::const_new(2);
@@ -60,20 +60,20 @@ pub(crate) async fn show(
     let retired = status::if_readable(admin.observer.retired()).await;
     let members = status::present(&admin, &retired);
     let (admin, request) = (&admin, &request);
-    let asked = members.values();
-    let asked = asked.filter(|member| !request.without.contains(&member.peer.0));
-    let pages = asked.map(|member| async move {
+    let requested = members.values();
+    let requested = requested.filter(|member| !request.without.contains(&member.peer.0));
+    let pages = requested.map(|member| async move {
         let node = member.peer.0;
         let query = LogQuery {
             level: request.level.clone(),
             since: request.since.clone(),
             after: request.after.get(&node).copied().unwrap_or_default(),
         };
-        let (page, problem) = match ask(admin, member, query).await {
+        let (page, problem) = match send_request(admin, member, query).await {
             Ok(page) => (page, None),
-            Err(why) => (
+            Err(reason) => (
                 LogPage::default(),
-                Some(format!("the log of node {node} is unavailable: {why}")),
+                Some(format!("the log of node {node} is unavailable: {reason}")),
             ),
         };
         NodeLogPage {
@@ -107,7 +107,7 @@ pub(crate) async fn set_level(
     Ok(Json(telemetry::filter_in_use()))
 }
 
-async fn ask(
+async fn send_request(
     admin: &AdminContext,
     member: &MemberView,
     query: LogQuery,
@@ -121,7 +121,7 @@ async fn ask(
     let body = serde_json::to_vec(&query).map_err(|error| error.to_string())?;
     let response = admin
         .network
-        .request(member.peer, LOGS, body.into(), 2 * WITHIN);
+        .request(member.peer, LOGS, body.into(), 2 * TIMEOUT);
     let response = response.await.map_err(|error| error.to_string())?;
     serde_json::from_slice(&response).map_err(|error| error.to_string())
 }
@@ -138,11 +138,11 @@ async fn read(folder: PathBuf, query: LogQuery) -> Result<LogPage, String> {
         let page = read.await.map_err(|error| error.to_string())?;
         page.map_err(|error| error.to_string())
     };
-    let page = tokio::time::timeout(WITHIN, reading).await;
+    let page = tokio::time::timeout(TIMEOUT, reading).await;
     page.unwrap_or_else(|_| {
         Err(format!(
             "its disk did not respond within {} s",
-            WITHIN.as_secs()
+            TIMEOUT.as_secs()
         ))
     })
 }

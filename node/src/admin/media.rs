@@ -77,9 +77,9 @@ pub(crate) async fn forget(
         .await
         .map_err(unavailable)?;
     if holds.0.keys().all(|(known, _)| *known != location) {
-        let why =
+        let reason =
             format!("{location} holds no replaced files: `yin jobs` lists the locations that do");
-        return Err(failure(StatusCode::CONFLICT, why));
+        return Err(failure(StatusCode::CONFLICT, reason));
     }
     let hold = HoldBlobs {
         location: location.clone(),

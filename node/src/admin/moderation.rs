@@ -1,5 +1,5 @@
 //! The handlers behind the moderation commands of `yin user` and `yin video`. They need no admin account.
-use api::seam::SystemRandom;
+use api::runtime::SystemRandom;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -47,8 +47,8 @@ pub(crate) async fn decide(
         About::Id(subject) => subject,
     };
     if !is_line(&decision.reason, 1000) {
-        let why = "the reason must be one line of 1 to 1,000 characters";
-        return Err(failure(StatusCode::BAD_REQUEST, why));
+        let cause = "the reason must be one line of 1 to 1,000 characters";
+        return Err(failure(StatusCode::BAD_REQUEST, cause));
     }
     let decide = Decide {
         subject: Some(subject),
@@ -71,8 +71,8 @@ pub(crate) async fn issue_service_token(
 ) -> Result<Json<ServiceToken>, Response> {
     let name = name.trim();
     if !is_line(name, 32) {
-        let why = "the name must have 1 to 32 characters";
-        return Err(failure(StatusCode::BAD_REQUEST, why));
+        let reason = "the name must have 1 to 32 characters";
+        return Err(failure(StatusCode::BAD_REQUEST, reason));
     }
     let (issue, token) = api::service_token(name.to_owned(), &SystemRandom);
     admin.propose(issue.into()).await?;

@@ -152,12 +152,12 @@ fn shown(headers: &HeaderMap) -> Option<Vec<u8>> {
 async fn admit(State(token): State<PortToken>, request: Request, next: Next) -> Response {
     if !token.is_shown(request.headers()) {
         let how = [(WWW_AUTHENTICATE, "Basic realm=\"yin\"")];
-        let why = format!(
+        let reason = format!(
             "authentication required: send the {} token as `Authorization: Bearer TOKEN`, or as the password with \
              any user name\n",
             token.table
         );
-        return (StatusCode::UNAUTHORIZED, how, why).into_response();
+        return (StatusCode::UNAUTHORIZED, how, reason).into_response();
     }
     let mut response = next.run(request).await;
     let headers = response.headers_mut();

@@ -42,7 +42,8 @@ pub(crate) struct RetireResponse {
     pub(crate) is_repeated: bool,
     /// The node that sent this response.
     #[serde(default)]
-    pub(crate) asked_node: u64,
+    #[serde(alias = "asked_node")]
+    pub(crate) contacted_node: u64,
 }
 
 impl QuorumInfo {
@@ -134,7 +135,7 @@ pub(crate) async fn retire(
     let members = members.map_err(unavailable)?;
     let before = QuorumInfo::of(&members.standing);
     let is_repeated = members.standing.retired.contains(&node);
-    let after = without(members, node).map_err(|why| failure(StatusCode::CONFLICT, why))?;
+    let after = without(members, node).map_err(|reason| failure(StatusCode::CONFLICT, reason))?;
     let after = QuorumInfo::of(&after);
     if !request.is_dry_run && !is_repeated {
         let retiring = Operation::RetireNode(RetireNode { node });
@@ -145,7 +146,7 @@ pub(crate) async fn retire(
         before,
         after,
         is_repeated,
-        asked_node: admin.me.0,
+        contacted_node: admin.me.0,
     }))
 }
 
@@ -164,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_is_told_before_it_is_done() {
+    fn what_follows_is_reported_before_it_is_done() {
         let after = without(standing(&[1, 2, 3], &[4], &[1, 2, 4]), NodeId(3)).unwrap();
         assert_eq!(after.voters, ids(&[1, 2, 4]));
         let after = without(standing(&[1, 2, 3], &[], &[1, 2]), NodeId(3)).unwrap();
@@ -199,7 +200,7 @@ mod tests {
         let mut draining = standing(&[1, 2, 3], &[], &[1, 2, 3]);
         draining.unavailable.insert(NodeId(3), "is leaving");
         assert!(without(draining.clone(), NodeId(3)).is_ok());
-        let why = without(draining, NodeId(2)).unwrap_err();
-        assert!(why.contains("node 3 is leaving"), "{why}");
+        let reason = without(draining, NodeId(2)).unwrap_err();
+        assert!(reason.contains("node 3 is leaving"), "{reason}");
     }
 }

@@ -18,7 +18,7 @@ use crate::admin::checkup::Availability;
 use crate::admin::server::{self, AdminContext, AdminState, ReadyNode, failure, unavailable};
 use crate::admin::{retire, tokens};
 
-const WITHIN: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -58,9 +58,10 @@ pub(crate) async fn revoke(
     }
     let members = Availability::now(&state, &admin).await;
     let members = members.map_err(unavailable)?;
-    retire::check(&members, node).map_err(|why| {
-        let why = format!("{why}. Nothing was revoked: keep a stolen machine off the network");
-        failure(StatusCode::CONFLICT, why)
+    retire::check(&members, node).map_err(|reason| {
+        let reason =
+            format!("{reason}. Nothing was revoked: keep a stolen machine off the network");
+        failure(StatusCode::CONFLICT, reason)
     })?;
     // First, because the machine may still have the token with which it joined.
     let withdrawn_tokens = if keep_tokens {
@@ -90,7 +91,7 @@ pub(crate) async fn revoke(
 }
 
 async fn newest_view(admin: &AdminContext) -> Result<SharedView, Response> {
-    let reading = admin.replica.read(Consistency::Linearizable, WITHIN).await;
+    let reading = admin.replica.read(Consistency::Linearizable, TIMEOUT).await;
     Ok(reading.map_err(unavailable)?.view)
 }
 
@@ -103,8 +104,8 @@ async fn withdraw_tokens(admin: &AdminContext) -> Result<Vec<String>, Response> 
         let id = tokens::id(&token);
         let withdrawing = Operation::WithdrawJoinToken(WithdrawJoinToken { token });
         match server::write(&admin.replica, withdrawing).await {
-            Ok(Reply::Rejected(why)) => {
-                tracing::warn!(id, %why, "a join token was not withdrawn");
+            Ok(Reply::Rejected(reason)) => {
+                tracing::warn!(id, %reason, "a join token was not withdrawn");
             }
             Ok(_) => {
                 tracing::info!(target: "audit", id, "a join token was withdrawn");

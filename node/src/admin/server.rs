@@ -44,7 +44,7 @@ use crate::data::disk_space::UploadDisks;
 use crate::membership::observer::Observer;
 use crate::telemetry::traces::cluster::ClusterTraces;
 
-const WITHIN: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// The grace period for requests in flight at shutdown.
 const GRACE: Duration = Duration::from_secs(2);
 const NOTHING_HERE: &str =
@@ -123,7 +123,7 @@ impl AdminContext {
 /// # Errors
 /// When the cluster does not respond in time.
 pub(crate) async fn write(replica: &Replica, operation: Operation) -> anyhow::Result<Reply> {
-    Ok(replica.propose(operation, WITHIN).await?)
+    Ok(replica.propose(operation, TIMEOUT).await?)
 }
 
 /// The user at the other end of the socket.
@@ -185,7 +185,7 @@ pub(crate) fn unavailable(error: impl std::fmt::Display) -> Response {
 /// What the API gives operators while it serves clients.
 struct ServingApi {
     health: api::Health,
-    refusals: api::Refusals,
+    rejections: api::Rejections,
     recent_requests: api::RecentRequests,
     importer: Importer,
 }
@@ -239,7 +239,7 @@ impl AdminState {
         // This happens only once, too.
         let _ = self.serving.set(ServingApi {
             health: tuner.health(),
-            refusals: tuner.refusals(),
+            rejections: tuner.rejections(),
             recent_requests: tuner.recent_requests(),
             importer: tuner.importer(),
         });
@@ -277,8 +277,8 @@ impl AdminState {
     }
 
     /// Returns the count of rejected requests; `None` while clients are not served yet.
-    pub(crate) fn refusals(&self) -> Option<&api::Refusals> {
-        self.serving.get().map(|it| &it.refusals)
+    pub(crate) fn rejections(&self) -> Option<&api::Rejections> {
+        self.serving.get().map(|it| &it.rejections)
     }
 
     /// Returns the counts of all requests; `None` while clients are not served yet.
@@ -394,7 +394,7 @@ fn readable() -> Router<AdminState> {
 async fn verify(ReadyNode(admin): ReadyNode) -> Result<Json<VerifyResponse>, Response> {
     let reading = admin
         .replica
-        .read(Consistency::Local, WITHIN)
+        .read(Consistency::Local, TIMEOUT)
         .await
         .map_err(unavailable)?;
     let index = reading.position.index;

@@ -2,7 +2,7 @@
 //! warn about them.
 //!
 //! Each node checks its own options, because only it knows its files and limits. A setting that depends on
-//! another, or that can be capped or overridden, needs a rule in [`why_not`].
+//! another, or that can be capped or overridden, needs a rule in [`obstacle`].
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use crate::config::cluster_settings::SETTINGS;
 use crate::telemetry;
 
 /// How long `yin status` waits for a node's report. An unresponsive node is soon reported as down.
-const WITHIN: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 /// The leader's circuit breaker waits for at least this many heartbeats, regardless of its setting.
 const SLOW_HEARTBEATS_MIN: u64 = 4;
 
@@ -47,8 +47,8 @@ pub(crate) struct SettingsReport {
 impl SettingsReport {
     /// Reports the stored values that a node cannot use.
     pub(crate) fn of_problems(problems: &BTreeMap<String, String>) -> Self {
-        let finding = |(name, why): (&String, &String)| {
-            (name.clone(), format!("the value is not in use: {why}"))
+        let finding = |(name, reason): (&String, &String)| {
+            (name.clone(), format!("the value is not in use: {reason}"))
         };
         Self {
             findings: problems.iter().map(finding).collect(),
@@ -59,7 +59,7 @@ impl SettingsReport {
 
 /// Queries all live members, and returns one warning for each finding.
 pub(crate) async fn warnings(state: &AdminState, admin: &AdminContext) -> Result<Vec<String>> {
-    let reading = admin.replica.read(Consistency::Local, WITHIN).await?;
+    let reading = admin.replica.read(Consistency::Local, TIMEOUT).await?;
     let mut stored = setting::stored(&reading.view)?;
     drop(reading);
     stored.retain(|_, setting| !setting.value.is_empty());
@@ -72,7 +72,7 @@ pub(crate) async fn warnings(state: &AdminState, admin: &AdminContext) -> Result
     let mut alive: Vec<NodeId> = members.iter().copied().collect();
     alive.retain(|node| *node != admin.me && admin.is_alive(*node, &gossip));
     alive.push(admin.me);
-    let checkups = checkup::ask_all(state, admin, &alive, true, WITHIN).await;
+    let checkups = checkup::query_all(state, admin, &alive, true, TIMEOUT).await;
     let reports = checkups.into_iter().map(|(node, it)| (node, it.settings));
     let mut warnings = merge(reports);
     warnings.extend(of_membership(&stored, &members, status.voters.len()));
@@ -96,7 +96,7 @@ fn report(used: &ClusterOptions, limits: NodeLimits) -> SettingsReport {
     for row in &SETTINGS {
         let name = row.spec.name;
         if let Some(value) = used.cluster_values.get(name) {
-            let reasons = why_not(name, value, used, limits).into_iter();
+            let reasons = obstacle(name, value, used, limits).into_iter();
             let is_overridden = used.own_limits.contains_key(name) && used.value(row) != *value;
             let reasons = reasons.chain(is_overridden.then(|| {
                 let own = used.value(row);
@@ -104,7 +104,7 @@ fn report(used: &ClusterOptions, limits: NodeLimits) -> SettingsReport {
                     "`yin limits --set` overrides it with {own}: run `yin limits --reset` on that node"
                 )
             }));
-            let findings = reasons.map(|why| (name.to_owned(), why));
+            let findings = reasons.map(|reason| (name.to_owned(), reason));
             report.findings.extend(findings);
         }
     }
@@ -113,8 +113,8 @@ fn report(used: &ClusterOptions, limits: NodeLimits) -> SettingsReport {
     report
 }
 
-/// Says why the cluster's `value` of a setting has no effect, or only a partial one, beside the other options.
-fn why_not(name: &str, value: &str, used: &ClusterOptions, limits: NodeLimits) -> Option<String> {
+/// Reports why the cluster's `value` of a setting has no effect, or only a partial one, beside the other options.
+fn obstacle(name: &str, value: &str, used: &ClusterOptions, limits: NodeLimits) -> Option<String> {
     let api = &used.api;
     let request_ms = api.request_timeout_ms;
     let wait_ms = request_ms.saturating_sub(api.read_timeout_ms);
@@ -143,7 +143,7 @@ fn why_not(name: &str, value: &str, used: &ClusterOptions, limits: NodeLimits) -
             limits.connections
         )),
         "api.limits.per_route" => of_routes(value),
-        "log.filter" => telemetry::why_not_in_use(value),
+        "log.filter" => telemetry::unused_reason(value),
         _ if name.starts_with("api.limits.") => of_rate(value).map(str::to_owned),
         _ if name.starts_with("api.words.") => of_words(name, value, used),
         _ if is_off("breaker.bucket.", used.breakers.bucket.calls_min)
@@ -171,12 +171,12 @@ fn of_routes(limits: &str) -> Option<String> {
     let mut seen = BTreeSet::new();
     let reasons = limits.split_whitespace().filter_map(|limit| {
         let (path, rate) = limit.split_once('=')?;
-        let why = if seen.insert(path.trim_end_matches('/')) {
+        let reason = if seen.insert(path.trim_end_matches('/')) {
             of_rate(rate)?
         } else {
             "only the first limit of a route applies"
         };
-        Some(format!("{limit}: {why}"))
+        Some(format!("{limit}: {reason}"))
     });
     Some(reasons.collect::<Vec<_>>().join("; ")).filter(|text| !text.is_empty())
 }
@@ -193,7 +193,9 @@ fn of_words(name: &str, value: &str, used: &ClusterOptions) -> Option<String> {
         // That is reported as a problem already.
         "api.words.file" if used.awaited_file.is_some() => None,
         "api.words.file" => match api::words::file_checksum(value) {
-            Err(why) => Some(format!("its words will be lost at the next restart: {why}")),
+            Err(reason) => Some(format!(
+                "its words will be lost at the next restart: {reason}"
+            )),
             Ok(checksum) if Some(checksum) != used.words.file_checksum => Some(format!(
                 "{value} was changed after it was read, and the change has no effect: rename the file, and set \
                  the new name"
@@ -224,7 +226,8 @@ fn merge(reports: impl Iterator<Item = (NodeId, SettingsReport)>) -> Vec<String>
         nodes.join(", ")
     };
     let findings = findings.iter();
-    let findings = findings.map(|((name, why), on)| format!("{name} on {}: {why}", named(on)));
+    let findings =
+        findings.map(|((name, reason), on)| format!("{name} on {}: {reason}", named(on)));
     let differing = files.iter().filter(|(_, versions)| versions.len() > 1);
     let differing = differing.map(|(path, versions)| {
         let groups: Vec<String> = versions.values().map(named).collect();

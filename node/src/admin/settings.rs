@@ -22,9 +22,9 @@ use crate::config::cluster_options::{self, ClusterOptions};
 use crate::config::cluster_settings::{self, SETTINGS};
 use crate::data::cluster_settings::UsedSettings;
 
-const WITHIN: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for a linearizable read, after which this node's local state is used.
-const NEWEST_WITHIN: Duration = Duration::from_secs(1);
+const NEWEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// All cluster settings, as the queried node uses them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -226,7 +226,7 @@ pub(crate) async fn change(
     let view = newest_view(&admin).await?;
     let stored = setting::stored(&view).map_err(unavailable)?;
     let ChangeRequest {
-        edits: asked,
+        edits: requested,
         author,
         reason,
     } = request;
@@ -234,9 +234,9 @@ pub(crate) async fn change(
     let members: BTreeSet<NodeId> = members.collect();
     // Validation may read a file of sensitive words.
     let before = stored.clone();
-    let checked = tokio::task::spawn_blocking(move || edits(&members, &asked, &stored));
+    let checked = tokio::task::spawn_blocking(move || edits(&members, &requested, &stored));
     let checked = checked.await.map_err(unavailable)?;
-    let edits = checked.map_err(|why| failure(StatusCode::BAD_REQUEST, why))?;
+    let edits = checked.map_err(|cause| failure(StatusCode::BAD_REQUEST, cause))?;
     let is_of_site =
         |edit: &SettingEdit| model::site::SETTINGS.iter().any(|it| it.name == edit.name);
     if edits.iter().any(is_of_site) {
@@ -244,7 +244,7 @@ pub(crate) async fn change(
         admin.current_view().await?;
     }
     let probed = backups::check_settings(&admin, &edits).await;
-    probed.map_err(|why| failure(StatusCode::BAD_REQUEST, why))?;
+    probed.map_err(|cause| failure(StatusCode::BAD_REQUEST, cause))?;
     let names: Vec<String> = edits.iter().map(|edit| edit.name.clone()).collect();
     let changes = edits.iter().map(|edit| {
         let old = before.get(&edit.name).map(|it| it.value.clone());
@@ -272,12 +272,12 @@ pub(crate) async fn change(
 /// Validates the requested edits. A value for all nodes removes the setting's canary values.
 fn edits(
     members: &BTreeSet<NodeId>,
-    asked: &[EditRequest],
+    requested: &[EditRequest],
     stored: &BTreeMap<String, Setting>,
 ) -> Result<Vec<SettingEdit>, String> {
     let latest = |name: &str| stored.get(name).map_or(0, |setting| setting.revision);
     let mut edits = BTreeMap::new();
-    for EditRequest { name, value, seen } in asked {
+    for EditRequest { name, value, seen } in requested {
         let (setting, node) = setting::split_node(name);
         // Unchanged values are not validated. A rollback contains them, and they may belong to a setting that only
         // other builds know, or to a node that has left.
@@ -300,7 +300,7 @@ fn edits(
         let seen = seen.unwrap_or_else(|| latest(name));
         edits.insert(name.clone(), (value, seen));
     }
-    for EditRequest { name, .. } in asked {
+    for EditRequest { name, .. } in requested {
         for (_, tried, setting) in canaries(name, stored) {
             let end = (String::new(), setting.revision);
             edits.entry(tried.clone()).or_insert(end);
@@ -360,9 +360,9 @@ async fn rollout(
             },
             Err(error) => without_response(node, format!("{error:#}")),
         });
-    let why = "it is down, and receives the settings when it returns";
+    let reason = "it is down, and receives the settings when it returns";
     let silent = silent.into_iter();
-    let silent = silent.map(|node| without_response(node, why.to_owned()));
+    let silent = silent.map(|node| without_response(node, reason.to_owned()));
     let mut nodes: Vec<NodeSettingsInfo> = responses.chain(silent).collect();
     nodes.sort_by_key(|shape| shape.node);
     let warnings = if_readable(setting_warnings::warnings(state, admin)).await;
@@ -399,11 +399,13 @@ pub(crate) async fn history(
         newer
     };
     let changes = model::cluster::history(&view, newer).map_err(unavailable)?;
-    let is_asked = |name: &str| match &request.name {
+    let is_requested = |name: &str| match &request.name {
         None => true,
-        Some(asked) => name == asked || setting::split_node(name).0 == asked,
+        Some(requested) => name == requested || setting::split_node(name).0 == requested,
     };
-    let changes = changes.into_iter().filter(|change| is_asked(&change.name));
+    let changes = changes
+        .into_iter()
+        .filter(|change| is_requested(&change.name));
     let shapes = changes.take(request.limit).map(|change| RevisionInfo {
         revision: change.revision,
         name: change.name,
@@ -424,8 +426,8 @@ pub(crate) async fn as_of(
     let view = newest_view(&admin).await?;
     let latest = setting::revision(&view).map_err(unavailable)?;
     if revision > latest {
-        let why = format!("there is no revision {revision} yet: the latest is {latest}");
-        return Err(failure(StatusCode::BAD_REQUEST, why));
+        let reason = format!("there is no revision {revision} yet: the latest is {latest}");
+        return Err(failure(StatusCode::BAD_REQUEST, reason));
     }
     let values = setting::as_of(&view, revision).map_err(unavailable)?;
     Ok(Json(values))
@@ -433,11 +435,13 @@ pub(crate) async fn as_of(
 
 /// Returns a view with all committed changes. Without a quorum, falls back to this node's local state.
 async fn newest_view(admin: &AdminContext) -> Result<SharedView, Response> {
-    let newest = admin.replica.read(Consistency::Linearizable, NEWEST_WITHIN);
+    let newest = admin
+        .replica
+        .read(Consistency::Linearizable, NEWEST_TIMEOUT);
     if let Ok(reading) = newest.await {
         return Ok(reading.view);
     }
-    let reading = admin.replica.read(Consistency::Local, WITHIN).await;
+    let reading = admin.replica.read(Consistency::Local, TIMEOUT).await;
     Ok(reading.map_err(unavailable)?.view)
 }
 
@@ -453,26 +457,26 @@ mod tests {
             (name.to_owned(), Setting { value, revision })
         });
         let stored: BTreeMap<String, Setting> = stored.into();
-        let ask = |name: &str, value: &str| {
-            let asked = EditRequest {
+        let send = |name: &str, value: &str| {
+            let requested = EditRequest {
                 name: name.to_owned(),
                 value: value.to_owned(),
                 seen: None,
             };
             let members = BTreeSet::from([NodeId(1), NodeId(2)]);
-            edits(&members, &[asked], &stored).map(|edits| edits.len())
+            edits(&members, &[requested], &stored).map(|edits| edits.len())
         };
-        assert_eq!(ask("api.friends_max@3", "50"), Ok(1), "node 3 has left");
-        assert_eq!(ask("later.setting", "x"), Ok(1));
-        assert_eq!(ask("later.setting", ""), Ok(1), "it is taken back");
-        assert_eq!(ask("api.friends_max@2", "60"), Ok(1));
-        assert_eq!(ask("api.friends_max", "60"), Ok(2), "that ends the trial");
+        assert_eq!(send("api.friends_max@3", "50"), Ok(1), "node 3 has left");
+        assert_eq!(send("later.setting", "x"), Ok(1));
+        assert_eq!(send("later.setting", ""), Ok(1), "it is taken back");
+        assert_eq!(send("api.friends_max@2", "60"), Ok(1));
+        assert_eq!(send("api.friends_max", "60"), Ok(2), "that ends the trial");
         for (name, value) in [
             ("api.friends_max@3", "60"),
             ("later.setting", "y"),
             ("unknown", ""),
         ] {
-            assert!(ask(name, value).is_err(), "{name}: {value:?}");
+            assert!(send(name, value).is_err(), "{name}: {value:?}");
         }
     }
 }

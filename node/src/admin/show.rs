@@ -17,13 +17,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::server::{ReadyNode, failure, unavailable};
 
-const WITHIN: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// How many messages of a conversation are listed.
 const MESSAGES: u64 = 10;
 /// Values that are not shown: hashes of passwords and codes, email addresses, and secret keys.
 const SECRET: &[&str] = &[
     "AccountOf",
-    "Founded",
+    "ClusterIdentity",
     "Invited",
     "PushOf",
     "RecoveryOf",
@@ -147,10 +147,10 @@ pub(crate) async fn show(
 ) -> Result<Json<ShowResponse>, Response> {
     let ShowRequest { subject, is_local } = request;
     let reading = if is_local {
-        let reading = admin.replica.read(Consistency::Local, WITHIN).await;
+        let reading = admin.replica.read(Consistency::Local, TIMEOUT).await;
         reading.map_err(unavailable)?
     } else {
-        let reading = admin.replica.read(Consistency::Linearizable, WITHIN).await;
+        let reading = admin.replica.read(Consistency::Linearizable, TIMEOUT).await;
         let hint = "use --local to read this node's possibly stale state";
         reading.map_err(|error| unavailable(format!("{error}; {hint}")))?
     };
@@ -158,7 +158,7 @@ pub(crate) async fn show(
     let finding = tokio::task::spawn_blocking(move || find(&reading.view, subject));
     match finding.await.map_err(unavailable)? {
         Ok(found) => Ok(Json(ShowResponse { index, found })),
-        Err(NotShown(status, why)) => Err(failure(status, why)),
+        Err(NotShown(status, reason)) => Err(failure(status, reason)),
     }
 }
 
@@ -257,7 +257,7 @@ fn records(
     parts: &[String],
     limit: usize,
 ) -> Result<RecordList, NotShown> {
-    let wrong = |why| NotShown(StatusCode::BAD_REQUEST, why);
+    let wrong = |reason| NotShown(StatusCode::BAD_REQUEST, reason);
     let mut rows = key::TABLE.iter();
     let Some(row) = rows.find(|row| row.name.eq_ignore_ascii_case(kind)) else {
         let kinds: Vec<String> = key::TABLE.iter().map(Row::usage).collect();

@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn another_place_is_found_by_the_data_directory() {
+    async fn a_custom_socket_path_is_found_by_the_data_directory() {
         let (data, run) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let path = run.path().join("yin.sock");
         let listener = bind(data.path(), Some(&path)).unwrap();

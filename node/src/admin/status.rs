@@ -78,7 +78,7 @@ pub(crate) async fn show(
         learners: status.learners.iter().map(|id| id.0).collect(),
         roles: role_reason::explain(&standing)
             .into_iter()
-            .map(|(node, why)| (node.0, why))
+            .map(|(node, reason)| (node.0, reason))
             .collect(),
         voters_alive,
         failures_left,
@@ -170,9 +170,9 @@ pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
     let status = admin.replica.status();
     let data = admin.directory.path().display();
     let mut warnings = Vec::new();
-    if let Some(why) = &status.stopped {
+    if let Some(reason) = &status.stopped {
         warnings.push(format!(
-            "this replica has stopped: {why}. See `yin logs --level error`"
+            "this replica has stopped: {reason}. See `yin logs --level error`"
         ));
     }
     let open = admin
@@ -193,9 +193,10 @@ pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
         ));
     }
     warnings.extend(admin.misplaced.borrow().clone());
-    let refused = status.refused.iter();
+    let rejected = status.rejected.iter();
     warnings.extend(
-        refused.map(|what| format!("this node's disk has read errors: {what}. Check `sudo dmesg`")),
+        rejected
+            .map(|what| format!("this node's disk has read errors: {what}. Check `sudo dmesg`")),
     );
     warnings.extend(warnings_of_corruption(admin));
     warnings.extend(blobs::warnings(admin));
@@ -221,7 +222,7 @@ async fn warning_of_seal_key(admin: &AdminContext) -> anyhow::Result<Option<Stri
 
 /// Warns about corrupt data that was set aside. It uses disk space until an operator deletes it.
 fn warnings_of_corruption(admin: &AdminContext) -> Vec<String> {
-    match admin.directory.kept_damage() {
+    match admin.directory.kept_corruption() {
         Ok(kept) => kept
             .iter()
             .map(|path| {

@@ -15,7 +15,7 @@ use transport::token::PlainJoinToken;
 
 use crate::admin::server::{ReadyNode, failure, unavailable};
 
-const WITHIN: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A request for a new join token.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -56,7 +56,7 @@ pub(crate) async fn make(
     Json(request): Json<TokenRequest>,
 ) -> Result<Json<TokenResponse>, Response> {
     let may_grow = admin.bucket.check_may_grow();
-    may_grow.map_err(|why| failure(StatusCode::CONFLICT, why))?;
+    may_grow.map_err(|reason| failure(StatusCode::CONFLICT, reason))?;
     if request.uses == 0 || request.ttl_hours == 0 {
         return Err(failure(
             StatusCode::BAD_REQUEST,
@@ -65,7 +65,7 @@ pub(crate) async fn make(
     }
     let token = PlainJoinToken::generate(&admin.ca_certificate);
     let hash = TokenHash(token.hash());
-    let reading = admin.replica.read(Consistency::Local, WITHIN).await;
+    let reading = admin.replica.read(Consistency::Local, TIMEOUT).await;
     let reading = reading.map_err(unavailable)?;
     // The token expires by cluster time.
     let now = model::time::log_time(&reading.view).map_err(unavailable)?;
@@ -93,7 +93,7 @@ pub(crate) async fn make(
 pub(crate) async fn list(
     ReadyNode(admin): ReadyNode,
 ) -> Result<Json<Vec<JoinTokenInfo>>, Response> {
-    let reading = admin.replica.read(Consistency::Linearizable, WITHIN).await;
+    let reading = admin.replica.read(Consistency::Linearizable, TIMEOUT).await;
     let view = reading.map_err(unavailable)?.view;
     let now = model::time::log_time(&view).map_err(unavailable)?;
     let tickets = model::cluster::tickets(&view).map_err(unavailable)?;
@@ -109,7 +109,7 @@ pub(crate) async fn withdraw(
     ReadyNode(admin): ReadyNode,
     Json(wanted): Json<String>,
 ) -> Result<Json<()>, Response> {
-    let reading = admin.replica.read(Consistency::Linearizable, WITHIN).await;
+    let reading = admin.replica.read(Consistency::Linearizable, TIMEOUT).await;
     let view = reading.map_err(unavailable)?.view;
     let tickets = model::cluster::tickets(&view).map_err(unavailable)?;
     let Some(ticket) = tickets.iter().find(|ticket| id(&ticket.token) == wanted) else {

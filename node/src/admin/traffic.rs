@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::server::{AdminState, ReadyNode, failure, unavailable};
 
-const WITHIN: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 const HOUR_S: u64 = 3_600;
 /// How many countries, regions and cities are listed.
 const LISTED: usize = 20;
@@ -77,11 +77,11 @@ pub(crate) async fn show(
 ) -> Result<Json<TrafficResponse>, Response> {
     let hours = query.days.saturating_mul(24);
     if hours == 0 || hours > KEPT_HOURS {
-        let why = "`days` must be between 1 and 30: older data is deleted";
-        return Err(failure(StatusCode::BAD_REQUEST, why));
+        let reason = "`days` must be between 1 and 30: older data is deleted";
+        return Err(failure(StatusCode::BAD_REQUEST, reason));
     }
     let zone = TimeZone::get(&state.time_zone).map_err(unavailable)?;
-    let reading = admin.replica.read(Consistency::Local, WITHIN).await;
+    let reading = admin.replica.read(Consistency::Local, TIMEOUT).await;
     let view = reading.map_err(unavailable)?.view;
     let present = traffic::hour_of(SystemClock.now());
     let first = (present + 1).saturating_sub(hours);

@@ -12,7 +12,7 @@ use crate::admin::protocol::TransferRequest;
 use crate::admin::server::{AdminState, ReadyNode, failure, unavailable};
 
 /// How long the queried node may take to learn of the new leader.
-const KNOWN_WITHIN: Duration = Duration::from_secs(3);
+const KNOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the new leader, which is the requested one.
 pub(crate) async fn transfer(
@@ -22,12 +22,13 @@ pub(crate) async fn transfer(
 ) -> Result<Json<u64>, Response> {
     let to = NodeId(request.to);
     let members = Availability::now(&state, &admin).await;
-    check(&members.map_err(unavailable)?, to).map_err(|why| failure(StatusCode::CONFLICT, why))?;
+    check(&members.map_err(unavailable)?, to)
+        .map_err(|reason| failure(StatusCode::CONFLICT, reason))?;
     let transferred = admin.replica.transfer_leader(Some(to)).await;
     transferred.map_err(unavailable)?;
     let mut status = admin.replica.watch();
     let leads = status.wait_for(|status| status.leader == Some(to));
-    if matches!(tokio::time::timeout(KNOWN_WITHIN, leads).await, Ok(Ok(_))) {
+    if matches!(tokio::time::timeout(KNOWN_TIMEOUT, leads).await, Ok(Ok(_))) {
         return Ok(Json(to.0));
     }
     Err(unavailable(format!(
@@ -38,10 +39,10 @@ pub(crate) async fn transfer(
 /// The leader stops accepting writes when the transfer begins. If the target cannot take over, they wait for an
 /// election.
 fn check(members: &Availability, to: NodeId) -> Result<(), String> {
-    let why = if !members.standing.voters.contains(&to) {
+    let reason = if !members.standing.voters.contains(&to) {
         "is not a voter"
-    } else if let Some(why) = members.unavailable.get(&to) {
-        why
+    } else if let Some(reason) = members.unavailable.get(&to) {
+        reason
     } else if members.low_on_disk.contains(&to) {
         "is low on disk space"
     } else if members.standing.leader.is_none() {
@@ -50,6 +51,6 @@ fn check(members: &Availability, to: NodeId) -> Result<(), String> {
         return Ok(());
     };
     Err(format!(
-        "node {to} {why}, so leadership was not transferred: `yin status` shows the voters"
+        "node {to} {reason}, so leadership was not transferred: `yin status` shows the voters"
     ))
 }

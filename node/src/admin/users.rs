@@ -1,7 +1,7 @@
 //! The handlers behind `yin user`.
 
 use api::codes;
-use api::seam::SystemRandom;
+use api::runtime::SystemRandom;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -48,10 +48,10 @@ pub(crate) async fn issue_reset_code(
 pub(crate) async fn named(admin: &AdminContext, name: &str) -> Result<UserId, Response> {
     let view = admin.current_view().await?;
     let Some(user) = model::user::named(&view, name).map_err(unavailable)? else {
-        let why = format!(
+        let reason = format!(
             "no user is named {name:?}: give the name used to log in, not the display name"
         );
-        return Err(failure(StatusCode::NOT_FOUND, why));
+        return Err(failure(StatusCode::NOT_FOUND, reason));
     };
     Ok(user)
 }

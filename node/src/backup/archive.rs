@@ -9,7 +9,7 @@ use std::ops::Range;
 use anyhow::{Context as _, Result, ensure};
 use bytes::{Buf as _, Bytes};
 use model::timeline::{Timeline, TimelineId};
-use raft::refounding::entry_stamp;
+use raft::rebootstrap::entry_stamp;
 use ring::digest::SHA256;
 use storage::log::LogStore as _;
 
@@ -149,7 +149,7 @@ async fn copy(
         let Some((segment, bytes)) = build(timeline, &entries)? else {
             break;
         };
-        source.check_room(&owned.store, bytes.len() as u64)?;
+        source.check_space(&owned.store, bytes.len() as u64)?;
         throttle.pass(bytes.len()).await;
         owned.store.write_whole(&segment.path(), bytes).await?;
         first = segment.last;
@@ -184,11 +184,11 @@ fn first_missing(
 
 /// Encodes `entries` up to the last one with a command; `None` if only the first has one.
 fn build(timeline: TimelineId, entries: &[(u64, Bytes)]) -> Result<Option<(Segment, Bytes)>> {
-    for (place, (last, entry)) in entries.iter().enumerate().skip(1).rev() {
+    for (index, (last, entry)) in entries.iter().enumerate().skip(1).rev() {
         let Some(stamp) = entry_stamp(entry)? else {
             continue;
         };
-        let bytes = encode(&entries[..=place])?;
+        let bytes = encode(&entries[..=index])?;
         let mut sha256 = Checksum::of(&bytes);
         sha256.truncate(CHECKSUM_DIGITS);
         let segment = Segment {

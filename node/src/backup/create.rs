@@ -34,7 +34,7 @@ const WORK: &str = "checkpoint.tmp";
 /// The number of blobs in one list of a backup: about 20 MB.
 const BLOBS_LISTED: usize = 100_000;
 
-/// What an operator or the schedule asks for.
+/// What an operator or the schedule requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BackupOrder {
     pub(crate) to: BackupLocation,
@@ -226,7 +226,7 @@ async fn checkpoint(
         Ok((copied, blobs))
     });
     let (copied, blobs) = copying.await??;
-    let index = raft::refounding::last_index(&copied.marker)?;
+    let index = raft::rebootstrap::last_index(&copied.marker)?;
     let manifest = BackupManifest {
         format: manifest::FORMAT,
         cluster_id: identity.cluster_id,
@@ -357,7 +357,7 @@ impl BackupWriter<'_> {
     /// Copies `chunks` under the name of `file`, and reads them back. Returns what was copied: if it is
     /// something else, it is deleted again.
     async fn copy(&mut self, file: &StoredFile, chunks: FileStream) -> Result<StoredFile> {
-        self.source.check_room(&self.store, file.bytes)?;
+        self.source.check_space(&self.store, file.bytes)?;
         let mut sum = Checksum::default();
         let chunks = self.throttle.slow(chunks);
         let chunks = chunks.inspect_ok(|chunk| sum.update(chunk));

@@ -23,8 +23,8 @@ const SCHEDULED: &str = "drill";
 pub(crate) const ON_DEMAND: &str = "restore-test";
 const LOG: &str = "drill.log";
 /// A busy machine is no reason to call a backup bad.
-const READY_WITHIN: Duration = Duration::from_secs(300);
-const ASK_EVERY: Duration = Duration::from_millis(250);
+const READY_TIMEOUT: Duration = Duration::from_secs(300);
+const REQUEST_EVERY: Duration = Duration::from_millis(250);
 /// Any free port of this machine, which no other machine reaches.
 const ANY_PORT: &str = "127.0.0.1:0";
 /// No S3 server listens there.
@@ -75,7 +75,7 @@ pub(crate) fn is_drilled() -> std::io::Result<bool> {
         drop(std::io::copy(&mut std::io::stdin(), &mut std::io::sink()));
         std::process::exit(0);
     })?;
-    // It goes on without its handle.
+    // It continues without its handle.
     drop(watching);
     Ok(true)
 }
@@ -119,7 +119,7 @@ pub(crate) async fn run(
         mib_per_s: Some(mib_per_s),
         spare_bytes: source.reserve.bytes(),
         zone: String::new(),
-        tell: |text| tracing::info!("{text}"),
+        report: |text| tracing::info!("{text}"),
     };
     let began = Instant::now();
     let restored = rehearse(source.directory.path(), SCHEDULED, &order, true).await?;
@@ -152,7 +152,7 @@ pub(crate) async fn rehearse(
     std::fs::create_dir_all(&path).with_context(|| format!("creating {}", path.display()))?;
     let folder = DrillFolder { path, around };
     let rehearsed = rehearse_in(&folder.path, data, order, is_drill).await;
-    // Many files are deleted, and the node goes on meanwhile.
+    // Many files are deleted, and the node continues meanwhile.
     let deleted = tokio::task::spawn_blocking(move || drop(folder)).await;
     deleted.context("deleting the restored data")?;
     rehearsed
@@ -169,7 +169,7 @@ async fn rehearse_in(
     let count = restored.report.difference_count;
     ensure!(count == 0, "the restored data has {count} wrong counters");
     if is_drill {
-        let found = ask_restored(path).await?;
+        let found = query_restored(path).await?;
         compare(&found, &restored)?;
         if let Ok(live) = recount(data).await {
             compare_with_running(&found, &live)?;
@@ -179,7 +179,7 @@ async fn rehearse_in(
 }
 
 /// Starts the restored node and lets it recount its state.
-async fn ask_restored(data: &Path) -> Result<Recount> {
+async fn query_restored(data: &Path) -> Result<Recount> {
     let log = data.join(LOG);
     let mut node = start(data, &log)?;
     let began = Instant::now();
@@ -188,7 +188,7 @@ async fn ask_restored(data: &Path) -> Result<Recount> {
             break;
         }
         let ended = node.try_wait().context("watching the restored node")?;
-        if ended.is_some() || began.elapsed() > READY_WITHIN {
+        if ended.is_some() || began.elapsed() > READY_TIMEOUT {
             let log = std::fs::read_to_string(&log).unwrap_or_default();
             let lines: Vec<&str> = log.lines().collect();
             let last = lines[lines.len().saturating_sub(LAST_LINES)..].join("\n");
@@ -197,7 +197,7 @@ async fn ask_restored(data: &Path) -> Result<Recount> {
                    {last}"
             );
         }
-        sleep(ASK_EVERY).await;
+        sleep(REQUEST_EVERY).await;
     }
     let found = recount(data).await;
     node.kill().await.context("stopping the restored node")?;

@@ -50,7 +50,7 @@ pub(crate) struct BackupHealth {
 }
 
 impl BackupHealth {
-    /// Judges the state in `view` by the settings `options`.
+    /// Evaluates the state in `view` by the settings `options`.
     pub(crate) fn of(view: &impl View, options: &BackupOptions) -> Result<Self, Fault> {
         let mut status = backup::status(view)?;
         let latest = status.latest.clone().map(|backup| BackupRecord {
@@ -143,7 +143,7 @@ impl Restorable {
             prune_failure,
         } = self.clone();
         let note = prune_failure
-            .map(|why| format!("; {why}"))
+            .map(|reason| format!("; {reason}"))
             .unwrap_or_default();
         format!(
             "{}, from {location} (node {node} writes there){note}",

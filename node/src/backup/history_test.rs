@@ -18,7 +18,7 @@ use model::user;
 use raft::clock::{Clock, SystemClock};
 use raft::interface::Proposal;
 use raft::options::{Options, Parts};
-use raft::refounding::ReplayTarget;
+use raft::rebootstrap::ReplayTarget;
 use raft::replica::Replica;
 use storage::blob::memory::MemoryBlobs;
 use storage::free_space::Reserve;
@@ -46,7 +46,7 @@ use crate::random;
 
 const STEPS: usize = 24;
 const SITES_MAX: usize = 4;
-const WITHIN: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const HOUR_MS: i64 = 3_600_000;
 
 /// An acknowledged registration.
@@ -163,7 +163,7 @@ impl World {
             actor: None,
             operation,
         };
-        let written = source.replica.write(proposal, WITHIN).await.unwrap();
+        let written = source.replica.write(proposal, TIMEOUT).await.unwrap();
         let Reply::Registered { user } = written.reply else {
             panic!("{:?}", written.reply)
         };
@@ -214,7 +214,7 @@ impl World {
             &source,
             &self.location,
             &options,
-            tasks::Depth::Contents(WITHIN),
+            tasks::Depth::Contents(TIMEOUT),
         )
         .await;
         tasks::report_archiving(&source, &self.location, &result)
@@ -346,7 +346,7 @@ impl World {
             mib_per_s: None,
             spare_bytes: 0,
             zone: String::new(),
-            tell: |text| println!("{text}"),
+            report: |text| println!("{text}"),
         };
         let name = self.unique_name();
         let data = self.dir.path().join(name);
@@ -407,7 +407,7 @@ impl Site {
             drop(replica);
             // The next start needs RocksDB's lock.
             let is_free = || async { (Arc::strong_count(&stores.state) == 1).then_some(()) };
-            harness::wait::until("the replica to release the state", WITHIN, is_free).await;
+            harness::wait::until("the replica to release the state", TIMEOUT, is_free).await;
             stores.close().await;
         }
     }
@@ -442,7 +442,7 @@ async fn start(data: &Path, clock: Arc<ShiftedClock>) -> BackupSource {
         log: stores.log.clone(),
         state: stores.state.clone(),
         clock,
-        room: None,
+        space: None,
         metadata: Arc::new(storage::metadata::MemoryMetadata::default()),
         start: 1,
     };
@@ -466,7 +466,7 @@ async fn start(data: &Path, clock: Arc<ShiftedClock>) -> BackupSource {
         access: BackupAccess::default(),
     };
     let has_quorum = || async { source.read().await.ok()?.1.then_some(()) };
-    harness::wait::until("the node to lead", WITHIN, has_quorum).await;
+    harness::wait::until("the node to lead", TIMEOUT, has_quorum).await;
     source
 }
 

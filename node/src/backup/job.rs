@@ -42,10 +42,10 @@ const RETRY_S: u64 = 10;
 const BACKLOG_MAX: u64 = 5_000;
 /// How often, and for how long, a round of archiving reads the contents of the location.
 const READ_EVERY: Duration = Duration::from_secs(3_600);
-const READ_WITHIN: Duration = Duration::from_secs(30);
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a stopping node tries to archive the rest of the log, and to record that.
-const FINAL_ARCHIVE_WITHIN: Duration = Duration::from_secs(15);
-const FINAL_REPORT_WITHIN: Duration = Duration::from_secs(1);
+const FINAL_ARCHIVE_TIMEOUT: Duration = Duration::from_secs(15);
+const FINAL_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 const FINAL_MIB_PER_S: u64 = 10_000;
 const DAY_MS: u64 = 24 * 3_600 * 1_000;
 
@@ -59,10 +59,10 @@ pub(crate) struct Backups {
 
 #[derive(Default)]
 struct SharedBackups {
-    /// What an operator asked for, until it begins.
+    /// What an operator requested, until it begins.
     order: Mutex<Option<BackupOrder>>,
     ordered: Notify,
-    /// The latest one that an operator asked for.
+    /// The latest one that an operator requested.
     progress: watch::Sender<BackupProgress>,
     /// Held during a round of archiving.
     archiving: tokio::sync::Mutex<()>,
@@ -94,7 +94,7 @@ impl Backups {
         }
     }
 
-    /// Returns the progress of the latest backup that an operator asked for.
+    /// Returns the progress of the latest backup that an operator requested.
     pub(crate) fn progress(&self) -> BackupProgress {
         self.shared.progress.borrow().clone()
     }
@@ -112,11 +112,11 @@ impl Backups {
         Ok(health)
     }
 
-    /// Asks for a backup. Returns its number, see [`BackupProgress`]. A scheduled one that is under way ends
+    /// Requests a backup. Returns its number, see [`BackupProgress`]. A scheduled one that is in progress ends
     /// first.
     ///
     /// # Errors
-    /// When another one was asked for and is not complete.
+    /// When another one was requested and is not complete.
     pub(crate) fn order(&self, order: BackupOrder) -> Result<u64> {
         let mut waiting = self.waiting();
         // Read under the lock, because `begin_ordered` changes both under it.
@@ -131,7 +131,7 @@ impl Backups {
         Ok(progress.number + 1)
     }
 
-    /// Begins the backup that an operator asked for, if there is one.
+    /// Begins the backup that an operator requested, if there is one.
     fn begin_ordered(&self) -> Option<BackupOrder> {
         let mut waiting = self.waiting();
         let order = waiting.take()?;
@@ -201,14 +201,14 @@ impl Backups {
             if let Some(survey) = survey.filter(|_| is_archiver) {
                 // The next archiver reports it if this node cannot.
                 let _ = timeout(
-                    FINAL_REPORT_WITHIN,
+                    FINAL_REPORT_TIMEOUT,
                     tasks::report_archiving(source, &location, &Ok(survey)),
                 )
                 .await;
             }
             anyhow::Ok(())
         };
-        let archived = timeout(FINAL_ARCHIVE_WITHIN, archiving).await;
+        let archived = timeout(FINAL_ARCHIVE_TIMEOUT, archiving).await;
         let archived = archived
             .context("the backup location does not respond, or is too slow for the new videos");
         let failure = archived.flatten().err().map(|error| format!("{error:#}"));
@@ -341,7 +341,7 @@ impl Backups {
             progress.is_running = false;
             match made {
                 Ok(name) => progress.name = Some(name.to_string()),
-                Err(why) => progress.error = Some(why),
+                Err(cause) => progress.error = Some(cause),
             }
         });
         is_complete
@@ -380,7 +380,7 @@ impl Backups {
             }
             let depth = if !is_in_order || read.is_none_or(|time| time.elapsed() >= READ_EVERY) {
                 read = Some(Instant::now());
-                Depth::Contents(READ_WITHIN)
+                Depth::Contents(READ_TIMEOUT)
             } else if options.with_blobs {
                 // With copies of the videos, the listing of all files is long.
                 Depth::Manifest

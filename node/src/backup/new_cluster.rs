@@ -12,8 +12,8 @@ use model::id::NodeId;
 use model::journal::{self, JournalEntry};
 use model::timeline::{self, Cause, StartTimeline};
 use model::verify::{self, Report};
-use model::{level, refounding, time};
-use raft::refounding::{LeftOut, Replay, ReplayTarget, found};
+use model::{level, rebootstrap, time};
+use raft::rebootstrap::{LeftOut, Replay, ReplayTarget, found};
 use storage::directory_owner::DirectoryOwner;
 use storage::log::LogStore as _;
 use storage::log::segment::SegmentLog;
@@ -31,7 +31,7 @@ use crate::data::directory::{Base64, DataDirectory, StoredIdentity};
 use crate::membership::init;
 use crate::random;
 
-/// There while a directory is incomplete. A restore that broke off can begin again in it.
+/// There while a directory is incomplete. A restore that was interrupted can begin again in it.
 const UNFINISHED: &str = "restoring";
 /// The working copy of a stopped node that is restored.
 pub(crate) const SOURCE: &str = "source";
@@ -77,7 +77,7 @@ pub(crate) enum LaterEntries {
     OfNode(Arc<SegmentLog>),
 }
 
-/// The copied state with the later entries that were asked for. It still belongs to the old cluster.
+/// The copied state with the later entries that were requested. It still belongs to the old cluster.
 pub(crate) struct Replayed {
     pub(super) state: Arc<dyn StateStore>,
     /// The node that was copied.
@@ -171,12 +171,12 @@ impl NewDirectory {
         later: &LaterEntries,
         target: ReplayTarget,
     ) -> Result<Replayed> {
-        // A node that runs a drill goes on meanwhile.
+        // A node that runs a drill continues meanwhile.
         let state = block_in_place(|| RocksState::open(&self.0.state(), &owner, state_options()))?;
         let state: Arc<dyn StateStore> = Arc::new(state);
         let left_out = replay(state.clone(), later, target).await?;
         let copied = state.read()?;
-        let index = raft::refounding::last_index(&copied.marker)?;
+        let index = raft::rebootstrap::last_index(&copied.marker)?;
         let written = time::last_stamp(&copied.view)?;
         drop(copied);
         let is_too_new = match target {
@@ -250,7 +250,8 @@ impl NewDirectory {
             ),
         };
         let is_continued = matches!(succession, Succession::SameCluster { is_complete: true });
-        let changes = refounding::refound(&view, &new.cluster, new.info, timeline, is_continued)?;
+        let changes =
+            rebootstrap::rebootstrap(&view, &new.cluster, new.info, timeline, is_continued)?;
         drop(view);
         let Replayed {
             state,
@@ -307,7 +308,7 @@ struct NewIdentity {
 impl NewIdentity {
     fn make(view: &SharedView, cluster_id: String, zone: &str) -> Result<Self> {
         let old = cluster::identity(view)?.context("the restored state contains no cluster")?;
-        let node = refounding::founder(view)?;
+        let node = rebootstrap::first_node(view)?;
 
         let authority = Authority::generate(&cluster_id).context("generating the cluster's CA")?;
         let seal = SealKey::generate();
@@ -397,7 +398,7 @@ pub(crate) async fn replay(
 /// A fault here is no fault of a running replica, so its words are left out.
 fn apply(replay: &mut Replay, entries: Vec<(u64, bytes::Bytes)>) -> Result<()> {
     let applied = block_in_place(|| replay.apply(entries));
-    applied.map_err(|Fault(why)| anyhow::anyhow!("applying the log: {why}"))
+    applied.map_err(|Fault(reason)| anyhow::anyhow!("applying the log: {reason}"))
 }
 
 #[cfg(test)]

@@ -33,9 +33,9 @@ const BACKUP: Service = Service {
     class: TrafficClass::Forward,
     name: "backup",
 };
-const WITHIN: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 /// Shorter, so that a slow location is reported as such.
-const PROBE_WITHIN: Duration = Duration::from_secs(6);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(6);
 /// The size of one response with entries.
 const ENTRY_BYTES: usize = 1 << 20;
 
@@ -114,7 +114,7 @@ impl Handler for PeerHandler {
 /// # Errors
 /// When it does not respond.
 pub(crate) async fn extent(network: &dyn Network, peer: PeerId) -> Result<LogExtent> {
-    let response = network.request(peer, SAFETY, Bytes::new(), WITHIN).await?;
+    let response = network.request(peer, SAFETY, Bytes::new(), TIMEOUT).await?;
     Ok(postcard::take_from_bytes(&response)?.0)
 }
 
@@ -150,7 +150,7 @@ pub(crate) async fn probe_at(
 /// Checks that this node can list `location`, write a file there and read it back. Deletion is not required.
 ///
 /// # Errors
-/// Says what does not work.
+/// Reports what does not work.
 pub(crate) async fn probe(
     access: &BackupAccess,
     cluster_id: &str,
@@ -176,8 +176,8 @@ pub(crate) async fn probe(
         folder.discard(&name).await;
         Ok(())
     };
-    let probed = tokio::time::timeout(PROBE_WITHIN, probing).await;
-    probed.with_context(|| format!("no response within {} s", PROBE_WITHIN.as_secs()))??;
+    let probed = tokio::time::timeout(PROBE_TIMEOUT, probing).await;
+    probed.with_context(|| format!("no response within {} s", PROBE_TIMEOUT.as_secs()))??;
     Ok(ProbeResult {
         key_fingerprint: store.key_fingerprint(),
         has_own_server: access.backup.s3.is_some() && store.directory().is_none(),
@@ -191,6 +191,6 @@ async fn request<T: DeserializeOwned>(
 ) -> Result<T> {
     let request = postcard::to_stdvec(request)?.into();
     Ok(postcard::from_bytes(
-        &network.request(peer, BACKUP, request, WITHIN).await?,
+        &network.request(peer, BACKUP, request, TIMEOUT).await?,
     )?)
 }

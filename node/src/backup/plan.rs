@@ -6,7 +6,7 @@ use bytes::Bytes;
 use model::error::Fault;
 use model::level;
 use model::timeline::TimelineId;
-use raft::refounding::{LeftOut, ReplayTarget, entry_stamp};
+use raft::rebootstrap::{LeftOut, ReplayTarget, entry_stamp};
 
 use crate::backup::archive::{Segment, digest};
 use crate::backup::catalog::{BackupName, Catalog, History, Moment};
@@ -101,7 +101,7 @@ pub(crate) async fn plan(
     notes.extend(abandoned(catalog, &history));
     let (name, manifest) =
         first_intact(&store, &history, selection, throttle, &mut warnings).await?;
-    level::check(manifest.level).map_err(|Fault(why)| anyhow!(why))?;
+    level::check(manifest.level).map_err(|Fault(reason)| anyhow!(reason))?;
     let start = Moment {
         index: manifest.index,
         written_ms: manifest.written_ms,
@@ -354,7 +354,7 @@ async fn first_intact(
                 warnings.extend(
                     unusable
                         .iter()
-                        .map(|why| format!("{why}. An older backup was used")),
+                        .map(|reason| format!("{reason}. An older backup was used")),
                 );
                 return Ok((name.clone(), manifest));
             }

@@ -93,9 +93,9 @@ impl Repair {
              the node with the bucket's flags and keys"
         );
         drop(WorkDirectory(data.join(WORK)));
-        if disk_space::check_room(data, FREE_BYTES_MIN, 0).is_err() {
+        if disk_space::check_space(data, FREE_BYTES_MIN, 0).is_err() {
             disk_space::release_ballast(data);
-            disk_space::check_room(data, FREE_BYTES_MIN, 0)?;
+            disk_space::check_space(data, FREE_BYTES_MIN, 0)?;
         }
         let log = salvage::read(&directory.log()).context("reading the log")?;
         let mut repair = Self {
@@ -316,7 +316,7 @@ fn check_small_files(directory: &DataDirectory, best: &Candidate) -> Result<()> 
         "identity.json belongs to another node"
     );
     directory.check_seal_key(&view)?;
-    raft::refounding::check_metadata(directory).context("starts.json is corrupt")?;
+    raft::rebootstrap::check_metadata(directory).context("starts.json is corrupt")?;
     let has_place = matches!(VideoPlace::read(directory), Ok(Some(_)));
     ensure!(
         has_place || !VideoPlace::is_local(directory),

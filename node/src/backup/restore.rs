@@ -12,7 +12,7 @@ use model::error::Fault;
 use model::journal::JournalEntry;
 use model::level;
 use raft::quorum_recovery;
-use raft::refounding::ReplayTarget;
+use raft::rebootstrap::ReplayTarget;
 use rustix::fs::{FlockOperation, flock};
 use storage::directory_owner::DirectoryOwner;
 use storage::state::StateStore as _;
@@ -49,7 +49,7 @@ pub(crate) struct RestoreOrder {
     pub(crate) spare_bytes: u64,
     pub(crate) zone: String,
     /// Receives progress messages.
-    pub(crate) tell: fn(&str),
+    pub(crate) report: fn(&str),
 }
 
 /// Where the data comes from.
@@ -111,7 +111,7 @@ async fn from_backup(
     let throttle = order
         .mib_per_s
         .map_or_else(Throttle::unlimited, Throttle::new);
-    (order.tell)(&format!("verifying the backup in {location} …"));
+    (order.report)(&format!("verifying the backup in {location} …"));
     let plan = plan::plan(&order.access.open(location)?, &order.selection, &throttle).await?;
     let Plan {
         store,
@@ -121,9 +121,9 @@ async fn from_backup(
         ..
     } = &plan;
     let mut warnings = plan.warnings.clone();
-    if let Some(why) = &chain.shortfall {
+    if let Some(reason) = &chain.shortfall {
         warnings.push(order.tolerate(format!(
-            "{why}. Everything up to log entry {} can be restored",
+            "{reason}. Everything up to log entry {} can be restored",
             chain.end.index
         ))?);
     }
@@ -138,14 +138,14 @@ async fn from_backup(
         }
     }
     for note in &plan.notes {
-        (order.tell)(&format!("note: {note}"));
+        (order.report)(&format!("note: {note}"));
     }
-    (order.tell)(&format!(
+    (order.report)(&format!(
         "restoring backup {name} ({} MiB) and {} segments of the log …",
         manifest.bytes() >> 20,
         chain.segments.len()
     ));
-    disk_space::check_room(data, manifest.bytes(), order.spare_bytes)?;
+    disk_space::check_space(data, manifest.bytes(), order.spare_bytes)?;
     let directory = NewDirectory::begin(data)?;
     for file in &manifest.files {
         copy(store, file, &directory.0.state(), &throttle).await?;
@@ -161,7 +161,7 @@ async fn from_backup(
         .await?;
     if !order.is_exact {
         let (later, gap) = journal::later_than(store, &replayed.view()?).await?;
-        warnings.extend(gap.map(|why| order.tolerate(why)).transpose()?);
+        warnings.extend(gap.map(|reason| order.tolerate(reason)).transpose()?);
         repeat(&replayed, &later, order)?;
     }
     warnings.extend(match order.videos {
@@ -181,7 +181,7 @@ async fn from_backup(
 /// Applies the journal entries that are later than the restored moment.
 fn repeat(replayed: &Replayed, later: &[JournalEntry], order: &RestoreOrder) -> Result<()> {
     if !later.is_empty() {
-        (order.tell)(&format!(
+        (order.report)(&format!(
             "applying {} later deletions and moderation decisions (--exact omits them) …",
             later.len()
         ));
@@ -230,7 +230,7 @@ async fn copy_videos(
         .blobs(&plan.store)
         .await
         .unwrap_or_else(|error| {
-            (order.tell)(&format!(
+            (order.report)(&format!(
                 "note: {error:#}. Videos are looked up by their checksums instead"
             ));
             Vec::new()
@@ -239,7 +239,7 @@ async fn copy_videos(
         let bucket = bucket::build(&order.access.videos)?;
         videos::restore(&named, &listed, &plan.store, &bucket).await?
     } else {
-        (order.tell)("no bucket is named, so the videos are copied into the data directory …");
+        (order.report)("no bucket is named, so the videos are copied into the data directory …");
         local::create_directory(directory)?;
         let blobs = local::open_blobs(directory)?;
         let missing = videos::restore(&named, &listed, &plan.store, &blobs).await?;
@@ -267,7 +267,7 @@ async fn look_for_videos(
         return Ok(None);
     }
     if order.videos == Videos::Skip {
-        (order.tell)(
+        (order.report)(
             "note: the videos were not checked, because no bucket was named with --config. If the bucket is lost, \
              or the videos were on the local disk, restore with --with-blobs",
         );
@@ -309,17 +309,17 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreOrder) -> Result<Res
             "{shown} contains no node that has ever run: specify the data directory of one that has"
         ),
     };
-    level::check(identity.level).map_err(|Fault(why)| anyhow!(why))?;
+    level::check(identity.level).map_err(|Fault(reason)| anyhow!(reason))?;
     let (config, files) = (Config::default(), OpenFiles::claim(0));
     let stores = match log_and_state::open(&config, files, &source, &mut identity)? {
         OpenResult::Ready(stores) => stores,
-        OpenResult::Damaged(what) => {
+        OpenResult::Corrupt(what) => {
             let advice = identity.corruption_advice(node, "use another node's, or a backup");
             bail!("the data in {shown} is corrupt ({what}): {advice}")
         }
     };
     let extent = quorum_recovery::extent(&*stores.log, &*stores.state)?;
-    (order.tell)(&format!(
+    (order.report)(&format!(
         "the log of node {} ends at entry {}. Other nodes or a backup may have writes after entry {}",
         identity.node, extent.last_index, extent.committed_index
     ));
@@ -370,14 +370,14 @@ async fn copy_local_videos(
         node.join(local::DIRECTORY),
         directory.path().join(local::DIRECTORY),
     );
-    (order.tell)("copying the videos …");
+    (order.report)("copying the videos …");
     local::create_directory(directory)?;
     let files = if is_there(&from)? {
         create::list(&from, &from)?
     } else {
         Vec::new()
     };
-    disk_space::check_room(
+    disk_space::check_space(
         &to,
         files.iter().map(|(_, bytes)| bytes).sum(),
         order.spare_bytes,
@@ -423,7 +423,7 @@ fn copy_node(node: &Path, copy: &Path, spare_bytes: u64) -> Result<()> {
             create::list(node, &folder).with_context(|| format!("reading {}", folder.display()))?,
         );
     }
-    disk_space::check_room(
+    disk_space::check_space(
         copy,
         files.iter().map(|(_, bytes)| bytes).sum(),
         spare_bytes,

@@ -18,7 +18,7 @@ use crate::backup::stored_file::FILES;
 use crate::backup::{journal, video_archive};
 use crate::config::backup_location::BackupLocation;
 
-const READ_WITHIN: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Begins the warning after a failure of [`prune`].
 pub(crate) const FAILED: &str = "old backups cannot be deleted";
@@ -103,7 +103,7 @@ pub(crate) async fn hold_blobs(
 ) -> Result<()> {
     let view = source
         .replica
-        .read(Consistency::Local, READ_WITHIN)
+        .read(Consistency::Local, READ_TIMEOUT)
         .await?
         .view;
     // A local disk is too small to keep files of which the backups have their own copies.

@@ -209,7 +209,7 @@ impl Scrub {
             self.source.blobs.on_disk().is_some(),
             "only local files are restored automatically"
         );
-        disk_space::check_room(
+        disk_space::check_space(
             &self.source.directory.path().join(local::DIRECTORY),
             file.bytes,
             SPARE_BYTES,

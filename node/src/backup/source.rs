@@ -21,8 +21,8 @@ use crate::data::disk_space;
 use crate::data::log_and_state::LogAndState;
 
 /// How long to wait for a quorum. Backups also work without one.
-const QUORUM_WITHIN: Duration = Duration::from_secs(2);
-const WRITE_WITHIN: Duration = Duration::from_secs(5);
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a backup copies.
 #[derive(Clone)]
@@ -47,11 +47,11 @@ impl BackupSource {
     ///
     /// # Errors
     /// When the store is on the node's own disk, and that has too little free space.
-    pub(crate) fn check_room(&self, store: &BackupStore, bytes: u64) -> Result<()> {
+    pub(crate) fn check_space(&self, store: &BackupStore, bytes: u64) -> Result<()> {
         let data = self.directory.path();
         match store.directory() {
             Some(path) if disk_space::is_same_disk(data, path)? => {
-                disk_space::check_room(data, bytes, self.reserve.bytes())
+                disk_space::check_space(data, bytes, self.reserve.bytes())
             }
             _ => Ok(()),
         }
@@ -61,7 +61,7 @@ impl BackupSource {
     pub(crate) async fn read(&self) -> Result<(Reading, bool)> {
         if let Ok(reading) = self
             .replica
-            .read(Consistency::Linearizable, QUORUM_WITHIN)
+            .read(Consistency::Linearizable, QUORUM_TIMEOUT)
             .await
         {
             return Ok((reading, true));
@@ -71,7 +71,10 @@ impl BackupSource {
 
     /// Returns what this node has applied.
     pub(crate) async fn read_local(&self) -> Result<Reading> {
-        Ok(self.replica.read(Consistency::Local, QUORUM_WITHIN).await?)
+        Ok(self
+            .replica
+            .read(Consistency::Local, QUORUM_TIMEOUT)
+            .await?)
     }
 
     /// Returns an encoded entry of this node's log; `None` if the log does not have it.
@@ -97,7 +100,7 @@ impl BackupSource {
     /// # Errors
     /// As [`BackupSource::report`].
     pub(crate) async fn write(&self, operation: Operation) -> Result<()> {
-        match self.replica.propose(operation, WRITE_WITHIN).await? {
+        match self.replica.propose(operation, WRITE_TIMEOUT).await? {
             Reply::Rejected(rejection) => bail!(rejection),
             _ => Ok(()),
         }

@@ -479,7 +479,7 @@ mod tests {
         let slow = store.write("files/a", waiting.boxed());
         let quick = async move {
             chunks.send(Ok(Bytes::from_static(b"ab"))).await.unwrap();
-            // There is room for the next one once the slow writer has opened its file.
+            // There is space for the next one once the slow writer has opened its file.
             let next = chunks.reserve().await.unwrap();
             let whole = Bytes::from_static(b"abcd");
             store.write_whole("files/a", whole).await.unwrap();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use model::backup::{self, BackupEvent, BackupFailure, BackupTask, RestorePoint};
 use model::time::{self, Timestamp};
-use raft::refounding::ReplayTarget;
+use raft::rebootstrap::ReplayTarget;
 use storage::state::SharedView;
 
 use crate::backup::catalog::{BackupName, Catalog, Moment};
@@ -20,7 +20,7 @@ use crate::config::backup_location::BackupLocation;
 use crate::config::backups::BackupOptions;
 
 /// How long a stopping node reads the latest backup before it takes the rest to be intact.
-const FINAL_CHECK_WITHIN: Duration = Duration::from_secs(4);
+const FINAL_CHECK_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How closely a round of archiving checks the latest backup. Each depth includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -168,8 +168,8 @@ async fn check_backup(
     if depth != Depth::Manifest {
         create::check_is_complete(&owned.store, &manifest).await?;
     }
-    if let Depth::Contents(within) = depth {
-        let checking = tokio::time::timeout(within, check_contents(owned, &manifest));
+    if let Depth::Contents(timeout) = depth {
+        let checking = tokio::time::timeout(timeout, check_contents(owned, &manifest));
         // What is too large for this time is left to test restores.
         checking.await.unwrap_or(Ok(()))?;
     }
@@ -211,9 +211,9 @@ pub(crate) async fn report_archiving(
         Ok(survey) => survey
             .defect
             .as_ref()
-            .map(|why| {
+            .map(|reason| {
                 format!(
-                    "the latest writes cannot be restored until a new backup is complete: {why}"
+                    "the latest writes cannot be restored until a new backup is complete: {reason}"
                 )
             })
             .or(survey.video_failure.clone()),
@@ -272,7 +272,7 @@ pub(crate) async fn archive_rest(
         source,
         location,
         options,
-        Depth::Contents(FINAL_CHECK_WITHIN),
+        Depth::Contents(FINAL_CHECK_TIMEOUT),
     )
     .await
     {

@@ -153,7 +153,7 @@ pub(crate) async fn copy(
     file: &StoredFile,
     throttle: &Throttle,
 ) -> Result<bool> {
-    source.check_room(store, file.bytes)?;
+    source.check_space(store, file.bytes)?;
     let written = async {
         let chunks = file.verified(videos::read(file, &*source.blobs).await?);
         store.write(&file.name(), throttle.slow(chunks)).await

@@ -98,7 +98,7 @@ pub(crate) async fn restore(
         }
         match store.check(file, &Throttle::unlimited()).await {
             Ok(()) => copy(file, store, bucket).await?,
-            Err(why) => missing.push(why.context(file.path.clone())),
+            Err(reason) => missing.push(reason.context(file.path.clone())),
         }
     }
     Ok(missing)

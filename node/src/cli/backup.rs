@@ -17,7 +17,7 @@ use crate::cli::output::{self, Output, table};
 use crate::config::backup_location::BackupLocation;
 use crate::config::settings::Config;
 
-const ASK_EVERY: Duration = Duration::from_millis(100);
+const REQUEST_EVERY: Duration = Duration::from_millis(100);
 const BAR: usize = 30;
 /// The width of the progress line. Every progress message is shorter.
 const LINE: usize = 60;
@@ -172,8 +172,8 @@ pub(crate) async fn run(flags: &BackupArgs) -> Result<()> {
     let number: u64 = client::post(data, "/backup", &request).await?;
     let progress = finish(data, number).await?;
     let Some(name) = &progress.name else {
-        let why = progress.error.unwrap_or_default();
-        bail!(why);
+        let reason = progress.error.unwrap_or_default();
+        bail!(reason);
     };
     let mut text = format!(
         "backup {name}: {} MiB, of which {} MiB were new",
@@ -237,7 +237,7 @@ async fn finish(data: &Path, number: u64) -> Result<BackupProgress> {
         if is_over {
             return Ok(progress);
         }
-        tokio::time::sleep(ASK_EVERY).await;
+        tokio::time::sleep(REQUEST_EVERY).await;
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use comfy_table::{Table, presets};
-use load::{Api, Figures, Node, Pace, Plan, Progress, Scenario, Sizes, Until, World, drive};
+use load::{Api, Node, Pace, Plan, Progress, Scenario, Sizes, Stats, Until, World, drive};
 
 use crate::cli::output::Output;
 use crate::random;
@@ -91,8 +91,8 @@ pub(crate) fn run(flags: &BenchArgs) -> Result<()> {
                 world: Arc::clone(&world),
                 scenario,
             };
-            let figures = drive(&plan(flags, connections), &api, &mut |_| {});
-            all.push(figures.with_context(|| format!("measuring {}", scenario.name()))?);
+            let stats = drive(&plan(flags, connections), &api, &mut |_| {});
+            all.push(stats.with_context(|| format!("measuring {}", scenario.name()))?);
         }
     }
     match flags.output {
@@ -103,7 +103,7 @@ pub(crate) fn run(flags: &BenchArgs) -> Result<()> {
         eprintln!("{hint}");
     }
     ensure!(
-        all.iter().any(|figures| figures.done > 0),
+        all.iter().any(|stats| stats.done > 0),
         "no operation succeeded: see the errors above"
     );
     Ok(())
@@ -178,7 +178,7 @@ impl Progress for PrintProgress {
     }
 }
 
-fn table(all: &[Figures]) -> String {
+fn table(all: &[Stats]) -> String {
     let mut table = Table::new();
     table.load_preset(presets::UTF8_HORIZONTAL_ONLY);
     table.set_header([
@@ -192,19 +192,19 @@ fn table(all: &[Figures]) -> String {
         "client µs/op",
         "errors",
     ]);
-    for figures in all {
+    for stats in all {
         let ms = |us: f64| format!("{:.2}", us / 1e3);
-        let errors = figures.errors.iter();
+        let errors = stats.errors.iter();
         let errors: Vec<String> = errors.map(|(what, n)| format!("{n} × {what}")).collect();
         table.add_row([
-            figures.scenario.clone(),
-            figures.connections.to_string(),
-            format!("{:.0}", figures.per_second),
-            ms(figures.latency.p50_us),
-            ms(figures.latency.p99_us),
-            ms(figures.latency.p999_us),
-            ms(figures.latency.max_us),
-            format!("{:.1}", figures.client_cpu_us),
+            stats.scenario.clone(),
+            stats.connections.to_string(),
+            format!("{:.0}", stats.per_second),
+            ms(stats.latency.p50_us),
+            ms(stats.latency.p99_us),
+            ms(stats.latency.p999_us),
+            ms(stats.latency.max_us),
+            format!("{:.1}", stats.client_cpu_us),
             errors.join("; "),
         ]);
     }
@@ -212,8 +212,8 @@ fn table(all: &[Figures]) -> String {
 }
 
 /// Returns notes that explain unusual results.
-fn hints(all: &[Figures]) -> Vec<&'static str> {
-    let has = |what: &str| all.iter().any(|figures| figures.errors.contains_key(what));
+fn hints(all: &[Stats]) -> Vec<&'static str> {
+    let has = |what: &str| all.iter().any(|stats| stats.errors.contains_key(what));
     let mut hints = Vec::new();
     if has("HTTP 429") {
         hints.push(
@@ -234,10 +234,8 @@ fn hints(all: &[Figures]) -> Vec<&'static str> {
 }
 
 /// Returns whether the nodes were slower than the planned rate.
-fn is_behind(figures: &Figures) -> bool {
-    figures
-        .rate
-        .is_some_and(|rate| figures.per_second < 0.9 * rate)
+fn is_behind(stats: &Stats) -> bool {
+    stats.rate.is_some_and(|rate| stats.per_second < 0.9 * rate)
 }
 
 #[cfg(test)]
@@ -279,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_there_is_said_at_once() {
+    fn an_unreachable_server_is_reported_at_once() {
         let error = run(&flags(&["--users", "2"])).unwrap_err();
         assert!(
             format!("{error:#}").contains("creating users and videos: connection"),
@@ -289,15 +287,15 @@ mod tests {
 
     #[test]
     fn a_limit_is_explained() {
-        let mut figures = Figures::default();
-        assert!(hints(std::slice::from_ref(&figures)).is_empty());
-        figures.errors.insert("HTTP 429".to_owned(), 3);
-        assert_eq!(hints(std::slice::from_ref(&figures)).len(), 1);
-        assert!(table(&[figures]).contains("3 × HTTP 429"));
-        let open = |per_second| Figures {
+        let mut stats = Stats::default();
+        assert!(hints(std::slice::from_ref(&stats)).is_empty());
+        stats.errors.insert("HTTP 429".to_owned(), 3);
+        assert_eq!(hints(std::slice::from_ref(&stats)).len(), 1);
+        assert!(table(&[stats]).contains("3 × HTTP 429"));
+        let open = |per_second| Stats {
             rate: Some(100.0),
             per_second,
-            ..Figures::default()
+            ..Stats::default()
         };
         assert_eq!(hints(&[open(97.0)]).len(), 0);
         assert_eq!(hints(&[open(60.0)]).len(), 1);

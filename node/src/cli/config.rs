@@ -414,7 +414,7 @@ fn each_node(rollout: &RolloutResponse) -> String {
         let standing = if node.is_current {
             "up to date".to_owned()
         } else {
-            why_late(node)
+            delay_reason(node)
         };
         [
             node.node.to_string(),
@@ -444,7 +444,7 @@ fn nodes(rollout: &RolloutResponse) -> String {
     if let Some(changes) = &rollout.changes {
         lines.insert(0, changed(changes));
     }
-    lines.extend(late.map(|node| format!("node {}: {}", node.node, why_late(node))));
+    lines.extend(late.map(|node| format!("node {}: {}", node.node, delay_reason(node))));
     lines.extend(problems(rollout));
     lines.join("\n")
 }
@@ -453,7 +453,7 @@ fn problems(rollout: &RolloutResponse) -> impl Iterator<Item = String> {
     rollout.warnings.iter().map(|it| format!("warning: {it}"))
 }
 
-fn why_late(node: &NodeSettingsInfo) -> String {
+fn delay_reason(node: &NodeSettingsInfo) -> String {
     match (&node.error, node.revision) {
         (Some(error), _) => error.clone(),
         (None, Some(revision)) => format!("it still uses revision {revision}"),

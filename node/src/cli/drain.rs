@@ -13,7 +13,7 @@ use crate::data::directory::UNARCHIVED;
 const CHECK_EVERY: Duration = Duration::from_millis(200);
 
 /// How long a node may take to finish its requests and transfer leadership.
-const ENDS_WITHIN: Duration = Duration::from_secs(60);
+const ENDS_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
 pub(crate) struct DrainArgs {
@@ -55,17 +55,17 @@ pub(crate) async fn run(flags: &DrainArgs) -> Result<()> {
             tokio::time::sleep(CHECK_EVERY).await;
         }
     };
-    let within = ENDS_WITHIN + Duration::from_secs(flags.wait_s);
-    if tokio::time::timeout(within, ended).await.is_err() {
+    let timeout = ENDS_TIMEOUT + Duration::from_secs(flags.wait_s);
+    if tokio::time::timeout(timeout, ended).await.is_err() {
         bail!(
             "node {} did not exit within {} s: check its log",
             before.node,
-            within.as_secs()
+            timeout.as_secs()
         );
     }
     match std::fs::read_to_string(data.join(UNARCHIVED)) {
-        Ok(why) => bail!(
-            "node {} has stopped, but the latest writes are not in the backup: {why}. Keep its data directory",
+        Ok(reason) => bail!(
+            "node {} has stopped, but the latest writes are not in the backup: {reason}. Keep its data directory",
             before.node
         ),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),

@@ -1,6 +1,6 @@
 //! `yin limits`: lists the most rate-limited clients, and tightens the limits of one node.
 use anyhow::{Context as _, Result};
-use api::RefusedClient;
+use api::RejectedClient;
 use clap::Args;
 
 use crate::cli::client::{self, AdminArgs};
@@ -25,16 +25,16 @@ pub(crate) struct LimitsArgs {
 pub(crate) async fn run(args: &LimitsArgs) -> Result<()> {
     let data = &args.admin.data;
     if args.reset || !args.set.is_empty() {
-        let asked = args.set.iter().map(|limit| {
+        let requested = args.set.iter().map(|limit| {
             let parts = limit.split_once('=');
             let (name, limit) =
                 parts.with_context(|| format!("{limit} is not of the form NAME=RATE/BURST"))?;
             Ok((name.to_owned(), limit.to_owned()))
         });
-        let asked = asked.collect::<Result<OwnLimits>>()?;
-        let asked = cluster_options::check_own_limits(asked).map_err(anyhow::Error::msg)?;
-        let limits: OwnLimits = client::post(data, "/limits", &asked).await?;
-        for (name, limit) in &asked {
+        let requested = requested.collect::<Result<OwnLimits>>()?;
+        let requested = cluster_options::check_own_limits(requested).map_err(anyhow::Error::msg)?;
+        let limits: OwnLimits = client::post(data, "/limits", &requested).await?;
+        for (name, limit) in &requested {
             if let Some(used) = limits.get(name).filter(|used| *used != limit) {
                 eprintln!(
                     "warning: {name} is {used}, not {limit}: --set can only make a limit stricter. To raise \
@@ -44,7 +44,7 @@ pub(crate) async fn run(args: &LimitsArgs) -> Result<()> {
         }
         return output::print(&args.admin, &limits, own_limits);
     }
-    let clients: Vec<RefusedClient> = client::get(data, "/limits").await?;
+    let clients: Vec<RejectedClient> = client::get(data, "/limits").await?;
     output::print(&args.admin, &clients, |clients| text(clients))
 }
 
@@ -62,7 +62,7 @@ fn own_limits(limits: &OwnLimits) -> String {
     )
 }
 
-fn text(clients: &[RefusedClient]) -> String {
+fn text(clients: &[RejectedClient]) -> String {
     if clients.is_empty() {
         return "this node has not rate-limited any request recently".to_owned();
     }
@@ -71,7 +71,7 @@ fn text(clients: &[RefusedClient]) -> String {
         [
             client.limit.clone(),
             client.client.clone(),
-            client.refused.to_string(),
+            client.rejected.to_string(),
         ]
     });
     table(std::iter::once(header).chain(rows))

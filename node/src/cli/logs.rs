@@ -63,7 +63,7 @@ async fn print_all(flags: &LogsArgs) -> Result<()> {
         since: line::time(since),
         merger: LogMerger::default(),
         is_offline: false,
-        told: BTreeSet::new(),
+        output: BTreeSet::new(),
     };
     let mut summary = LogSummary::default();
     // With `--lines`, the last lines are buffered here. Otherwise lines are printed immediately.
@@ -111,7 +111,7 @@ struct ClusterLogs<'a> {
     /// No node responds, so the files in `data` are read.
     is_offline: bool,
     /// Problems that were printed.
-    told: BTreeSet<String>,
+    output: BTreeSet<String>,
 }
 
 impl ClusterLogs<'_> {
@@ -139,7 +139,7 @@ impl ClusterLogs<'_> {
             }
         };
         for problem in pages.iter().filter_map(|page| page.problem.as_ref()) {
-            if self.told.insert(problem.clone()) {
+            if self.output.insert(problem.clone()) {
                 eprintln!("{problem}");
             }
         }

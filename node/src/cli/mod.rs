@@ -203,6 +203,6 @@ pub(crate) async fn run(command: CliCommand) -> Result<Next> {
 async fn serve(config: Config) -> Result<Next> {
     Ok(match node::run(config).await? {
         ExitReason::Stopped => Next::Exit(ExitCode::SUCCESS),
-        ExitReason::Damaged | ExitReason::Moved => Next::Restart,
+        ExitReason::Corrupt | ExitReason::Moved => Next::Restart,
     })
 }

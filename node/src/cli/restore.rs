@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use model::time::{LEAP_MS_MAX, Timestamp};
 use model::timeline::TimelineId;
-use raft::refounding::ReplayTarget;
+use raft::rebootstrap::ReplayTarget;
 
 use crate::admin::protocol::StatusResponse;
 use crate::admin::settings::SettingsResponse;
@@ -171,7 +171,7 @@ async fn order(flags: &RestoreArgs) -> Result<RestoreOrder> {
         mib_per_s: None,
         spare_bytes: if is_rehearsal { reserve } else { 0 },
         zone: flags.zone.clone(),
-        tell: |text| eprintln!("{text}"),
+        report: |text| eprintln!("{text}"),
     })
 }
 

@@ -13,7 +13,7 @@ use crate::cli::output;
 /// How often, and for how long, the command checks whether the node is gone.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
-const GONE_WITHIN: Duration = Duration::from_secs(60);
+const GONE_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
 pub(crate) struct RetireArgs {
@@ -40,10 +40,10 @@ pub(crate) async fn run(flags: &RetireArgs) -> Result<()> {
     if flags.dry_run {
         return Ok(());
     }
-    until_gone(&flags.admin, flags.node, shape.asked_node == flags.node).await
+    until_gone(&flags.admin, flags.node, shape.contacted_node == flags.node).await
 }
 
-/// Waits until the node is no longer a member. `is_queried_node` says whether it is the node being queried.
+/// Waits until the node is no longer a member. `is_queried_node` reports whether it is the node being queried.
 ///
 /// # Errors
 /// When it is still a member after a minute.
@@ -67,12 +67,12 @@ async fn until_gone(args: &AdminArgs, node: u64, mut is_queried_node: bool) -> R
         }
         Ok(())
     };
-    match tokio::time::timeout(GONE_WITHIN, gone).await {
+    match tokio::time::timeout(GONE_TIMEOUT, gone).await {
         Ok(gone) => gone.context("waiting for the node to leave"),
         Err(_) => bail!(
             "node {node} is retired, but still a member after {} s: `yin status` shows what the cluster is \
              waiting for",
-            GONE_WITHIN.as_secs()
+            GONE_TIMEOUT.as_secs()
         ),
     }
 }

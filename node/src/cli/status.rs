@@ -84,7 +84,7 @@ fn status(status: &StatusResponse) -> String {
     ];
     let rows = rows.map(|(name, value)| [name.to_owned(), value]);
     let roles = status.roles.iter();
-    let roles = roles.map(|(node, why)| [format!("node {node}"), why.clone()]);
+    let roles = roles.map(|(node, reason)| [format!("node {node}"), reason.clone()]);
     let mut text = table(rows.into_iter().chain(roles));
     add_notes(status, &mut text);
     text

@@ -38,10 +38,10 @@ fn text(traces: &RecentTraces, now_s: u64) -> String {
         text.push_str("no requests in the last ten minutes\n");
     }
     for node in &traces.silent {
-        let why = "it is unreachable, or runs an older build";
+        let reason = "it is unreachable, or runs an older build";
         add_line(
             &mut text,
-            &format!("node {node} did not report its traces: {why}"),
+            &format!("node {node} did not report its traces: {reason}"),
         );
     }
     text.trim_end().to_owned()

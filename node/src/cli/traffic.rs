@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn without_city_data_the_chart_says_what_to_do() {
+    fn without_city_data_the_chart_reports_what_to_do() {
         let mut shape = summarize(&TrafficSummary::default(), 0, 23, &TimeZone::UTC);
         assert!(!text(&shape).contains("city_data"));
         (shape.total, shape.unknown) = (5, 5);

@@ -36,7 +36,7 @@ impl BackupLocation {
     /// Parses an absolute path, or `s3://BUCKET/FOLDER`.
     ///
     /// # Errors
-    /// Says what is allowed.
+    /// Reports what is allowed.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         if Path::new(text).is_absolute() {
             return Ok(Self::Directory(Path::new(text).components().collect()));
@@ -63,7 +63,7 @@ impl BackupLocation {
     /// Parses a command-line argument, in which a path may be relative.
     ///
     /// # Errors
-    /// Says what is allowed.
+    /// Reports what is allowed.
     pub(crate) fn from_argument(text: &str) -> Result<Self> {
         if text.contains("://") {
             return Self::parse(text).map_err(anyhow::Error::msg);
@@ -169,8 +169,8 @@ mod tests {
             "",
             "s3://key:secret@a/b",
         ] {
-            let why = BackupLocation::parse(wrong).unwrap_err();
-            assert!(why.contains("s3://BUCKET"), "{why}");
+            let reason = BackupLocation::parse(wrong).unwrap_err();
+            assert!(reason.contains("s3://BUCKET"), "{reason}");
         }
     }
 

@@ -37,7 +37,7 @@ impl BackupOptions {
     /// Checks what the ranges of the settings do not cover.
     ///
     /// # Errors
-    /// Says what a location looks like.
+    /// Reports what a location looks like.
     pub(crate) fn check(&self) -> Result<(), String> {
         self.location().map(drop)
     }

@@ -88,8 +88,8 @@ impl ClusterOptions {
         for name in stored.into_keys() {
             let (setting, _) = setting::split_node(&name);
             if specs().all(|spec| spec.name != setting) {
-                let why = "this build does not know it".to_owned();
-                options.problems.insert(name, why);
+                let reason = "this build does not know it".to_owned();
+                options.problems.insert(name, reason);
             }
         }
         Ok(options)
@@ -103,8 +103,8 @@ impl ClusterOptions {
                 continue;
             };
             let limit = stricter(&self.value(row), limit);
-            if let Err(why) = self.set(row, &limit) {
-                self.problems.insert(name.to_owned(), why);
+            if let Err(reason) = self.set(row, &limit) {
+                self.problems.insert(name.to_owned(), reason);
             }
         }
         self.own_limits.clone_from(own_limits);
@@ -132,11 +132,11 @@ impl ClusterOptions {
         value: &str,
         view: &impl View,
     ) -> Result<bool, Fault> {
-        let Err(why) = self.set(row, value) else {
+        let Err(reason) = self.set(row, value) else {
             self.cluster_values.insert(row.spec.name, value.to_owned());
             return Ok(true);
         };
-        self.problems.insert(name.to_owned(), why);
+        self.problems.insert(name.to_owned(), reason);
         if row.spec.name == WORDS_FILE {
             self.awaited_file.get_or_insert_with(|| value.to_owned());
         }
@@ -179,7 +179,7 @@ impl ClusterOptions {
 /// Validates a new value before it is proposed. Returns its canonical form.
 ///
 /// # Errors
-/// Says which values are allowed.
+/// Reports which values are allowed.
 pub(crate) fn check(name: &str, value: &str) -> Result<String, String> {
     let known = specs().find(|spec| spec.name == name);
     let kind = known.ok_or_else(|| unknown(name))?.kind;
@@ -188,7 +188,7 @@ pub(crate) fn check(name: &str, value: &str) -> Result<String, String> {
     };
     if let Some(row) = SETTINGS.iter().find(|row| row.spec.name == name) {
         let tried = ClusterOptions::new(api::Options::default()).set(row, &normal);
-        tried.map_err(|why| format!("{name} cannot be {value:?}: {why}"))?;
+        tried.map_err(|reason| format!("{name} cannot be {value:?}: {reason}"))?;
     }
     Ok(normal)
 }
@@ -196,9 +196,9 @@ pub(crate) fn check(name: &str, value: &str) -> Result<String, String> {
 /// Checks limits for a single node, whose names may lack `api.limits.`.
 ///
 /// # Errors
-/// Says which values are allowed.
-pub(crate) fn check_own_limits(asked: OwnLimits) -> Result<OwnLimits, String> {
-    let checked = asked.into_iter().map(|(name, limit)| {
+/// Reports which values are allowed.
+pub(crate) fn check_own_limits(requested: OwnLimits) -> Result<OwnLimits, String> {
+    let checked = requested.into_iter().map(|(name, limit)| {
         let name = format!("{LIMITS}{}", name.strip_prefix(LIMITS).unwrap_or(&name));
         let is_limit = |row: &SettingRow| matches!(row.spec.kind, SettingKind::Rate { .. });
         let mut rows = SETTINGS.iter().filter(|row| is_limit(row));
@@ -314,21 +314,21 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_refusal_names_the_range() {
+    fn a_rejection_names_the_range() {
         for (name, value, expected) in [
             ("api.list_items_max", "0", "1 to 10000000"),
             ("cluster.voters", "4", "1, 3 or 5"),
             ("api.limits.write_per_user", "7", "RATE/BURST"),
             ("api.cdn_url", "cdn.example", "https"),
             ("log.filter", "loud", "neither a level"),
-            ("api.words.titles", "hide", "pass, mask or refuse"),
-            ("api.words.names", "mask", "pass or refuse"),
+            ("api.words.titles", "hide", "pass, mask or reject"),
+            ("api.words.names", "mask", "pass or reject"),
             ("api.words.file", "/no/such/file", "cannot be read"),
             ("backup.to", "backups", "s3://BUCKET"),
             ("api.colour", "red", "yin config list"),
         ] {
-            let why = check(name, value).unwrap_err();
-            assert!(why.contains(expected), "{why}");
+            let reason = check(name, value).unwrap_err();
+            assert!(reason.contains(expected), "{reason}");
         }
     }
 
@@ -338,20 +338,20 @@ pub(crate) mod tests {
             ("api.limits.write_per_user", "10/500"),
             ("api.limits.requests", "100/300"),
         ]);
-        let asked = [
+        let requested = [
             ("write_per_user", "20/40"),
             ("api.limits.read_per_user", "5/6"),
             ("requests", "0/0"),
         ];
-        let asked = asked.map(|(name, limit)| (name.to_owned(), limit.to_owned()));
-        options.tighten(&check_own_limits(asked.into()).unwrap());
+        let requested = requested.map(|(name, limit)| (name.to_owned(), limit.to_owned()));
+        options.tighten(&check_own_limits(requested.into()).unwrap());
         let limits = &options.api.limits;
         let used = [limits.write_per_user, limits.read_per_user, limits.requests];
         let used = used.map(|rate| (rate.per_second, rate.burst));
         assert_eq!(used, [(10, 40), (5, 6), (100, 300)]);
         for (name, limit) in [("requests", "5"), ("per_route", "5/6"), ("colour", "5/6")] {
-            let asked = OwnLimits::from([(name.to_owned(), limit.to_owned())]);
-            assert!(check_own_limits(asked).is_err(), "{name}");
+            let requested = OwnLimits::from([(name.to_owned(), limit.to_owned())]);
+            assert!(check_own_limits(requested).is_err(), "{name}");
         }
     }
 
@@ -379,7 +379,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_a_node_cannot_use_changes_nothing_and_is_told() {
+    fn what_a_node_cannot_use_changes_nothing_and_is_reported() {
         let options = read(&[
             ("api.friends_max", "many"),
             ("api.chat_messages_max", "10"),

@@ -38,7 +38,7 @@ pub(crate) enum Effect {
 
 const RATE: SettingKind = SettingKind::Rate { max: 1_000_000 };
 /// What happens to a text with a sensitive word.
-const WORD_ACTION: SettingKind = SettingKind::Word(&["pass", "mask", "refuse"]);
+const WORD_ACTION: SettingKind = SettingKind::Word(&["pass", "mask", "reject"]);
 
 const fn number(min: u64, max: u64) -> SettingKind {
     SettingKind::Number { min, max }
@@ -284,7 +284,7 @@ pub(crate) static SETTINGS: [SettingRow; 52] = [
     ),
     api_option(
         "api.words.names",
-        SettingKind::Word(&["pass", "refuse"]),
+        SettingKind::Word(&["pass", "reject"]),
         "",
         "Action for new user names that contain sensitive words.",
     ),

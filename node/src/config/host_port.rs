@@ -93,7 +93,7 @@ mod tests {
     use super::HostPort;
 
     #[test]
-    fn a_place_is_a_number_a_name_or_a_port_alone() {
+    fn an_address_is_an_ip_a_name_or_a_port_alone() {
         let read = |text: &str| text.parse::<HostPort>().expect("it leads somewhere");
         let all = read(":8080");
         assert_eq!(

@@ -65,8 +65,8 @@ mod tests {
             "info;raft=debug",
             "=info",
         ] {
-            let why = parse_filter(wrong).unwrap_err().to_string();
-            assert!(why.contains("neither a level"), "{wrong}: {why}");
+            let reason = parse_filter(wrong).unwrap_err().to_string();
+            assert!(reason.contains("neither a level"), "{wrong}: {reason}");
         }
     }
 }

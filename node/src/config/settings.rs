@@ -105,7 +105,8 @@ pub(crate) struct S3Config {
     /// Only for temporary keys.
     pub(crate) session_token_file: Option<PathBuf>,
     /// The timeout for the start of a response. The request is then retried, up to four times.
-    pub(crate) answer_timeout_ms: u64,
+    #[serde(alias = "answer_timeout_ms")]
+    pub(crate) response_timeout_ms: u64,
     /// Set for `[backup.s3]`, whose credentials are in other environment variables.
     #[serde(skip)]
     pub(crate) is_for_backups: bool,
@@ -224,7 +225,7 @@ impl Default for S3Config {
             access_key_file: None,
             secret_key_file: None,
             session_token_file: None,
-            answer_timeout_ms: 4_000,
+            response_timeout_ms: 4_000,
             is_for_backups: false,
             saved_keys: SavedKeys::default(),
         }
@@ -397,8 +398,8 @@ impl Config {
             bail!("http.drain_s must be at most {DRAIN_S_MAX}");
         }
         if let Some(url) = &self.http.advertise_url {
-            if let Err(why) = api::edge::nodes::check_url(url) {
-                bail!("http.advertise_url: {why}");
+            if let Err(reason) = api::edge::nodes::check_url(url) {
+                bail!("http.advertise_url: {reason}");
             }
             // Browsers block requests from an HTTPS page to such a URL.
             if self.https.is_set() && url.starts_with("http://") {
@@ -440,7 +441,7 @@ impl Config {
         let password = environment_secret("YIN_MAIL_PASSWORD", self.mail.password_file.as_deref())?;
         let password = password.filter(|password| !password.is_empty());
         api::Mailer::new(&self.mail, password, self.api.public_url.as_deref())
-            .map_err(|invalid| anyhow::anyhow!("mail.{}: {}", invalid.name, invalid.why))
+            .map_err(|invalid| anyhow::anyhow!("mail.{}: {}", invalid.name, invalid.reason))
     }
 
     /// Returns the join token: from its setting, which may be `@FILE` (`@-`: standard input), or from its

@@ -14,7 +14,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use api::seam::SystemRandom;
+use api::runtime::SystemRandom;
 use api::sweeper::Sweeper;
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
@@ -85,10 +85,10 @@ impl MonitoredBucket {
             Ok(bucket) => bucket,
             Err(error) if is_first_start => return Err(error),
             Err(error) => {
-                let why = format!("{error:#}");
-                tracing::error!("{why}");
-                let blobs = Arc::new(UnusableBucket::new(&why));
-                return Ok(Self::new(blobs, None, BucketStatus::Unusable(why)));
+                let reason = format!("{error:#}");
+                tracing::error!("{reason}");
+                let blobs = Arc::new(UnusableBucket::new(&reason));
+                return Ok(Self::new(blobs, None, BucketStatus::Unusable(reason)));
             }
         };
         let monitored = Self::new(
@@ -181,7 +181,7 @@ impl MonitoredBucket {
     /// Checks that other nodes can reach all videos.
     ///
     /// # Errors
-    /// Says how to move them.
+    /// Reports how to move them.
     pub(crate) fn check_may_grow(&self) -> Result<()> {
         ensure!(
             !self.is_local(),
@@ -205,7 +205,7 @@ impl MonitoredBucket {
     /// Returns the known problem with the bucket, if any.
     pub(crate) fn problem(&self) -> Option<String> {
         match &*self.status.borrow() {
-            BucketStatus::Unusable(why) => Some(why.clone()),
+            BucketStatus::Unusable(reason) => Some(reason.clone()),
             BucketStatus::NotChecked | BucketStatus::Usable => None,
         }
     }
@@ -277,10 +277,10 @@ impl MonitoredBucket {
             return;
         }
         match (&checked, &status) {
-            (Err(problem), BucketStatus::Unusable(why)) if problem.is_passing() => {
-                tracing::warn!("{why}; retrying");
+            (Err(problem), BucketStatus::Unusable(reason)) if problem.is_passing() => {
+                tracing::warn!("{reason}; retrying");
             }
-            (_, BucketStatus::Unusable(why)) => tracing::error!("{why}"),
+            (_, BucketStatus::Unusable(reason)) => tracing::error!("{reason}"),
             (_, BucketStatus::Usable | BucketStatus::NotChecked) => {
                 tracing::info!(bucket = s3.bucket, "the bucket is usable");
             }
@@ -367,13 +367,13 @@ pub(crate) fn build(s3: &S3Config) -> Result<S3Bucket> {
              in {section}"
         ),
     };
-    let answer = Duration::from_millis(s3.answer_timeout_ms);
+    let response = Duration::from_millis(s3.response_timeout_ms);
     let bucket = S3Bucket::new(BucketConfig {
         is_path_style: s3.path_style,
         allow_http: is_plain,
         key_source,
-        attempt_timeout: answer,
-        answer_timeout: (answer * 5 / 2).min(ALL_ATTEMPTS_MAX),
+        attempt_timeout: response,
+        response_timeout: (response * 5 / 2).min(ALL_ATTEMPTS_MAX),
         ..BucketConfig::new(
             endpoint,
             &s3.region,

@@ -24,7 +24,7 @@ use crate::config::cluster_options::{ClusterOptions, OwnLimits};
 use crate::data::bucket::MonitoredBucket;
 use crate::telemetry;
 
-/// Asks which settings a node uses. An older build refuses it.
+/// Asks which settings a node uses. An older build rejects it.
 const SETTINGS: Service = Service {
     number: 75,
     class: TrafficClass::Forward,
@@ -37,16 +37,16 @@ const POLL_EVERY: Duration = Duration::from_millis(500);
 /// The same while another node waits for a change to be in force here.
 const FAST_POLL_EVERY: Duration = Duration::from_millis(20);
 /// How long a node may take to read its own state. After a start it first has to catch up.
-const READ_WITHIN: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a change may take to be in force on all nodes, before those that are late are named.
-const REACH_WITHIN: Duration = Duration::from_secs(3);
+const REACH_TIMEOUT: Duration = Duration::from_secs(3);
 /// A file that did not change for so long is taken to be completely copied.
 const FILE_SETTLE_TIME: Duration = Duration::from_secs(2);
 
-/// The question to a node. A new field must be the last one, because older builds ignore the rest.
+/// The request to a node. A new field must be the last one, because older builds ignore the rest.
 #[derive(Debug, Serialize, Deserialize)]
 struct SettingsRequest {
-    /// The answer may wait until the node uses settings of this revision.
+    /// The response may wait until the node uses settings of this revision.
     revision: u64,
 }
 
@@ -91,7 +91,7 @@ impl ClusterSettings {
         }
     }
 
-    /// Returns the service that answers other nodes.
+    /// Returns the service that responds other nodes.
     pub(crate) fn service(&self) -> (Service, Arc<dyn Handler>) {
         (SETTINGS, Arc::new(self.clone()))
     }
@@ -112,7 +112,7 @@ impl ClusterSettings {
         self.look.notify_one();
         let mut used = self.used.subscribe();
         let in_force = used.wait_for(|used| used.own_limits == *limits);
-        let in_force = timeout(READ_WITHIN, in_force).await;
+        let in_force = timeout(READ_TIMEOUT, in_force).await;
         in_force.context("this node cannot read its state")??;
         Ok(())
     }
@@ -123,7 +123,7 @@ impl ClusterSettings {
     }
 
     async fn update(&self, tuner: &api::Tuner) -> Result<()> {
-        let reading = self.replica.read(Consistency::Local, READ_WITHIN).await?;
+        let reading = self.replica.read(Consistency::Local, READ_TIMEOUT).await?;
         let revision = setting::revision(&reading.view)?;
         let before = self.used();
         let own_limits = self.own_limits.borrow().clone();
@@ -142,11 +142,11 @@ impl ClusterSettings {
         }
         review_words(&before, &mut now).await?;
         self.apply(tuner, &before, &mut now).await;
-        for (setting, why) in &now.problems {
-            if before.problems.get(setting) != Some(why) {
+        for (setting, reason) in &now.problems {
+            if before.problems.get(setting) != Some(reason) {
                 tracing::warn!(
                     setting,
-                    why,
+                    reason,
                     "cannot apply a cluster setting; keeping the previous value"
                 );
             }
@@ -179,8 +179,8 @@ impl ClusterSettings {
         if now.log_filter != before.log_filter
             && let Err(error) = telemetry::set_filter(now.log_filter.as_deref().unwrap_or_default())
         {
-            let why = format!("{error:#}");
-            now.problems.insert("log.filter".to_owned(), why);
+            let reason = format!("{error:#}");
+            now.problems.insert("log.filter".to_owned(), reason);
         }
     }
 
@@ -196,7 +196,7 @@ impl ClusterSettings {
                 }
             }
         };
-        // The answer tells whether it was reached.
+        // The response tells whether it was reached.
         let _ = timeout(limit, reached).await;
         let used = self.used();
         UsedSettings {
@@ -206,33 +206,33 @@ impl ClusterSettings {
     }
 
     /// Waits until all of `nodes` use settings of `revision`, for some seconds at most. Returns what each
-    /// uses then, or why it does not answer.
+    /// uses then, or why it does not respond.
     pub(crate) async fn used_by(
         &self,
         nodes: Vec<NodeId>,
         revision: u64,
     ) -> Vec<(NodeId, Result<UsedSettings>)> {
-        let asked = nodes.into_iter().map(|node| async move {
-            let answer = self.ask(node, revision).await;
-            (node, answer)
+        let requested = nodes.into_iter().map(|node| async move {
+            let response = self.send_request(node, revision).await;
+            (node, response)
         });
-        join_all(asked).await
+        join_all(requested).await
     }
 
     /// Does the same for one node.
     ///
     /// # Errors
     /// When it does not respond.
-    pub(crate) async fn ask(&self, node: NodeId, revision: u64) -> Result<UsedSettings> {
+    pub(crate) async fn send_request(&self, node: NodeId, revision: u64) -> Result<UsedSettings> {
         let peer = PeerId(node.0);
         if peer == self.network.me() {
-            return Ok(self.reached(revision, REACH_WITHIN).await);
+            return Ok(self.reached(revision, REACH_TIMEOUT).await);
         }
         let body = postcard::to_stdvec(&SettingsRequest { revision })?;
-        // The other node answers before this time is over.
-        let within = REACH_WITHIN + Duration::from_secs(1);
-        let answer = self.network.request(peer, SETTINGS, body.into(), within);
-        Ok(postcard::from_bytes(&answer.await?)?)
+        // The other node responds before this time is over.
+        let timeout = REACH_TIMEOUT + Duration::from_secs(1);
+        let response = self.network.request(peer, SETTINGS, body.into(), timeout);
+        Ok(postcard::from_bytes(&response.await?)?)
     }
 }
 
@@ -263,8 +263,8 @@ async fn review_words(before: &ClusterOptions, now: &mut ClusterOptions) -> Resu
     }
     match tokio::task::spawn_blocking(move || WordReview::new(&new)).await? {
         Ok(review) => now.words = review,
-        Err(why) => {
-            now.problems.insert("api.words.list".to_owned(), why);
+        Err(reason) => {
+            now.problems.insert("api.words.list".to_owned(), reason);
             now.cluster_values.remove("api.words.list");
             let file = std::mem::replace(&mut now.api.words.file, old.file.clone());
             now.awaited_file = now.awaited_file.take().or(file);
@@ -292,11 +292,11 @@ async fn has_arrived(awaited: Option<String>) -> Result<bool> {
 impl Handler for ClusterSettings {
     fn handle(&self, _from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
         Box::pin(async move {
-            let refuse = |error: postcard::Error| HandlerError(error.to_string());
-            let SettingsRequest { revision } = postcard::from_bytes(&body).map_err(refuse)?;
-            let used = self.reached(revision, left.min(REACH_WITHIN)).await;
-            let answer = postcard::to_stdvec(&used).map_err(refuse)?;
-            Ok(answer.into())
+            let reject = |error: postcard::Error| HandlerError(error.to_string());
+            let SettingsRequest { revision } = postcard::from_bytes(&body).map_err(reject)?;
+            let used = self.reached(revision, left.min(REACH_TIMEOUT)).await;
+            let response = postcard::to_stdvec(&used).map_err(reject)?;
+            Ok(response.into())
         })
     }
 }

@@ -30,7 +30,7 @@ use crate::data::permissions;
 
 /// The file with the starts of this node and the last known starts of others.
 const STARTS: &str = "starts.json";
-/// The file that says why the rest of the log was not archived at the last stop.
+/// The file that reports why the rest of the log was not archived at the last stop.
 pub(crate) const UNARCHIVED: &str = "unarchived";
 
 /// Bytes as base64 text in JSON.
@@ -125,7 +125,7 @@ impl StoredIdentity {
     }
 }
 
-/// What `yin init` prepares for the first start. Removed once the cluster is founded.
+/// What `yin init` prepares for the first start. Removed once the cluster is bootstrapped.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct PendingBootstrap {
     pub(crate) request: Base64,
@@ -137,7 +137,7 @@ pub(crate) struct PendingBootstrap {
     pub(crate) token_ttl_hours: u32,
 }
 
-/// An unfinished join. It is stored, so that after a lost answer the node gets the same id again, not a
+/// An unfinished join. It is stored, so that after a lost response the node gets the same id again, not a
 /// second one.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct PendingJoin {
@@ -147,7 +147,7 @@ pub(crate) struct PendingJoin {
     pub(crate) csr: Base64,
 }
 
-/// A renewal that has begun. It is stored, so that the key is not lost before the answer arrives.
+/// A renewal that has begun. It is stored, so that the key is not lost before the response arrives.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct PendingRenewal {
     pub(crate) key: Base64,
@@ -469,12 +469,12 @@ mod tests {
     }
 
     #[test]
-    fn data_without_identity_is_refused() {
+    fn data_without_identity_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let held = DataDirectory::lock(dir.path()).unwrap();
         assert!(held.identity().unwrap().is_none());
         std::fs::create_dir(held.log()).unwrap();
-        let error = held.identity().err().expect("refused").to_string();
+        let error = held.identity().err().expect("rejected").to_string();
         assert!(error.contains("no identity"), "{error}");
     }
 

@@ -19,7 +19,7 @@ const ESSENTIAL_BYTES_MIN: u64 = 4 << 20;
 const BALLAST: &str = "reserved-space";
 const BALLAST_BYTES: u64 = 32 << 20;
 
-/// Checks the disk. A disk that does not answer counts as full, because writing to it would stop
+/// Checks the disk. A disk that does not respond counts as full, because writing to it would stop
 /// the node.
 pub(crate) fn check(reserve: &Reserve) -> FreeSpace {
     reserve.check().unwrap_or_else(|error| {
@@ -32,7 +32,7 @@ pub(crate) fn check(reserve: &Reserve) -> FreeSpace {
 }
 
 /// Returns the check that the replica calls.
-pub(crate) fn low_space_check(reserve: &Arc<Reserve>) -> raft::options::Room {
+pub(crate) fn low_space_check(reserve: &Arc<Reserve>) -> raft::options::DiskProbe {
     let reserve = reserve.clone();
     Arc::new(move || match check(&reserve) {
         space if !space.is_low => DiskSpace::Sufficient,
@@ -130,11 +130,11 @@ pub(crate) fn release_ballast(data: &Path) -> bool {
     removed.is_ok()
 }
 
-/// Checks that the disk of `path` has room for `bytes` more, and that `spare_bytes` stay free then.
+/// Checks that the disk of `path` has space for `bytes` more, and that `spare_bytes` stay free then.
 ///
 /// # Errors
-/// Says how much is missing. Also when the disk does not answer.
-pub(crate) fn check_room(path: &Path, bytes: u64, spare_bytes: u64) -> Result<()> {
+/// Reports how much is missing. Also when the disk does not respond.
+pub(crate) fn check_space(path: &Path, bytes: u64, spare_bytes: u64) -> Result<()> {
     let free = free_space::free_bytes(existing(path));
     let free = free.with_context(|| format!("reading the free space of {}", path.display()))?;
     ensure!(
@@ -151,7 +151,7 @@ pub(crate) fn check_room(path: &Path, bytes: u64, spare_bytes: u64) -> Result<()
 /// Returns whether two paths are on the same disk. Neither has to exist yet.
 ///
 /// # Errors
-/// When a disk does not answer.
+/// When a disk does not respond.
 pub(crate) fn is_same_disk(one: &Path, other: &Path) -> Result<bool> {
     let disk = |path: &Path| {
         let metadata = existing(path).metadata();
@@ -183,11 +183,14 @@ mod tests {
         assert!(is_same_disk(dir.path(), &new).unwrap());
         assert!(!is_same_disk(&new, Path::new("/proc")).unwrap());
         for path in [new.as_path(), Path::new("not-there-yet")] {
-            check_room(path, 1, 0).unwrap();
+            check_space(path, 1, 0).unwrap();
         }
         for (bytes, spare_bytes) in [(u64::MAX, 0), (0, u64::MAX), (u64::MAX, u64::MAX)] {
-            let why = check_room(&new, bytes, spare_bytes).unwrap_err();
-            assert!(why.to_string().contains("too little free space"), "{why}");
+            let reason = check_space(&new, bytes, spare_bytes).unwrap_err();
+            assert!(
+                reason.to_string().contains("too little free space"),
+                "{reason}"
+            );
         }
     }
 }

@@ -22,9 +22,9 @@ pub(crate) struct LogAndState {
 }
 
 impl LogAndState {
-    /// Returns what was found damaged since the stores were opened.
-    pub(crate) fn damage(&self) -> Option<String> {
-        self.state.damage().or_else(|| self.log.damage())
+    /// Returns what was found corrupt since the stores were opened.
+    pub(crate) fn corruption(&self) -> Option<String> {
+        self.state.corruption().or_else(|| self.log.corruption())
     }
 
     /// Returns the job that updates the metrics of both stores.
@@ -42,7 +42,7 @@ impl LogAndState {
         let Self { log, state } = self;
         let closed = tokio::task::spawn_blocking(move || {
             // Then the next start, perhaps with another version, has no entries to apply again.
-            if state.damage().is_none()
+            if state.corruption().is_none()
                 && let Err(error) = state.make_durable()
             {
                 tracing::error!(%error, "could not flush the state; the next start replays the log");
@@ -62,7 +62,7 @@ impl LogAndState {
 pub(crate) enum OpenResult {
     Ready(LogAndState),
     /// Durable data is missing or changed. This node must not vote under its id again.
-    Damaged(String),
+    Corrupt(String),
 }
 
 /// Opens log and state, or creates them for a new node.
@@ -110,13 +110,13 @@ pub(crate) fn open(
     }
     let log = match SegmentLog::open(&directory.log(), &owner, log_options) {
         Ok(log) => log,
-        Err(LogOpenError::Damaged { what }) => return Ok(OpenResult::Damaged(what)),
+        Err(LogOpenError::Corrupt { what }) => return Ok(OpenResult::Corrupt(what)),
         Err(error) => return Err(error.into()),
     };
     let state = match RocksState::open(&directory.state(), &owner, state_options) {
         Ok(state) => state,
-        Err(error @ (StateOpenError::Damaged { .. } | StateOpenError::Behind { .. })) => {
-            return Ok(OpenResult::Damaged(error.to_string()));
+        Err(error @ (StateOpenError::Corrupt { .. } | StateOpenError::Behind { .. })) => {
+            return Ok(OpenResult::Corrupt(error.to_string()));
         }
         Err(error) => return Err(error.into()),
     };

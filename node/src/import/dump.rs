@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_a_file_or_a_server() {
+    fn a_source_is_a_file_or_a_server() {
         let parse = |place: &str| DatabaseServer::parse(place, "mysql", 3306);
         assert_eq!(parse("dump.sql").unwrap(), None);
         let server = parse("mysql://root@[::1]/GoYin").unwrap().unwrap();
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tool_that_fails_is_told() {
+    fn a_tool_that_fails_is_reported() {
         let mut dump = Dump::run(
             &["no-such-tool", "sh"],
             &["-c".into(), "echo 1; exit 3".into()],

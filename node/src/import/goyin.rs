@@ -194,9 +194,9 @@ impl GoyinData {
 
     pub(crate) fn videos(&mut self) -> Ordered<GoyinVideo> {
         let videos = std::mem::take(&mut self.videos);
-        for (id, (name, why)) in std::mem::take(&mut self.unusable_videos) {
+        for (id, (name, reason)) in std::mem::take(&mut self.unusable_videos) {
             if !videos.contains_key(&id) {
-                self.tally("videos").skip_named(&name, why);
+                self.tally("videos").skip_named(&name, reason);
             }
         }
         let mut rows: Vec<_> = videos.into_values().collect();
@@ -225,7 +225,7 @@ impl GoyinData {
     pub(crate) fn likes(&mut self) -> Ordered<OldRecord> {
         let mut rows = Vec::new();
         for ((user, video), like) in std::mem::take(&mut self.likes) {
-            let (extra, why) = match like.liked {
+            let (extra, reason) = match like.liked {
                 Some(time) => {
                     rows.push((time, user, video));
                     (like.rows - 1, "duplicate like")
@@ -233,7 +233,7 @@ impl GoyinData {
                 None => (like.rows, "removed by its user"),
             };
             for _ in 0..extra {
-                self.skip("likes", why);
+                self.skip("likes", reason);
             }
         }
         rows.sort_unstable();
@@ -283,14 +283,14 @@ impl GoyinData {
         tally.or_insert_with(|| ImportTally::of(noun))
     }
 
-    fn skip(&mut self, noun: &'static str, why: &str) {
-        self.tally(noun).skip(why);
+    fn skip(&mut self, noun: &'static str, reason: &str) {
+        self.tally(noun).skip(reason);
     }
 
-    fn skip_video(&mut self, id: Option<u64>, name: String, why: &'static str) {
+    fn skip_video(&mut self, id: Option<u64>, name: String, reason: &'static str) {
         match id {
-            Some(id) => drop(self.unusable_videos.insert(id, (name, why))),
-            None => self.tally("videos").skip_named(&name, why),
+            Some(id) => drop(self.unusable_videos.insert(id, (name, reason))),
+            None => self.tally("videos").skip_named(&name, reason),
         }
     }
 

@@ -34,9 +34,9 @@ impl DumpedRow<'_> {
     /// # Errors
     /// When the table has no such column.
     pub(crate) fn text(&mut self, column: &str) -> Result<String> {
-        let place = self.columns.iter().position(|name| name == column);
-        let place = place.with_context(|| format!("there is no column `{column}`"))?;
-        Ok(self.values[place].take().unwrap_or_default())
+        let index = self.columns.iter().position(|name| name == column);
+        let index = index.with_context(|| format!("there is no column `{column}`"))?;
+        Ok(self.values[index].take().unwrap_or_default())
     }
 
     /// Returns the number in `column`; `None` if it is NULL, negative or no number.

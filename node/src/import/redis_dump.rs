@@ -5,7 +5,7 @@
 //! FA text text         facts about the server
 //! FE number            the database of the following keys
 //! FC time              when the next key expires
-//! type key value       the type says how the value is written
+//! type key value       the type reports how the value is written
 //! FF checksum
 //! ```
 //!
@@ -267,7 +267,7 @@ fn listpack_element(rest: &[u8]) -> Option<(Vec<u8>, usize)> {
     }
 }
 
-/// Unpacks LZF: a control byte is followed by new bytes, or says which earlier ones come again.
+/// Unpacks LZF: a control byte is followed by new bytes, or reports which earlier ones come again.
 fn unpack(packed: &[u8], size: u64) -> Result<Vec<u8>> {
     ensure!(
         size <= TEXT_BYTES_MAX,
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_told() {
+    fn corruption_is_reported() {
         let cases: [(&[u8], &str); 5] = [
             (b"hello, world", "not a Redis dump"),
             (b"REDIS0010\x00\x01a\x05ab", "is truncated"),

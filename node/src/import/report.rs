@@ -20,7 +20,7 @@ pub(crate) struct ImportTally {
     /// Already present from an earlier import.
     pub(crate) known: u64,
     /// Skipped, by reason.
-    pub(crate) refused: BTreeMap<String, u64>,
+    pub(crate) rejected: BTreeMap<String, u64>,
     /// Each skipped video, with the reason. Other records are only counted.
     pub(crate) left_out: Vec<String>,
     /// Those of `taken` that have a later date here.
@@ -48,20 +48,20 @@ impl ImportTally {
         self.noun
     }
 
-    pub(crate) fn skip(&mut self, why: &str) {
+    pub(crate) fn skip(&mut self, reason: &str) {
         self.read += 1;
-        *self.refused.entry(why.to_owned()).or_default() += 1;
+        *self.rejected.entry(reason.to_owned()).or_default() += 1;
     }
 
     /// Counts a skipped record, and lists it under its `name`.
-    pub(crate) fn skip_named(&mut self, name: &str, why: &str) {
-        self.skip(why);
-        self.left_out.push(format!("{name}: {why}"));
+    pub(crate) fn skip_named(&mut self, name: &str, reason: &str) {
+        self.skip(reason);
+        self.left_out.push(format!("{name}: {reason}"));
     }
 
     pub(crate) fn add(&mut self, result: &ImportResult) {
         match result {
-            ImportResult::Refused(why) => return self.skip(&why.to_string()),
+            ImportResult::Rejected(reason) => return self.skip(&reason.to_string()),
             ImportResult::Known => self.known += 1,
             ImportResult::Taken => self.taken += 1,
             ImportResult::Late => {

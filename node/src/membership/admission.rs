@@ -59,11 +59,11 @@ pub(crate) const RETIRED: &str =
 const MISPLACED: &str = "is not taken in under its address";
 
 /// Returns whether a rejection means that the node's address is wrong.
-pub(crate) fn is_misplaced(why: &str) -> bool {
-    why.contains(MISPLACED)
+pub(crate) fn is_misplaced(reason: &str) -> bool {
+    reason.contains(MISPLACED)
 }
 
-const WITHIN: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What [`ADMIT`] carries.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -153,7 +153,7 @@ impl ClusterAdmission {
     ) -> Result<JoinGrant, HandlerError> {
         let reading = self
             .replica
-            .read(Consistency::Linearizable, WITHIN)
+            .read(Consistency::Linearizable, TIMEOUT)
             .await
             .map_err(reject)?;
         let identity = model::cluster::identity(&reading.view)
@@ -191,7 +191,7 @@ impl ClusterAdmission {
             actor: None,
             operation: command.operation,
         };
-        let written = self.replica.write(proposal, WITHIN).await;
+        let written = self.replica.write(proposal, TIMEOUT).await;
         let written = written.map_err(reject)?;
         let node = match written.reply {
             Reply::Admitted { node } => node,
@@ -241,7 +241,7 @@ impl ClusterAdmission {
         {
             match self
                 .network
-                .request(PeerId(voter.0), ADMIT, body.clone(), WITHIN)
+                .request(PeerId(voter.0), ADMIT, body.clone(), TIMEOUT)
                 .await
             {
                 Ok(grant) => return postcard::from_bytes(&grant).map_err(reject),
@@ -332,16 +332,16 @@ impl HelloHandler {
     /// Checks that `from` responds at `address` before the membership records it. This node then uses the address
     /// immediately, because its old one may be stale, and the membership cannot change without a quorum.
     async fn check_address(&self, from: PeerId, address: SocketAddr) -> Result<(), HandlerError> {
-        let why = match self.endpoint.who_is_at(address).await {
+        let reason = match self.endpoint.who_is_at(address).await {
             Ok(found) if found == from => {
                 self.endpoint.set_address(from, address);
                 return Ok(());
             }
             Ok(found) => format!("node {found} already uses {address}"),
-            Err(why) => format!("the other nodes cannot reach it at {address} ({why})"),
+            Err(reason) => format!("the other nodes cannot reach it at {address} ({reason})"),
         };
         let words = format!(
-            "node {from} {MISPLACED}, because {why}: set --cluster-advertise to a unique address that the other \
+            "node {from} {MISPLACED}, because {reason}: set --cluster-advertise to a unique address that the other \
              machines can reach over UDP"
         );
         let mut logged = self.last_logged.lock();

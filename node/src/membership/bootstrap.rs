@@ -3,7 +3,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use model::cluster::{CreateJoinToken, Found, Identity, NodeInfo};
+use model::cluster::{Bootstrap, CreateJoinToken, Identity, NodeInfo};
 use model::command::{Operation, Reply, RequestId};
 use model::error::Rejection;
 use model::level;
@@ -14,7 +14,7 @@ use raft::replica::Replica;
 
 use crate::data::directory::{DataDirectory, PendingBootstrap, StoredIdentity, array};
 
-const WITHIN: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Bootstraps the cluster if `yin init` prepared it and no earlier start has done so.
 ///
@@ -43,7 +43,7 @@ pub(crate) async fn bootstrap_cluster(
     propose(
         replica,
         request,
-        Operation::Found(Found {
+        Operation::Bootstrap(Bootstrap {
             identity: cluster_identity,
             node: NodeInfo {
                 incarnation: array(&identity.incarnation)?,
@@ -54,7 +54,7 @@ pub(crate) async fn bootstrap_cluster(
     .await?;
     // The only member supports its own build's feature level, so that level applies immediately.
     propose(replica, another(1), level::raise(level::LATEST)).await?;
-    let reading = replica.read(Consistency::Local, WITHIN).await?;
+    let reading = replica.read(Consistency::Local, TIMEOUT).await?;
     let now = model::time::log_time(&reading.view)?;
     let expires = now.0 + u64::from(pending.token_ttl_hours) * 3_600_000;
     propose(
@@ -93,13 +93,13 @@ async fn propose(replica: &Replica, request: [u8; 16], operation: Operation) -> 
                 actor: None,
                 operation,
             },
-            WITHIN,
+            TIMEOUT,
         )
         .await
         .context("bootstrapping the cluster")?;
     match written.reply {
         // An earlier start did this: the cluster exists, or a token with this secret.
-        Reply::Rejected(Rejection::AlreadyFounded | Rejection::InvalidToken) => Ok(()),
+        Reply::Rejected(Rejection::AlreadyBootstrapped | Rejection::InvalidToken) => Ok(()),
         Reply::Rejected(rejection) => bail!("bootstrapping the cluster: {rejection}"),
         _ => Ok(()),
     }

@@ -38,7 +38,7 @@ pub(crate) const RENEW: Service = Service {
     name: "renew",
 };
 
-const WITHIN: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause before a failed read is repeated.
 const READ_AGAIN: Duration = Duration::from_secs(1);
 /// How often a node checks whether its certificate needs renewal.
@@ -102,7 +102,7 @@ impl RenewalHandler {
         let seal = seal.ok_or_else(|| {
             reject("this node is not a voter and cannot sign certificates: contact a voter")
         })?;
-        let reading = replica.read(Consistency::Linearizable, WITHIN).await;
+        let reading = replica.read(Consistency::Linearizable, TIMEOUT).await;
         let view = reading.map_err(reject)?.view;
         let identity = model::cluster::identity(&view).map_err(reject)?;
         let identity = identity.ok_or_else(|| reject("the cluster is not initialised yet"))?;
@@ -123,12 +123,12 @@ impl RenewalHandler {
         let certificate = authority.renew(&request.csr, PeerId(node.0), request.renewals, now);
         let certificate = certificate.map_err(reject)?;
         let operation = Operation::RenewNode(RenewNode { node, renewal });
-        let reply = replica.propose(operation, WITHIN).await.map_err(reject)?;
+        let reply = replica.propose(operation, TIMEOUT).await.map_err(reject)?;
         if let Reply::Rejected(rejection) = reply {
             return Err(reject(rejection));
         }
         // Two requests with different keys may have been concurrent. The log contains only one of them.
-        let reading = replica.read(Consistency::Local, WITHIN).await;
+        let reading = replica.read(Consistency::Local, TIMEOUT).await;
         let newest = model::cluster::renewals(&reading.map_err(reject)?.view).map_err(reject)?;
         if newest.get(&node) != Some(&renewal) {
             return Err(reject(
@@ -198,7 +198,7 @@ impl Job for UpdateAccess {
 
     async fn work(&mut self) -> Result<Progress> {
         self.members = self.replica.status().addresses;
-        let view = self.replica.read(Consistency::Local, WITHIN).await?.view;
+        let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
         self.endpoint.set_access(access(&view, &self.members)?);
         Ok(Progress::Done)
     }
@@ -253,7 +253,7 @@ impl RenewCertificate {
         metrics::gauge!("yin_certificate_expires_seconds").set(ends.unwrap_or_default());
         // The local log time of a node that was away may be old. So the second round reads the current time.
         for consistency in [Consistency::Local, Consistency::Linearizable] {
-            let view = self.node.replica.read(consistency, WITHIN).await?.view;
+            let view = self.node.replica.read(consistency, TIMEOUT).await?.view;
             let now = date(model::time::log_time(&view)?);
             let is_due = identity::is_renewal_due(&identity.certificate.0, now)?;
             if !is_due {
@@ -316,11 +316,11 @@ impl RenewCertificate {
         let body = Bytes::from(postcard::to_stdvec(request)?);
         let mut last = anyhow::anyhow!("no voter is known yet");
         for voter in self.node.replica.status().voters {
-            let asked = self
-                .node
-                .network
-                .request(PeerId(voter.0), RENEW, body.clone(), WITHIN);
-            match asked.await {
+            let requested =
+                self.node
+                    .network
+                    .request(PeerId(voter.0), RENEW, body.clone(), TIMEOUT);
+            match requested.await {
                 Ok(certificate) => return Ok(certificate.to_vec()),
                 Err(error) => last = error.into(),
             }

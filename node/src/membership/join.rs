@@ -20,7 +20,7 @@ use crate::random;
 use crate::telemetry::logs::line;
 
 /// How long a node tries to join before it gives up.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The delay between attempts.
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -62,8 +62,8 @@ pub(crate) async fn join(
         request: array(&pending.request)?,
         level: model::level::LATEST,
     };
-    let granted = transport::join::join(&config.cluster.join, token, request, PATIENCE).await;
-    if let Err(JoinError::Refused(_)) = &granted {
+    let granted = transport::join::join(&config.cluster.join, token, request, TIMEOUT).await;
+    if let Err(JoinError::Rejected(_)) = &granted {
         // The cluster repeats its response to a repeated request, even with another token, so the next attempt
         // needs a new request.
         directory.remove("joining.json")?;
@@ -85,16 +85,16 @@ pub(crate) async fn replace(
     config: &Config,
     directory: &DataDirectory,
     old: &StoredIdentity,
-    why: &str,
+    reason: &str,
 ) -> Result<StoredIdentity> {
     if old.other_nodes().is_empty() {
         bail!(
-            "this node's data is corrupt ({why}): {}",
+            "this node's data is corrupt ({reason}): {}",
             repair_advice(directory.path())
         );
     }
     tracing::error!(
-        why,
+        reason,
         "this node's data is corrupt: it stops voting, and rejoins as a new learner"
     );
     let pending = begin(directory)?;
@@ -178,10 +178,10 @@ async fn request_admission(
                     .parse()
                     .with_context(|| format!("the stored address {address} of node {peer}"))?;
                 endpoint.set_address(PeerId(*peer), address);
-                let asked = endpoint
+                let requested = endpoint
                     .request(PeerId(*peer), ADMIT, body.clone(), Duration::from_secs(5))
                     .await;
-                match asked {
+                match requested {
                     Ok(grant) => return postcard::from_bytes(&grant).context("reading the grant"),
                     Err(error) => last = error.to_string(),
                 }
@@ -190,14 +190,14 @@ async fn request_admission(
             tokio::time::sleep(PAUSE).await;
         }
     };
-    match tokio::time::timeout(PATIENCE, tries).await {
+    match tokio::time::timeout(TIMEOUT, tries).await {
         Ok(granted) => granted,
         Err(_) => bail!(
             "no voter readmitted this node with corrupt data within {} s ({last}): start the other nodes, then \
              restart this one. Its data is unchanged. If the others have no quorum without it, run `yin \
              recover` on an intact one, or `yin restore`. As a last resort, delete {}, if it exists, to continue with \
              this node's data",
-            PATIENCE.as_secs(),
+            TIMEOUT.as_secs(),
             directory.state().join("damaged").display()
         ),
     }

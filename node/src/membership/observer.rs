@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use crate::config::settings::Config;
 use crate::data::directory::StoredIdentity;
 
-const READ_WITHIN: Duration = Duration::from_secs(1);
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// A node must be continuously alive for this long before it replaces a voter of another zone. A shorter
 /// `replace_after` takes precedence.
 const STEADY_AFTER: Duration = Duration::from_secs(180);
@@ -74,7 +74,7 @@ impl Observer {
         members.filter(|node| !is_heard(node)).collect()
     }
 
-    /// Returns the nodes that are certainly alive: gossip says so, and they respond to this node.
+    /// Returns the nodes that are certainly alive: gossip reports it, and they respond to this node.
     fn alive(&self) -> BTreeSet<NodeId> {
         let mut alive = self.gossiping();
         alive.retain(|node| !self.replica.survey().silent.contains(node));
@@ -112,7 +112,7 @@ impl Observer {
 
     /// Returns the nodes that are retired according to the log.
     pub(crate) async fn retired(&self) -> Result<BTreeSet<NodeId>> {
-        let reading = self.replica.read(Consistency::Local, READ_WITHIN).await?;
+        let reading = self.replica.read(Consistency::Local, READ_TIMEOUT).await?;
         let nodes = model::cluster::nodes(&reading.view)?;
         let retired = nodes.iter().filter(|(_, node)| node.is_retired);
         Ok(retired.map(|(id, _)| *id).collect())
@@ -123,7 +123,7 @@ impl Observer {
     /// # Errors
     /// See [`Observer::retired`].
     pub(crate) async fn standing(&self) -> Result<Standing> {
-        let reading = self.replica.read(Consistency::Local, READ_WITHIN).await?;
+        let reading = self.replica.read(Consistency::Local, READ_TIMEOUT).await?;
         let members = self.members.borrow().clone();
         let reports = || members.values().map(|it| (NodeId(it.peer.0), &it.report));
         let voteless = reports().filter(|(_, report)| report.is_voteless);

@@ -16,7 +16,7 @@ use model::id::NodeId;
 use model::timeline::{self, Cause, StartTimeline};
 use model::{backup, level};
 use raft::quorum_recovery::{self, LogExtent, Members, QuorumRecovery};
-use raft::refounding::ReplayTarget;
+use raft::rebootstrap::ReplayTarget;
 use raft::replica::Replica;
 use storage::log::LogStore as _;
 use storage::state::StateStore;
@@ -33,7 +33,7 @@ use crate::data::log_and_state::{self, LogAndState, OpenResult};
 use crate::data::open_files::OpenFiles;
 use crate::random;
 
-const WITHIN: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The options of `yin recover`.
 pub(crate) struct RecoverOptions {
@@ -59,7 +59,7 @@ struct Survivor<'a> {
     /// Entries up to this one are known to be committed.
     committed: u64,
     /// The addresses that were tried.
-    asked: BTreeSet<SocketAddr>,
+    requested: BTreeSet<SocketAddr>,
     /// The nodes that responded, with the extents of their logs if they told them.
     running: BTreeMap<PeerId, Option<LogExtent>>,
 }
@@ -85,7 +85,7 @@ pub(crate) async fn run(options: &RecoverOptions) -> Result<()> {
         committed: 0,
         state: stores.state.clone(),
         stores: stores.clone(),
-        asked: BTreeSet::new(),
+        requested: BTreeSet::new(),
         running: BTreeMap::new(),
     };
     let recovered = survivor.recover(&directory, &endpoint).await;
@@ -117,7 +117,7 @@ fn open(options: &RecoverOptions) -> Result<(DataDirectory, StoredIdentity, LogA
     let config = Config::default();
     match log_and_state::open(&config, OpenFiles::claim(0), &directory, &mut identity)? {
         OpenResult::Ready(stores) => Ok((directory, identity, stores)),
-        OpenResult::Damaged(what) => {
+        OpenResult::Corrupt(what) => {
             let advice = identity.corruption_advice(&options.data, "choose another node");
             bail!("the data in {shown} is corrupt ({what}): {advice}")
         }
@@ -210,8 +210,8 @@ impl Survivor<'_> {
             .map(|(_, address)| *address)
             .chain(stored)
             .chain(named);
-        let asking = addresses
-            .filter(|address| self.asked.insert(*address))
+        let pending = addresses
+            .filter(|address| self.requested.insert(*address))
             .map(async |address| {
                 let peer = endpoint
                     .who_is_at(address)
@@ -221,7 +221,7 @@ impl Survivor<'_> {
                 endpoint.set_address(peer, address);
                 Some((peer, peer::extent(endpoint, peer).await.ok()))
             });
-        let responses = join_all(asking).await;
+        let responses = join_all(pending).await;
         self.running.extend(responses.into_iter().flatten());
         let is_alive =
             |node: &&NodeId| **node == self.me || self.running.contains_key(&PeerId(node.0));
@@ -415,7 +415,7 @@ pub(crate) async fn retire_former(
     let mut status = replica.watch();
     // Right after a start the voters are still unknown.
     let known = status.wait_for(|status| !status.voters.is_empty());
-    let known = tokio::time::timeout(WITHIN, known).await;
+    let known = tokio::time::timeout(TIMEOUT, known).await;
     let voters = known
         .context("waiting for the list of voters")??
         .voters
@@ -426,7 +426,7 @@ pub(crate) async fn retire_former(
     }
     for node in former {
         let operation = Operation::RetireNode(RetireNode { node: NodeId(node) });
-        let written = replica.propose(operation, WITHIN).await;
+        let written = replica.propose(operation, TIMEOUT).await;
         written.with_context(|| format!("retiring the former voter {node}"))?;
         tracing::warn!(target: "audit", peer = node, "a node was retired: `yin recover` continued without it");
     }

@@ -43,7 +43,7 @@ pub(crate) const HTTPS_KEY: Service = Service {
 pub(crate) const REDIRECT_SHARES: usize = 4;
 /// The chain and its key, in the data directory.
 const FILE: &str = "https.pem";
-const WITHIN: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What the jobs for automatic HTTPS need from the start of the node.
 pub(crate) struct Acme {
@@ -72,8 +72,8 @@ pub(crate) fn open(
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(String::new()),
         Err(error) => Err(error.to_string()),
     };
-    let stored = stored.unwrap_or_else(|why| {
-        tracing::warn!(why, "{FILE} is unusable; fetching it from the cluster");
+    let stored = stored.unwrap_or_else(|reason| {
+        tracing::warn!(reason, "{FILE} is unusable; fetching it from the cluster");
         String::new()
     });
     let acme = Acme {
@@ -106,7 +106,7 @@ pub(crate) async fn serve_redirects(
     let port = config.http.listen.address.port();
     let router = https.redirects(config.api.public_url.as_deref(), port);
     let connections = REDIRECT_SHARES * operators::CONNECTIONS_MAX;
-    let bounds = api::Bounds::new(&config.api, connections, WITHIN)?;
+    let bounds = api::Bounds::new(&config.api, connections, TIMEOUT)?;
     let served = api::serve(listener, router, stop.clone().cancelled_owned(), bounds);
     tasks.spawn(async move {
         if let Err(error) = served.await {
@@ -117,9 +117,9 @@ pub(crate) async fn serve_redirects(
 }
 
 impl Acme {
-    /// Starts to answer challenges, and returns the jobs that order and install the certificate.
+    /// Starts to respond challenges, and returns the jobs that order and install the certificate.
     pub(crate) fn jobs(&self, node: &ClusterAdmission) -> [Box<dyn Job>; 2] {
-        self.certificate.answer_challenges(&node.replica);
+        self.certificate.serve_challenges(&node.replica);
         let install = InstallCertificate {
             node: node.clone(),
             certificate: Arc::clone(&self.certificate),
@@ -131,7 +131,7 @@ impl Acme {
 }
 
 async fn read_state(node: &ClusterAdmission, consistency: Consistency) -> Result<AcmeState> {
-    let reading = node.replica.read(consistency, WITHIN).await?;
+    let reading = node.replica.read(consistency, TIMEOUT).await?;
     Ok(model::acme::state(&reading.view)?)
 }
 
@@ -191,7 +191,8 @@ impl Job for InstallCertificate {
         };
         let pem = format!("{}\n{key}", state.chain);
         let installed = self.certificate.install(&pem);
-        installed.map_err(|why| anyhow!("the cluster's HTTPS certificate is unusable: {why}"))?;
+        installed
+            .map_err(|reason| anyhow!("the cluster's HTTPS certificate is unusable: {reason}"))?;
         self.node.directory.write(FILE, pem.as_bytes())?;
         self.stored = pem;
         tracing::info!("serving the new HTTPS certificate");
@@ -204,8 +205,8 @@ impl InstallCertificate {
         let (network, body) = (&self.node.network, Bytes::from(chain.to_owned()));
         let mut last = anyhow!("no voter is known yet");
         for voter in self.node.replica.status().voters {
-            let asked = network.request(PeerId(voter.0), HTTPS_KEY, body.clone(), WITHIN);
-            match asked.await {
+            let requested = network.request(PeerId(voter.0), HTTPS_KEY, body.clone(), TIMEOUT);
+            match requested.await {
                 Ok(key) => return Ok(String::from_utf8(key.to_vec())?),
                 Err(error) => last = error.into(),
             }

@@ -19,7 +19,7 @@ use transport::network::{
     Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
 };
 
-/// Shares round trips between clients and nodes. An older build refuses it, and only guesses worse.
+/// Shares round trips between clients and nodes. An older build rejects it, and only guesses worse.
 pub(crate) const ROUND_TRIPS: Service = Service {
     number: 69,
     class: TrafficClass::Forward,
@@ -29,7 +29,7 @@ pub(crate) const ROUND_TRIPS: Service = Service {
 /// How often a node shares what it has learned.
 const SHARE_EVERY: Duration = Duration::from_secs(2);
 /// How long a node waits for the others to take it. What gets lost is measured again.
-const WITHIN: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The message between nodes. A new field must be the last one, because older builds ignore the rest.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,7 +88,9 @@ impl ClusterEdge {
             return;
         }
         let body = postcard::to_stdvec(&message).expect("measurements are serializable");
-        let sent = self.network.request(peer, ROUND_TRIPS, body.into(), WITHIN);
+        let sent = self
+            .network
+            .request(peer, ROUND_TRIPS, body.into(), TIMEOUT);
         if let Err(error) = sent.await {
             tracing::debug!(%error, "could not share client latencies");
         }

@@ -92,9 +92,9 @@ impl EraseFiles {
         let state = stores.state.clone();
         let scrubbing = spawn_blocking(move || state.scrub()).await??;
         scrubbing.await.context("compacting the state")??;
-        for path in self.source.directory.kept_damage()? {
+        for path in self.source.directory.kept_corruption()? {
             let (schedule, shown) = (schedule.clone(), path.display().to_string());
-            let expired = spawn_blocking(move || expire_damaged(&path, &schedule)).await?;
+            let expired = spawn_blocking(move || expire_corrupt(&path, &schedule)).await?;
             expired.with_context(|| format!("deleting {shown}"))?;
         }
         let report = ReportErasure {
@@ -157,7 +157,7 @@ impl Job for EraseFiles {
 }
 
 /// Deletes a `damaged-N` directory a quarter of the deadline after this function first saw it.
-fn expire_damaged(path: &Path, schedule: &Schedule) -> std::io::Result<()> {
+fn expire_corrupt(path: &Path, schedule: &Schedule) -> std::io::Result<()> {
     let seen = match std::fs::read_to_string(path.join(SEEN)) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
         text => text?.parse().ok().map(Timestamp),

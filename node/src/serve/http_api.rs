@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use api::edge::Edge;
 use api::edge::nodes::UrlSource;
-use api::seam::{LowPriorityThreads, SystemRandom, ThreadPool};
+use api::runtime::{LowPriorityThreads, SystemRandom, ThreadPool};
 use api::traces::Traces;
 use api::{Health, Load, Tuner};
 use async_trait::async_trait;

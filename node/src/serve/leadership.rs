@@ -14,7 +14,7 @@ use crate::membership::observer::Observer;
 /// [`LeaderPlacement`] counts in seconds.
 const OBSERVE_EVERY: Duration = Duration::from_secs(1);
 /// How long a stopping node tries to hand leadership over.
-const HAND_OVER_WITHIN: Duration = Duration::from_secs(5);
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Hands leadership to another voter, if this node leads and there is one.
 pub(crate) async fn hand_over(replica: &Replica) {
@@ -22,7 +22,7 @@ pub(crate) async fn hand_over(replica: &Replica) {
     if status.role != Role::Leader || status.voters.len() < 2 {
         return;
     }
-    let handed_over = tokio::time::timeout(HAND_OVER_WITHIN, replica.transfer_leader(None));
+    let handed_over = tokio::time::timeout(HAND_OVER_TIMEOUT, replica.transfer_leader(None));
     match handed_over.await {
         Ok(Ok(())) => tracing::info!("transferred leadership"),
         Ok(Err(error)) => tracing::warn!(%error, "could not transfer leadership"),

@@ -26,8 +26,8 @@ pub(crate) const LOGINS: Service = Service {
     name: "logins",
 };
 
-/// How long a node waits for an answer. A leader answers within 0.2 s.
-const WITHIN: Duration = Duration::from_secs(1);
+/// How long a node waits for a response. A leader responds within 0.2 s.
+const TIMEOUT: Duration = Duration::from_secs(1);
 /// Results that can be on their way at once. Further ones are not reported, so their tries count as wrong.
 const REPORTS_MAX: usize = 1_024;
 
@@ -35,7 +35,7 @@ const REPORTS_MAX: usize = 1_024;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct LoginMessage {
     attempt: LoginAttempt,
-    /// `None` asks whether the try may begin. The answer is a [`Verdict`].
+    /// `None` asks whether the try may begin. The response is a [`Verdict`].
     outcome: Option<LoginOutcome>,
 }
 
@@ -63,20 +63,20 @@ impl ClusterLogins {
         node.0 == self.network.me().0
     }
 
-    async fn ask_leader(&self, leader: NodeId, attempt: LoginAttempt) -> Result<Verdict> {
+    async fn query_leader(&self, leader: NodeId, attempt: LoginAttempt) -> Result<Verdict> {
         let message = LoginMessage {
             attempt,
             outcome: None,
         };
-        let answer = send(&*self.network, leader, message).await?;
-        Ok(postcard::from_bytes(&answer)?)
+        let response = send(&*self.network, leader, message).await?;
+        Ok(postcard::from_bytes(&response)?)
     }
 }
 
 async fn send(network: &dyn Network, to: NodeId, message: LoginMessage) -> Result<Bytes> {
     let body = Bytes::from(postcard::to_stdvec(&message)?);
-    let answer = network.request(PeerId(to.0), LOGINS, body, WITHIN).await;
-    Ok(answer?)
+    let response = network.request(PeerId(to.0), LOGINS, body, TIMEOUT).await;
+    Ok(response?)
 }
 
 impl Logins for ClusterLogins {
@@ -85,7 +85,7 @@ impl Logins for ClusterLogins {
         Box::pin(async move {
             let leader = self.replica.status().leader;
             if let Some(leader) = leader.filter(|leader| !self.is_me(*leader)) {
-                match self.ask_leader(leader, attempt).await {
+                match self.query_leader(leader, attempt).await {
                     Ok(verdict) => return verdict,
                     Err(error) => tracing::debug!(
                         error = format!("{error:#}"),
@@ -134,15 +134,15 @@ impl Logins for ClusterLogins {
 impl Handler for ClusterLogins {
     fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
         Box::pin(async move {
-            let refuse = |error: postcard::Error| HandlerError(error.to_string());
-            let LoginMessage { attempt, outcome } = postcard::from_bytes(&body).map_err(refuse)?;
+            let reject = |error: postcard::Error| HandlerError(error.to_string());
+            let LoginMessage { attempt, outcome } = postcard::from_bytes(&body).map_err(reject)?;
             if let Some(outcome) = outcome {
                 self.own.end(attempt, outcome);
                 return Ok(Bytes::new());
             }
             let verdict = self.own.begin(attempt).await;
-            let answer = postcard::to_stdvec(&verdict).map_err(refuse)?;
-            Ok(answer.into())
+            let response = postcard::to_stdvec(&verdict).map_err(reject)?;
+            Ok(response.into())
         })
     }
 }

@@ -158,17 +158,19 @@ impl Membership {
                 .await
             {
                 Ok(_) => return Ok(()),
-                Err(Error::Refused { why, .. }) if why == RETIRED => {
+                Err(Error::Rejected { reason, .. }) if reason == RETIRED => {
                     self.retired.cancel();
-                    anyhow::bail!(why);
+                    anyhow::bail!(reason);
                 }
                 // Perhaps only that node cannot reach this one.
-                Err(Error::Refused { why, .. }) if is_misplaced(&why) => wrong_address = Some(why),
+                Err(Error::Rejected { reason, .. }) if is_misplaced(&reason) => {
+                    wrong_address = Some(reason)
+                }
                 Err(error) => last = error.into(),
             }
         }
-        if let Some(why) = wrong_address {
-            anyhow::bail!(why);
+        if let Some(reason) = wrong_address {
+            anyhow::bail!(reason);
         }
         if is_leader {
             return Ok(self.replica.settle(self.me, self.address).await?);

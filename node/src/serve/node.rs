@@ -49,21 +49,21 @@ use crate::telemetry::{self, log_writer};
 
 /// How long a stopping node waits for running requests.
 const DRAIN_MAX: Duration = Duration::from_secs(30);
-/// The same for a node with damaged data.
-const DAMAGED_DRAIN_MAX: Duration = Duration::from_secs(3);
+/// The same for a node with corrupt data.
+const CORRUPT_DRAIN_MAX: Duration = Duration::from_secs(3);
 
 /// Why a node ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ExitReason {
     /// An operator or the system stopped it.
     Stopped,
-    /// Its data is damaged. A new start joins again as a learner.
-    Damaged,
+    /// Its data is corrupt. A new start joins again as a learner.
+    Corrupt,
     /// Its name leads to another address now. A new start uses that address.
     Moved,
 }
 
-/// Runs a node until it is stopped, moves to a new address, or its data turns out to be damaged.
+/// Runs a node until it is stopped, moves to a new address, or its data turns out to be corrupt.
 ///
 /// # Errors
 /// When it cannot start, or a part of it fails.
@@ -77,7 +77,7 @@ pub(crate) async fn run(config: Config) -> Result<ExitReason> {
     let directory = Arc::new(DataDirectory::lock(&config.data)?);
     let run_count = RunCount::begin(&directory);
     let (https, acme) = acme::open(&config, &directory)?;
-    // Take the ports before founding or joining a cluster.
+    // Take the ports before first or joining a cluster.
     let listener = TcpListener::bind(config.http.listen.address)
         .await
         .map_err(|error| with_remedy(&error, "--http-listen"))
@@ -111,8 +111,8 @@ pub(crate) async fn run(config: Config) -> Result<ExitReason> {
             admin_state,
         };
         let stopped_by = node.serve(&config, http).await;
-        // After damage, the process replaces itself, so nothing has to be closed in order.
-        if stopped_by.is_ok() || node.stores.damage().is_none() {
+        // After corruption, the process replaces itself, so nothing has to be closed in order.
+        if stopped_by.is_ok() || node.stores.corruption().is_none() {
             node.stop().await;
         }
         stopped_by
@@ -120,12 +120,12 @@ pub(crate) async fn run(config: Config) -> Result<ExitReason> {
     let ended = match running.await {
         Ok(ExitReason::Moved) if signalled.is_cancelled() => Ok(ExitReason::Stopped),
         Ok(end) => Ok(end),
-        Err(error) if own_stores.damage().is_some() => {
+        Err(error) if own_stores.corruption().is_some() => {
             tracing::error!(
                 error = format!("{error:#}"),
                 "local data is corrupt; restarting to rejoin as a learner, if the cluster has other nodes"
             );
-            Ok(ExitReason::Damaged)
+            Ok(ExitReason::Corrupt)
         }
         Err(error) => Err(error),
     };
@@ -211,7 +211,7 @@ impl RunningNode {
                 log: stores.log.clone(),
                 state: stores.state.clone(),
                 clock: clock.clone(),
-                room: Some(disk_space::low_space_check(&reserve)),
+                space: Some(disk_space::low_space_check(&reserve)),
                 metadata: directory.clone(),
                 start: u64::from_ne_bytes(random::bytes()),
             },
@@ -235,7 +235,7 @@ impl RunningNode {
         let orphan_age = Duration::from_secs(config.api.upload.orphan_age_s);
         let sweeper = bucket.sweeper(&identity.cluster_id, &replica, orphan_age);
         bootstrap::bootstrap_cluster(&directory, &identity, &replica, address).await?;
-        // Before the cluster has its join token, it would refuse a new node for good.
+        // Before the cluster has its join token, it would reject a new node for good.
         endpoint.set_admission(Arc::new(services.admission.clone()));
         recover::retire_former(&directory, &replica, NodeId(identity.node)).await?;
         Ok(Self {
@@ -302,14 +302,14 @@ impl RunningNode {
                 .context("the HTTP server")
                 .and_then(|served| served.context("serving HTTP"))
                 .map(|()| ExitReason::Stopped),
-            why = self.replica_stopped() => Err(anyhow::anyhow!("the replica has stopped: {why}")),
+            reason = self.replica_stopped() => Err(anyhow::anyhow!("the replica has stopped: {reason}")),
         };
-        // Damaged data gives no more answers, so there is little to wait for.
-        if ended.is_err() && self.stores.damage().is_some() {
+        // Corrupt data gives no more responses, so there is little to wait for.
+        if ended.is_err() && self.stores.corruption().is_some() {
             self.draining.send_replace(true);
             http_stop.cancel();
             // After this time the remaining requests are cut off.
-            let _ = tokio::time::timeout(DAMAGED_DRAIN_MAX, serving).await;
+            let _ = tokio::time::timeout(CORRUPT_DRAIN_MAX, serving).await;
         } else {
             // No message before a new start: a service manager that is told of a stop ends the process.
             if !matches!(ended, Ok(ExitReason::Moved)) {

@@ -18,7 +18,7 @@ use crate::random;
 use crate::serve::startup::Startup;
 use crate::telemetry::pprof;
 
-/// Opens the admin socket of a starting node, and the configured ports for operators. They answer until
+/// Opens the admin socket of a starting node, and the configured ports for operators. They respond until
 /// `stop`. If one cannot be opened, the node logs this and runs without it.
 pub(crate) async fn open(
     config: &Config,

@@ -20,7 +20,7 @@ use crate::data::log_and_state::LogAndState;
 use crate::membership::certificates;
 
 /// How long the cluster port may be in use at the start, and the pause between two tries.
-const PORT_WITHIN: Duration = Duration::from_secs(10);
+const PORT_TIMEOUT: Duration = Duration::from_secs(10);
 const PORT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Opens the cluster endpoint. After a change of id, this process has just closed another endpoint on the
@@ -39,7 +39,7 @@ pub(crate) async fn open_endpoint(
         });
         match bound {
             Err(BindError::Socket { source, .. })
-                if source.kind() == ErrorKind::AddrInUse && begun.elapsed() < PORT_WITHIN =>
+                if source.kind() == ErrorKind::AddrInUse && begun.elapsed() < PORT_TIMEOUT =>
             {
                 tokio::time::sleep(PORT_PAUSE).await;
             }
@@ -63,8 +63,8 @@ pub(crate) fn set_known_addresses(network: &dyn Network, identity: &StoredIdenti
     }
 }
 
-/// Lets the nodes in that the stored state knows. This comes before any request is answered. A retired node that
-/// is still a member is refused here, too; a moment later it is accepted.
+/// Lets the nodes in that the stored state knows. This comes before any request is served. A retired node that
+/// is still a member is rejected here, too; a moment later it is accepted.
 pub(crate) fn set_first_access(endpoint: &Endpoint, stores: &LogAndState) -> Result<()> {
     let known = stores.state.read().map_err(anyhow::Error::from)?;
     endpoint.set_access(certificates::access(&known.view, &BTreeMap::new())?);
@@ -89,7 +89,7 @@ pub(crate) async fn start_gossip(
     network: Arc<dyn Network>,
 ) -> Result<Gossip> {
     // Higher than at the last start, even if the clock was set back. Otherwise the other nodes would take
-    // this start for an older one. The step leaves room for restarts of gossip.
+    // this start for an older one. The step leaves space for restarts of gossip.
     let identity = directory.change_identity(|identity| {
         identity.generation = SystemClock.now().0.max(identity.generation + 1_000);
     })?;

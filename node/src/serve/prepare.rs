@@ -19,10 +19,10 @@ use crate::telemetry::logs::disk::DiskOptions;
 use crate::telemetry::logs::line;
 
 /// Opens the bucket, reads or gets the node's identity, and opens its stores. A new node joins here. A
-/// damaged one joins again under a new id.
+/// corrupt one joins again under a new id.
 ///
 /// # Errors
-/// When a setting cannot work, this build is too old for the data, or the cluster refuses the node.
+/// When a setting cannot work, this build is too old for the data, or the cluster rejects the node.
 pub(crate) async fn node(
     config: &Config,
     files: OpenFiles,
@@ -74,13 +74,13 @@ pub(crate) async fn node(
         let advice = identity.corruption_advice(directory.path(), REJOIN);
         match opened.map_err(|error| with_advice(error, &advice))? {
             OpenResult::Ready(stores) => {
-                let checked = raft::refounding::check_metadata(&**directory);
+                let checked = raft::rebootstrap::check_metadata(&**directory);
                 checked.map_err(|Fault(reason)| {
                     anyhow::anyhow!("{reason}. If starts.json is readable, {advice}")
                 })?;
                 return Ok((bucket, identity, stores));
             }
-            OpenResult::Damaged(what) => {
+            OpenResult::Corrupt(what) => {
                 startup.report("its data is corrupt: rejoining as a new learner");
                 identity = join::replace(config, directory, &identity, &what).await?;
             }

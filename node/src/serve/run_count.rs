@@ -63,7 +63,7 @@ mod tests {
         run().end(&Ok(ExitReason::Stopped));
         assert_eq!(run().failed, 0, "this one was killed");
         run().end(&Err(anyhow::anyhow!("the disk fails")));
-        run().end(&Ok(ExitReason::Damaged));
+        run().end(&Ok(ExitReason::Corrupt));
         run().end(&Ok(ExitReason::Moved));
         assert_eq!(run().failed, 3);
     }

@@ -19,12 +19,12 @@ use crate::serve::signals::notify;
 /// A node does not start with less free disk space than this, because it could not open its stores.
 const FREE_BYTES_MIN: u64 = 8 << 20;
 /// How long the start waits for a clock that is far behind.
-const CLOCK_WITHIN: Duration = Duration::from_secs(30);
+const CLOCK_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often the start checks the condition that it waits for.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// How often the log repeats that the start waits.
 const LOG_EVERY: Duration = Duration::from_secs(60);
-/// Time limit for the last "not ready" answers.
+/// Time limit for the last "not ready" responses.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// A starting node.
@@ -38,7 +38,7 @@ pub(crate) struct Startup {
 }
 
 impl Startup {
-    /// Answers "not ready" at `listener`.
+    /// Responds with "not ready" at `listener`.
     ///
     /// # Errors
     /// When the system cannot duplicate the listener.
@@ -129,7 +129,7 @@ impl Startup {
     }
 
     /// Waits until this machine's clock has reached the first day of the node's certificates. Some machines
-    /// boot with a wrong clock and set it a moment later. After [`CLOCK_WITHIN`] the start continues anyway:
+    /// boot with a wrong clock and set it a moment later. After [`CLOCK_TIMEOUT`] the start continues anyway:
     /// perhaps the certificate's date came from a wrong clock.
     ///
     /// # Errors
@@ -143,12 +143,12 @@ impl Startup {
         let begun = Instant::now();
         self.wait_while(|| {
             let early = begin.duration_since(SystemTime::now()).ok()?;
-            (begun.elapsed() < CLOCK_WITHIN).then(|| {
+            (begun.elapsed() < CLOCK_TIMEOUT).then(|| {
                 format!(
                     "the system clock is {} hours behind the start of the node certificate's validity: set \
                      the clock. Startup continues after {} s",
                     early.as_secs().div_ceil(3_600),
-                    CLOCK_WITHIN.as_secs()
+                    CLOCK_TIMEOUT.as_secs()
                 )
             })
         })
@@ -156,7 +156,7 @@ impl Startup {
         Ok(())
     }
 
-    /// Stops the "not ready" answers and returns the listener.
+    /// Stops the "not ready" responses and returns the listener.
     pub(crate) async fn end(self) -> TcpListener {
         self.stop.cancel();
         match self.server.await {

@@ -18,7 +18,7 @@ use crate::telemetry::logs::line;
 const LINES_MAX: usize = 4_096;
 
 /// True once this process stops its replica on purpose. From then on, openraft logs each call that is still
-/// under way as an error.
+/// in progress as an error.
 static IS_REPLICA_ENDING: AtomicBool = AtomicBool::new(false);
 
 /// Drops the lines of openraft from now on, because the replica is about to be stopped.
@@ -27,7 +27,7 @@ pub(crate) fn silence_openraft() {
 }
 
 /// This part of openraft logs an error for each membership change that it does not make, for example because
-/// another one is under way, or because the leader changed. It also returns that error. yin then asks again, or
+/// another one is in progress, or because the leader changed. It also returns that error. yin then asks again, or
 /// reports the failure itself.
 const MEMBERSHIP_CHANGES: &str = "openraft::raft::api::management";
 
@@ -64,7 +64,7 @@ impl LineFormat {
         }
     }
 
-    /// Returns the line that says how many lines were `lost`.
+    /// Returns the line that reports how many lines were `lost`.
     fn notice(self, lost: u64) -> String {
         const WHAT: &str = "log lines were dropped: no process read standard error";
         let (priority, target) = (self.priority(Level::WARN), module_path!());
@@ -80,7 +80,7 @@ impl LineFormat {
 
 enum WriterCommand {
     Line(Vec<u8>),
-    /// Answered once all earlier lines are written.
+    /// Responded once all earlier lines are written.
     Flush(SyncSender<()>),
 }
 
@@ -122,12 +122,12 @@ impl StderrWriter {
     }
 
     /// Waits until all lines so far are written, or the time ends.
-    pub(crate) fn flush(&self, within: Duration) {
+    pub(crate) fn flush(&self, timeout: Duration) {
         let (done, is_done) = sync_channel(1);
         // A full queue means that the reader is stuck, so waiting is useless.
         if self.queue.try_send(WriterCommand::Flush(done)).is_ok() {
-            // The caller continues, even if the answer is late.
-            let _ = is_done.recv_timeout(within);
+            // The caller continues, even if the response is late.
+            let _ = is_done.recv_timeout(timeout);
         }
     }
 }
@@ -221,7 +221,7 @@ mod tests {
         has_priority: false,
     };
 
-    fn say(lines: &StderrWriter, text: &str) {
+    fn report(lines: &StderrWriter, text: &str) {
         lines.make_writer().write_all(text.as_bytes()).unwrap();
     }
 
@@ -232,7 +232,7 @@ mod tests {
         let begun = Instant::now();
         let long = format!("{}\n", "x".repeat(1_000));
         for _ in 0..3 * LINES_MAX {
-            say(&lines, &long);
+            report(&lines, &long);
         }
         lines.flush(Duration::from_millis(50));
         assert!(begun.elapsed() < Duration::from_secs(10));
@@ -252,8 +252,8 @@ mod tests {
     fn a_flush_waits_for_the_lines_before_it() {
         let (mut reader, writer) = io::pipe().unwrap();
         let lines = StderrWriter::start(JSON, writer).unwrap();
-        say(&lines, "first\n");
-        say(&lines, "second\n");
+        report(&lines, "first\n");
+        report(&lines, "second\n");
         lines.flush(Duration::from_secs(10));
         let mut read = [0; 13];
         reader.read_exact(&mut read).unwrap();

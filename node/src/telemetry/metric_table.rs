@@ -47,8 +47,8 @@ fn describe() {
     counter!("yin_log_lines_lost_total", "output" => "stderr").absolute(0);
     counter!("yin_log_lines_lost_total", "output" => "disk").absolute(0);
     counter!("yin_traces_sent_total").absolute(0);
-    for why in ["collector", "queue"] {
-        counter!("yin_traces_lost_total", "why" => why).absolute(0);
+    for reason in ["collector", "queue"] {
+        counter!("yin_traces_lost_total", "reason" => reason).absolute(0);
     }
     gauge!("yin_ready").set(0.0);
     gauge!("yin_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
@@ -109,7 +109,7 @@ fn describe_cluster() {
     describe_counter!(
         "yin_traces_lost_total",
         Unit::Count,
-        "Traces that were not exported, by the label why: collector (the export failed) or queue (the \
+        "Traces that were not exported, by the label reason: collector (the export failed) or queue (the \
          queue was full). Requests are not affected"
     );
     describe_gauge!(

@@ -42,7 +42,7 @@ const ALWAYS: [&str; 3] = ["audit=info", "fatal=error", "panic=error"];
 const NAMED_TARGETS: [&str; 4] = ["access", "audit", "fatal", "panic"];
 
 /// How long a thread that panicked waits until its line was read.
-const PANIC_WITHIN: Duration = Duration::from_millis(100);
+const PANIC_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// What can be changed of the log while the program runs.
 static CONTROLS: OnceLock<LogControls> = OnceLock::new();
@@ -61,9 +61,9 @@ pub(crate) struct LogOutputs {
 
 impl LogOutputs {
     /// Waits until the lines so far are written. Each place gets this time.
-    pub(crate) fn flush(&self, within: Duration) {
-        self.stderr.flush(within);
-        self.disk.flush(within);
+    pub(crate) fn flush(&self, timeout: Duration) {
+        self.stderr.flush(timeout);
+        self.disk.flush(timeout);
     }
 }
 
@@ -108,7 +108,7 @@ pub(crate) fn logs() -> std::io::Result<LogOutputs> {
         let flushed = outputs.clone();
         std::panic::set_hook(Box::new(move |panic| {
             log_panic(panic);
-            flushed.flush(PANIC_WITHIN);
+            flushed.flush(PANIC_TIMEOUT);
         }));
     }
     Ok(outputs)
@@ -147,8 +147,8 @@ pub(crate) fn filter_in_use() -> String {
     filter.and_then(Result::ok).unwrap_or_default()
 }
 
-/// Says why the filter `text`, or a part of it, is not in use; `None` if all of it is.
-pub(crate) fn why_not_in_use(text: &str) -> Option<String> {
+/// Reports why the filter `text`, or a part of it, is not in use; `None` if all of it is.
+pub(crate) fn unused_reason(text: &str) -> Option<String> {
     for rule in text.split(',').map(str::trim).filter(|it| it.contains('=')) {
         let target = rule.split(['=', '[']).next().unwrap_or_default();
         let is_same = |always: &&str| always.split('=').next() == Some(target);

@@ -17,7 +17,7 @@ use crate::message::{Admin, AdminOutcome};
 use crate::status;
 use crate::time::wrong_clock::WrongClock;
 
-const HAND_OVER_WITHIN: Duration = Duration::from_secs(10);
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// State that is kept between checks.
 #[derive(Default)]
@@ -72,7 +72,7 @@ async fn check(core: &Arc<Core>, last_check: &mut LastCheck) {
     }
     let members = membership::members_of(&raft);
     if members.voters.is_empty() {
-        // A cluster is being founded: this leader's own membership is not in force yet.
+        // A cluster is being bootstrapped: this leader's own membership is not in force yet.
         return;
     }
     let surveyed = match survey_members(core, &members).await {
@@ -97,12 +97,12 @@ async fn check(core: &Arc<Core>, last_check: &mut LastCheck) {
         maintenance::act(core, leadership.term, &surveyed).await;
     }
     check_quorum(core, &members, &surveyed.survey);
-    if let Some((why, fit)) = unfit(core, &members, &surveyed.survey) {
-        hand_over(core, &raft, why, &fit).await;
+    if let Some((reason, fit)) = unfit(core, &members, &surveyed.survey) {
+        hand_over(core, &raft, reason, &fit).await;
     }
 }
 
-/// Asks all members how they are, and keeps the answers for the operator.
+/// Asks all members how they are, and keeps the responses for the operator.
 async fn survey_members(core: &Core, members: &Members) -> Result<SurveyResult, Error> {
     let (level, log_time) = (core.level()?, core.log_time()?);
     let surveyed = member_survey::take(core, members, level, log_time).await;
@@ -128,14 +128,14 @@ fn is_quorum_low(voters: usize, low: usize) -> bool {
 
 /// Returns why this leader should not lead, and which voters could lead instead.
 fn unfit(core: &Core, members: &Members, survey: &Survey) -> Option<(&'static str, BTreeSet<u64>)> {
-    let why = if !members.voters.contains(&core.me()) {
+    let reason = if !members.voters.contains(&core.me()) {
         "it is no longer a voter"
     } else if core.is_disk_low() && members.voters.len() > 1 {
         "its disk is nearly full"
     } else {
         return None;
     };
-    Some((why, fit_voters(core, members, survey)))
+    Some((reason, fit_voters(core, members, survey)))
 }
 
 /// Returns the other voters that responded and have enough disk space.
@@ -147,22 +147,22 @@ fn fit_voters(core: &Core, members: &Members, survey: &Survey) -> BTreeSet<u64> 
     fit.map(|(node, _)| node.0).collect()
 }
 
-async fn hand_over(core: &Arc<Core>, raft: &Raft, why: &str, fit: &BTreeSet<u64>) {
+async fn hand_over(core: &Arc<Core>, raft: &Raft, reason: &str, fit: &BTreeSet<u64>) {
     let Some(to) = membership::furthest(raft, fit) else {
         tracing::warn!(
-            why,
+            reason,
             "this node should step down, but no other voter can take over"
         );
         return;
     };
-    tracing::warn!(why, to, "this node is stepping down as leader");
+    tracing::warn!(reason, to, "this node is stepping down as leader");
     let transfer = Admin::TransferLeader { to: Some(to) };
-    match membership::change_as_leader(core, transfer, HAND_OVER_WITHIN).await {
+    match membership::change_as_leader(core, transfer, HAND_OVER_TIMEOUT).await {
         AdminOutcome::Done | AdminOutcome::NotLeader { .. } => {}
-        AdminOutcome::Refused { why }
-        | AdminOutcome::Later { why }
-        | AdminOutcome::Unknown { why } => {
-            tracing::warn!(why, "leadership transfer failed");
+        AdminOutcome::Rejected { reason }
+        | AdminOutcome::Later { reason }
+        | AdminOutcome::Unknown { reason } => {
+            tracing::warn!(reason, "leadership transfer failed");
         }
     }
 }
@@ -181,7 +181,7 @@ mod tests {
         };
         assert_eq!(is_low(&[(1, 0), (3, 1), (4, 1), (5, 2)]), [false; 4]);
         assert_eq!(is_low(&[(1, 1), (3, 2), (4, 2), (5, 3)]), [true; 4]);
-        // While a cluster is being founded, no voter is known: no reason to refuse its first write.
+        // While a cluster is being bootstrapped, no voter is known: no reason to reject its first write.
         assert_eq!(is_low(&[(0, 0), (0, 1)]), [false; 2]);
     }
 }

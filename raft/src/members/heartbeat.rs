@@ -23,7 +23,7 @@ use crate::core::{Core, Raft};
 use crate::recovery::cancel_safety::uncancelled;
 use crate::types::{Types, Vote};
 
-/// A disk usually syncs within this time. Then openraft's own answer costs least.
+/// A disk usually syncs within this time. Then openraft's own response costs least.
 const SYNC_TIME: Duration = Duration::from_millis(5);
 
 /// Sends heartbeats while this node leads, until the replica stops.
@@ -53,50 +53,50 @@ pub(crate) async fn run(core: Arc<Core>) {
     }
 }
 
-/// Returns openraft's answer to a heartbeat of the leader with this `vote`. Returns `None` if openraft has
+/// Returns openraft's response to a heartbeat of the leader with this `vote`. Returns `None` if openraft has
 /// accepted the heartbeat, and only waits for the disk.
 ///
-/// To the leader, the answer means that this node voted for no other leader before the heartbeat came. That
+/// To the leader, the response means that this node voted for no other leader before the heartbeat came. That
 /// is certain without the entries, if the vote itself is on the disk.
 ///
 /// # Errors
 /// When openraft has ended.
-pub(crate) async fn answer(
+pub(crate) async fn respond(
     raft: &Raft,
     vote: Vote,
-    asking: impl Future<Output = Result<AppendEntriesResponse<Types>, RaftError<Types>>>,
+    pending: impl Future<Output = Result<AppendEntriesResponse<Types>, RaftError<Types>>>,
 ) -> Result<Option<AppendEntriesResponse<Types>>, RaftError<Types>> {
-    let mut asking = pin!(asking);
-    if let Ok(answer) = timeout(SYNC_TIME, &mut asking).await {
-        return answer.map(Some);
+    let mut pending = pin!(pending);
+    if let Ok(response) = timeout(SYNC_TIME, &mut pending).await {
+        return response.map(Some);
     }
     // openraft reports a vote once it is on the disk.
     let is_saved = raft.metrics().borrow_watched().vote == vote;
     if !is_saved {
-        return asking.await.map(Some);
+        return pending.await.map(Some);
     }
-    // openraft takes messages in order, so it has taken the heartbeat when it answers this one.
+    // openraft takes messages in order, so it has taken the heartbeat when it responds to this one.
     let following = uncancelled(raft, has_vote(raft.clone(), vote));
     tokio::select! {
         biased;
-        answer = &mut asking => answer.map(Some),
+        response = &mut pending => response.map(Some),
         follows = following => match follows.map_err(RaftError::Fatal)? {
             true => Ok(None),
-            // It has just voted for another node, or has ended. openraft's answer says so.
-            false => asking.await.map(Some),
+            // It has just voted for another node, or has ended. openraft's response reports it.
+            false => pending.await.map(Some),
         },
     }
 }
 
-/// Asks openraft whether `vote` is its present vote. Returns `false` if openraft ends before it answers.
+/// Asks openraft whether `vote` is its present vote. Returns `false` if openraft ends before it responds.
 ///
 /// `Raft::with_raft_state` would log an error whenever its caller stops waiting, which is usual here.
 async fn has_vote(raft: Raft, vote: Vote) -> Result<bool, Fatal<Types>> {
-    let (sender, answer) = oneshot::channel();
+    let (sender, response) = oneshot::channel();
     let compare = move |state: &openraft::RaftState<Types>| {
         // This fails only if the caller has stopped waiting.
         let _ = sender.send(*state.vote_ref() == vote);
     };
     raft.external_request(compare).await?;
-    Ok(answer.await == Ok(true))
+    Ok(response.await == Ok(true))
 }

@@ -202,13 +202,13 @@ fn write_time(
     let mean_us = u64::try_from(sum_us / count.max(1)).ok()?;
     let others = standing.voters.intersection(&standing.alive);
     let others = others.filter(|voter| **voter != leader);
-    let answers = others.filter_map(|voter| distances.between(zone, standing.zone(*voter)));
-    let mut answers: Vec<Duration> = answers.collect();
-    answers.sort_unstable();
+    let responses = others.filter_map(|voter| distances.between(zone, standing.zone(*voter)));
+    let mut responses: Vec<Duration> = responses.collect();
+    responses.sort_unstable();
     // The leader itself is one of the majority.
     let majority = match standing.voters.len() / 2 {
         0 => Duration::ZERO,
-        others => *answers.get(others - 1)?,
+        others => *responses.get(others - 1)?,
     };
     Some(Duration::from_micros(mean_us) + majority)
 }
@@ -216,8 +216,8 @@ fn write_time(
 /// Returns whether `node` is healthy enough to lead.
 fn may_lead(standing: &Standing, survey: &Survey, node: NodeId) -> bool {
     let off_ms_max = Timing::lan().clock_skew_ms_max;
-    let answer = survey.members.get(&node);
-    answer.is_some_and(|it| !it.is_disk_low && it.off_ms.unsigned_abs() <= off_ms_max)
+    let response = survey.members.get(&node);
+    response.is_some_and(|it| !it.is_disk_low && it.off_ms.unsigned_abs() <= off_ms_max)
         && standing.alive.contains(&node)
         && !standing.retired.contains(&node)
         && !standing.voteless.contains(&node)

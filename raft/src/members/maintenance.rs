@@ -15,7 +15,7 @@ use crate::read;
 use crate::time::stamp::ClockReading;
 use crate::write::proposer;
 
-/// Acts on what the members answered in `term`.
+/// Acts on what the members responded in `term`.
 pub(crate) async fn act(core: &Core, term: u64, surveyed: &SurveyResult) {
     // The leader's stamps begin here, unless a write came first.
     if let Err(error) = core.stamp_at_once() {
@@ -23,7 +23,7 @@ pub(crate) async fn act(core: &Core, term: u64, surveyed: &SurveyResult) {
     }
     raise(core, surveyed).await;
     let Some(clocks) = surveyed.clocks else {
-        // Too few voters answered. The next check may bring more.
+        // Too few voters responded. The next check may bring more.
         return;
     };
     if let Some(to) = core.stamps.follow(term, clocks) {
@@ -37,10 +37,10 @@ pub(crate) async fn act(core: &Core, term: u64, surveyed: &SurveyResult) {
         };
         match jump(core, term, to, false).await {
             WriteOutcome::Done {
-                reply: Reply::Rejected(why),
+                reply: Reply::Rejected(reason),
                 ..
             } => {
-                tracing::error!(%why, "log time was not advanced to match the clocks; writes continue");
+                tracing::error!(%reason, "log time was not advanced to match the clocks; writes continue");
             }
             WriteOutcome::Done { .. } => {}
             other => {
@@ -54,18 +54,18 @@ pub(crate) async fn act(core: &Core, term: u64, surveyed: &SurveyResult) {
 
 /// Moves log time to the clocks of a majority, however far that is: an operator has confirmed them.
 pub(crate) async fn accept_clocks(core: &Core, members: &Members) -> AdminOutcome {
-    let refused = |why: String| AdminOutcome::Refused { why };
+    let rejected = |reason: String| AdminOutcome::Rejected { reason };
     let term = core.leader().term;
     let known = core.level().and_then(|level| Ok((level, core.log_time()?)));
     let (level, log_time) = match known {
         Ok(known) => known,
-        Err(error) => return refused(error.to_string()),
+        Err(error) => return rejected(error.to_string()),
     };
     let Some(clocks) = member_survey::take(core, members, level, log_time)
         .await
         .clocks
     else {
-        return refused("too few voters responded to determine the time".to_owned());
+        return rejected("too few voters responded to determine the time".to_owned());
     };
     if clocks.reached <= log_time {
         return AdminOutcome::Done;
@@ -76,13 +76,13 @@ pub(crate) async fn accept_clocks(core: &Core, members: &Members) -> AdminOutcom
     };
     match jump(core, term, to, true).await {
         WriteOutcome::Done {
-            reply: Reply::Rejected(why),
+            reply: Reply::Rejected(reason),
             ..
-        } => refused(why.to_string()),
+        } => rejected(reason.to_string()),
         WriteOutcome::Done { .. } => AdminOutcome::Done,
         WriteOutcome::NotLeader { leader } => AdminOutcome::NotLeader { leader },
-        WriteOutcome::Refused { why, .. } => refused(why),
-        WriteOutcome::Unknown { why } => AdminOutcome::Unknown { why },
+        WriteOutcome::Rejected { reason, .. } => rejected(reason),
+        WriteOutcome::Unknown { reason } => AdminOutcome::Unknown { reason },
     }
 }
 
@@ -115,7 +115,7 @@ async fn jump(core: &Core, term: u64, to: ClockReading, is_ordered: bool) -> Wri
     )
     .await
     {
-        return core.refused(&error.to_string());
+        return core.rejected(&error.to_string());
     }
     let advance = AdvanceClock {
         to: to.time,
@@ -143,6 +143,6 @@ async fn propose(core: &Core, operation: Operation) -> WriteOutcome {
     };
     match times() {
         Ok((stamp, issued)) => proposer::command(core, operation, stamp, issued).await,
-        Err(error) => core.refused(&error.to_string()),
+        Err(error) => core.rejected(&error.to_string()),
     }
 }

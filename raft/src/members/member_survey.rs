@@ -16,9 +16,9 @@ use crate::core::Core;
 use crate::message::{NodeInfo, service};
 use crate::time::stamp::{ClockReading, MajorityClocks};
 
-/// After a longer round trip, an answer says too little about the other clock. Only nodes that are far apart
+/// After a longer round trip, a response says too little about the other clock. Only nodes that are far apart
 /// get more time, as much as for a vote.
-const WITHIN: Duration = Duration::from_millis(600);
+const TIMEOUT: Duration = Duration::from_millis(600);
 
 /// The members' latest status reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -76,7 +76,7 @@ pub(crate) struct Members {
 /// The result of [`take`].
 pub(crate) struct SurveyResult {
     pub(crate) survey: Survey,
-    /// The clocks of a majority of voters, if so many answered.
+    /// The clocks of a majority of voters, if so many responded.
     pub(crate) clocks: Option<MajorityClocks>,
 }
 
@@ -89,7 +89,7 @@ pub(crate) async fn take(
 ) -> SurveyResult {
     let reading = ClockReading::now(&*core.clock);
     let all = || members.voters.union(&members.learners).copied();
-    let mut seen = ask_all(core, all(), reading).await;
+    let mut seen = query_all(core, all(), reading).await;
     let silent = all().filter(|node| *node != core.me() && !seen.contains_key(node));
     let silent = silent.map(NodeId).collect();
     let mine = MemberReport {
@@ -129,7 +129,7 @@ pub(crate) async fn take(
 }
 
 /// Returns the latest time that a majority of `voters` clocks has reached, and the earliest that a majority
-/// has not passed, as offsets to this node's clock. `ahead` are the clocks that answered. If all of three
+/// has not passed, as offsets to this node's clock. `ahead` are the clocks that responded. If all of three
 /// did, both are the middle one; if two of three did, the earlier and the later one.
 fn majority(voters: usize, mut ahead: Vec<i64>) -> Option<(i64, i64)> {
     let needed = voters / 2 + 1;
@@ -141,37 +141,39 @@ fn majority(voters: usize, mut ahead: Vec<i64>) -> Option<(i64, i64)> {
 }
 
 /// Asks all at once, and compares their clocks with this node's `reading`.
-pub(crate) async fn ask_all(
+pub(crate) async fn query_all(
     core: &Core,
     nodes: impl Iterator<Item = u64>,
     reading: ClockReading,
 ) -> BTreeMap<u64, MemberReport> {
     let others = nodes.filter(|node| *node != core.me());
-    let seen =
-        join_all(others.map(|node| async move { Some((node, ask(core, node, reading).await?)) }));
+    let seen = join_all(
+        others.map(|node| async move { Some((node, send_request(core, node, reading).await?)) }),
+    );
     seen.await.into_iter().flatten().collect()
 }
 
-async fn ask(core: &Core, node: u64, reading: ClockReading) -> Option<MemberReport> {
+async fn send_request(core: &Core, node: u64, reading: ClockReading) -> Option<MemberReport> {
     let began = core.clock.since_boot();
-    let asked = Instant::now();
-    let within = WITHIN.max(Duration::from_millis(core.options.timing.election_min_ms));
-    let answer = core
+    let sent_at = Instant::now();
+    let timeout = TIMEOUT.max(Duration::from_millis(core.options.timing.election_min_ms));
+    let response = core
         .network
-        .request(PeerId(node), service::PEEK, NodeInfo::request(), within)
+        .request(PeerId(node), service::PEEK, NodeInfo::request(), timeout)
         .await;
-    let half_way = began + asked.elapsed() / 2;
-    let about = match answer.map(|answer| codec::decode::<NodeInfo>(service::PEEK.name, &answer)) {
-        Ok(Ok(about)) => about,
-        Ok(Err(error)) => {
-            tracing::warn!(%error, peer = node, "could not decode a peer's status report");
-            return None;
-        }
-        Err(error) => {
-            tracing::debug!(%error, peer = node, "a peer did not respond to a status request");
-            return None;
-        }
-    };
+    let half_way = began + sent_at.elapsed() / 2;
+    let about =
+        match response.map(|response| codec::decode::<NodeInfo>(service::PEEK.name, &response)) {
+            Ok(Ok(about)) => about,
+            Ok(Err(error)) => {
+                tracing::warn!(%error, peer = node, "could not decode a peer's status report");
+                return None;
+            }
+            Err(error) => {
+                tracing::debug!(%error, peer = node, "a peer did not respond to a status request");
+                return None;
+            }
+        };
     Some(MemberReport {
         ahead_ms: difference(about.now, reading.at(half_way)),
         off_ms: 0,

@@ -25,45 +25,45 @@ use crate::time::stamp::ClockReading;
 use crate::types::{Member, Types, index_of};
 
 /// How long a change may take: a new voter first needs the entries that it lacks.
-const WITHIN: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Has the leader carry out `admin`.
 ///
 /// # Errors
 /// As [`crate::replica::Replica::add_learner`].
 pub(crate) async fn change(core: &Arc<Core>, admin: Admin) -> Result<(), Error> {
-    let deadline = Instant::now() + WITHIN;
+    let deadline = Instant::now() + TIMEOUT;
     let mut leadership = core.leadership.subscribe();
     let mut doubt = None;
-    let mut why_not = "no leader accepted the request".to_owned();
+    let mut obstacle = "no leader accepted the request".to_owned();
     loop {
         let leader = leadership.borrow_and_update().leader;
         let outcome = match leader {
             Some(leader) if leader == core.me() => {
-                let within = deadline.saturating_duration_since(Instant::now());
-                change_as_leader(core, admin.clone(), within).await
+                let timeout = deadline.saturating_duration_since(Instant::now());
+                change_as_leader(core, admin.clone(), timeout).await
             }
-            Some(leader) => ask(core, leader, &admin, deadline).await,
+            Some(leader) => send_request(core, leader, &admin, deadline).await,
             None => {
-                if let Some(why) = core.stopped() {
-                    return Err(Error::Stopped { why });
+                if let Some(reason) = core.stopped() {
+                    return Err(Error::Stopped { reason });
                 }
                 AdminOutcome::NotLeader { leader: None }
             }
         };
         match outcome {
             AdminOutcome::Done => return Ok(()),
-            AdminOutcome::Refused { why } => return Err(core.unavailable(why)),
+            AdminOutcome::Rejected { reason } => return Err(core.unavailable(reason)),
             AdminOutcome::NotLeader { .. } => {}
-            AdminOutcome::Later { why } => why_not = why,
-            AdminOutcome::Unknown { why } => doubt = Some(why),
+            AdminOutcome::Later { reason } => obstacle = reason,
+            AdminOutcome::Unknown { reason } => doubt = Some(reason),
         }
         let until = deadline.min(Instant::now() + core.heartbeat());
         let _ = tokio::time::timeout_at(until, leadership.changed()).await;
         if Instant::now() >= deadline {
             return Err(match doubt {
-                Some(why) => Error::Unknown { why },
-                None => core.unavailable(why_not),
+                Some(reason) => Error::Unknown { reason },
+                None => core.unavailable(obstacle),
             });
         }
     }
@@ -83,7 +83,7 @@ pub(crate) async fn bootstrap(core: &Core, address: SocketAddr) -> Result<(), Er
         Err(RaftError::APIError(error)) => return Err(core.unavailable(error.to_string())),
         Err(RaftError::Fatal(fatal)) => {
             return Err(Error::Stopped {
-                why: fatal.to_string(),
+                reason: fatal.to_string(),
             });
         }
     }
@@ -99,23 +99,23 @@ pub(crate) async fn bootstrap(core: &Core, address: SocketAddr) -> Result<(), Er
     Err(core.unavailable("this node did not become leader in time"))
 }
 
-async fn ask(core: &Core, leader: u64, admin: &Admin, deadline: Instant) -> AdminOutcome {
-    let within = deadline.saturating_duration_since(Instant::now());
+async fn send_request(core: &Core, leader: u64, admin: &Admin, deadline: Instant) -> AdminOutcome {
+    let timeout = deadline.saturating_duration_since(Instant::now());
     let body = codec::encode(admin);
     let request = core
         .network
-        .request(PeerId(leader), service::ADMIN, body, within);
+        .request(PeerId(leader), service::ADMIN, body, timeout);
     match request.await {
-        Ok(answer) => codec::decode("an admin response", &answer).unwrap_or_else(|error| {
+        Ok(response) => codec::decode("an admin response", &response).unwrap_or_else(|error| {
             AdminOutcome::Unknown {
-                why: error.to_string(),
+                reason: error.to_string(),
             }
         }),
-        Err(NetworkError::Unreachable { .. } | NetworkError::Refused { .. }) => {
+        Err(NetworkError::Unreachable { .. } | NetworkError::Rejected { .. }) => {
             AdminOutcome::NotLeader { leader: None }
         }
-        Err(error @ NetworkError::NoAnswer { .. }) => AdminOutcome::Unknown {
-            why: error.to_string(),
+        Err(error @ NetworkError::NoResponse { .. }) => AdminOutcome::Unknown {
+            reason: error.to_string(),
         },
     }
 }
@@ -125,7 +125,7 @@ async fn ask(core: &Core, leader: u64, admin: &Admin, deadline: Instant) -> Admi
 pub(crate) async fn change_as_leader(
     core: &Arc<Core>,
     admin: Admin,
-    within: Duration,
+    timeout: Duration,
 ) -> AdminOutcome {
     let raft = match core.raft() {
         Ok(raft) => raft,
@@ -139,13 +139,13 @@ pub(crate) async fn change_as_leader(
         let core = Arc::clone(core);
         tokio::spawn(async move { run(&core, &raft, admin).await })
     };
-    match tokio::time::timeout(within, doing).await {
+    match tokio::time::timeout(timeout, doing).await {
         Ok(Ok(outcome)) => outcome,
         Ok(Err(error)) => AdminOutcome::Unknown {
-            why: format!("the operation was aborted: {error}"),
+            reason: format!("the operation was aborted: {error}"),
         },
         Err(_) => AdminOutcome::Unknown {
-            why: "the operation timed out".to_owned(),
+            reason: "the operation timed out".to_owned(),
         },
     }
 }
@@ -158,8 +158,8 @@ async fn run(core: &Core, raft: &Raft, admin: Admin) -> AdminOutcome {
     {
         snapshot_schedule::before_newcomer(core).await;
     }
-    if let Some(why_not) = not_now(core, raft, &admin) {
-        return why_not;
+    if let Some(obstacle) = not_now(core, raft, &admin) {
+        return obstacle;
     }
     let done = match admin {
         Admin::TransferLeader { to } => return transfer(core, raft, to).await,
@@ -189,14 +189,14 @@ async fn run(core: &Core, raft: &Raft, admin: Admin) -> AdminOutcome {
             }
             if !session_lease::leader::dismiss(core, node).await {
                 return AdminOutcome::Later {
-                    why: "this node has only just become the leader".to_owned(),
+                    reason: "this node has only just become the leader".to_owned(),
                 };
             }
             // That may have taken a second, in which another change may have begun.
-            let why_not = not_now(core, raft, &Admin::Remove { node });
-            if let Some(why_not) = why_not {
+            let obstacle = not_now(core, raft, &Admin::Remove { node });
+            if let Some(obstacle) = obstacle {
                 session_lease::leader::readmit(core, node);
-                return why_not;
+                return obstacle;
             }
             let removed = remove(raft, node).await;
             session_lease::leader::readmit(core, node);
@@ -206,8 +206,8 @@ async fn run(core: &Core, raft: &Raft, admin: Admin) -> AdminOutcome {
             let member = Member { address };
             match member_of(raft, node) {
                 None => {
-                    return AdminOutcome::Refused {
-                        why: format!("node {node} is not a member"),
+                    return AdminOutcome::Rejected {
+                        reason: format!("node {node} is not a member"),
                     };
                 }
                 Some(known) if known == member => return AdminOutcome::Done,
@@ -236,7 +236,7 @@ fn not_now(core: &Core, raft: &Raft, admin: &Admin) -> Option<AdminOutcome> {
     if config.get_joint_config().len() > 1 {
         // The leader that began it is still at work, or `finish` will end it.
         return Some(AdminOutcome::Later {
-            why: "a previous membership change is still in progress".to_owned(),
+            reason: "a previous membership change is still in progress".to_owned(),
         });
     }
     // This node was removed a moment ago. The next leader can do it.
@@ -282,8 +282,8 @@ pub(crate) async fn finish(core: &Core, raft: &Raft, seen: &mut Option<u64>) {
         return;
     };
     tracing::warn!(?voters, "completing an interrupted membership change");
-    let asked = raft.clone();
-    let finishing = async move { asked.change_membership(voters, true).await };
+    let handle = raft.clone();
+    let finishing = async move { handle.change_membership(voters, true).await };
     let finishing = uncancelled(raft, finishing);
     match tokio::time::timeout(core.election() * 4, finishing).await {
         Ok(Ok(_)) => {}
@@ -303,21 +303,21 @@ fn not_done(error: RaftError<Types, ClientWriteError<Types>>) -> AdminOutcome {
             error @ (ChangeMembershipError::InProgress(_)
             | ChangeMembershipError::UncommittedLeaderLog(_)),
         )) => AdminOutcome::Later {
-            why: error.to_string(),
+            reason: error.to_string(),
         },
         RaftError::APIError(
             error @ (ClientWriteError::ChangeMembershipError(_)
             | ClientWriteError::PreconditionFailed(_)),
-        ) => AdminOutcome::Refused {
-            why: error.to_string(),
+        ) => AdminOutcome::Rejected {
+            reason: error.to_string(),
         },
         RaftError::APIError(error @ ClientWriteError::LogEntryDiscarded(_)) => {
             AdminOutcome::Unknown {
-                why: error.to_string(),
+                reason: error.to_string(),
             }
         }
         RaftError::Fatal(error) => AdminOutcome::Unknown {
-            why: error.to_string(),
+            reason: error.to_string(),
         },
     }
 }
@@ -358,23 +358,23 @@ async fn transfer(core: &Core, raft: &Raft, to: Option<u64>) -> AdminOutcome {
     let target = match to {
         Some(to) if others.contains(&to) => to,
         Some(to) => {
-            return AdminOutcome::Refused {
-                why: format!("node {to} is not a voter, so it cannot be the leader"),
+            return AdminOutcome::Rejected {
+                reason: format!("node {to} is not a voter, so it cannot be the leader"),
             };
         }
-        // Only voters that answer: one that died a moment ago may have the longest log.
-        None => match furthest(raft, &with_room(core, &others).await) {
+        // Only voters that respond: one that died a moment ago may have the longest log.
+        None => match furthest(raft, &with_space(core, &others).await) {
             Some(target) => target,
             None => {
-                return AdminOutcome::Refused {
-                    why: "no other voter is available to become the leader".to_owned(),
+                return AdminOutcome::Rejected {
+                    reason: "no other voter is available to become the leader".to_owned(),
                 };
             }
         },
     };
     if let Err(error) = raft.trigger().transfer_leader(target).await {
         return AdminOutcome::Unknown {
-            why: error.to_string(),
+            reason: error.to_string(),
         };
     }
     tracing::info!(to = target, "transferring leadership");
@@ -388,8 +388,8 @@ async fn transfer(core: &Core, raft: &Raft, to: Option<u64>) -> AdminOutcome {
     }
     // openraft takes no writes until another node leads. It sends no heartbeats either, so the other voters
     // are about to elect one.
-    AdminOutcome::Refused {
-        why: format!("node {target} did not take over in time"),
+    AdminOutcome::Rejected {
+        reason: format!("node {target} did not take over in time"),
     }
 }
 
@@ -399,20 +399,21 @@ async fn step_down(core: &Core, raft: &Raft) {
     match transfer(core, raft, None).await {
         AdminOutcome::Done | AdminOutcome::NotLeader { .. } => {}
         // The regular check in `health` tries again.
-        AdminOutcome::Refused { why }
-        | AdminOutcome::Later { why }
-        | AdminOutcome::Unknown { why } => {
-            tracing::warn!(why, "leadership transfer failed");
+        AdminOutcome::Rejected { reason }
+        | AdminOutcome::Later { reason }
+        | AdminOutcome::Unknown { reason } => {
+            tracing::warn!(reason, "leadership transfer failed");
         }
     }
 }
 
-/// Returns those of `nodes`, besides this one, that answer and have room. They may lead.
-async fn with_room(core: &Core, nodes: &BTreeSet<u64>) -> BTreeSet<u64> {
+/// Returns those of `nodes`, besides this one, that respond and have room. They may lead.
+async fn with_space(core: &Core, nodes: &BTreeSet<u64>) -> BTreeSet<u64> {
     let seen =
-        member_survey::ask_all(core, nodes.iter().copied(), ClockReading::now(&*core.clock)).await;
-    let with_room = seen.into_iter().filter(|(_, it)| !it.is_disk_low);
-    with_room.map(|(node, _)| node).collect()
+        member_survey::query_all(core, nodes.iter().copied(), ClockReading::now(&*core.clock))
+            .await;
+    let with_space = seen.into_iter().filter(|(_, it)| !it.is_disk_low);
+    with_space.map(|(node, _)| node).collect()
 }
 
 /// Returns which of `nodes` has replicated most.

@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_voter_keeps_its_place_until_it_was_silent_for_long() {
+    fn a_silent_voter_keeps_its_vote_until_it_was_silent_for_long() {
         let mut silent = standing(&[1, 2, 3], &[4]);
         silent.alive = ids(&[1, 2, 4]);
         assert_eq!(next(&silent), None);
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newcomer_takes_the_place_of_the_voter_whose_address_it_has() {
+    fn a_newcomer_replaces_the_voter_whose_address_it_has() {
         let mut wiped = standing(&[1, 2, 3], &[4]);
         let at = |port| SocketAddr::from(([10, 0, 0, 1], port));
         wiped.addresses = [(1, at(1)), (2, at(2)), (3, at(3)), (4, at(3))]
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newcomer_takes_the_place_of_the_voter_whose_name_it_has() {
+    fn a_newcomer_replaces_the_voter_whose_name_it_has() {
         let mut wiped = standing(&[1, 2, 3], &[4]);
         let at = |node: u8| SocketAddr::from(([10, 0, 0, node], 7001));
         wiped.addresses = [1_u8, 2, 3, 4]

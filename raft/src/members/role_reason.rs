@@ -13,21 +13,21 @@ pub fn explain(standing: &Standing) -> BTreeMap<NodeId, String> {
     let mut steady = standing.clone();
     steady.steady.clone_from(&standing.alive);
     let later = next_voters(&steady);
-    let why_it_learns = |node: NodeId| {
-        if let Some(why) = why_it_cannot_vote(standing, node) {
-            why
+    let learner_reason = |node: NodeId| {
+        if let Some(reason) = voting_obstacle(standing, node) {
+            reason
         } else if now.contains(&node) {
             "is being promoted".to_owned()
         } else if later.contains(&node) {
             "will be promoted after it has been up for a few minutes".to_owned()
         } else {
-            why_others_vote(standing, node)
+            exclusion_reason(standing, node)
         }
     };
     let voters = standing.voters.iter();
-    let voters = voters.map(|node| (*node, format!("votes: {}", why_it_votes(standing, *node))));
+    let voters = voters.map(|node| (*node, format!("votes: {}", voter_reason(standing, *node))));
     let learners = standing.learners.difference(&standing.voters);
-    let learners = learners.map(|node| (*node, format!("learner: {}", why_it_learns(*node))));
+    let learners = learners.map(|node| (*node, format!("learner: {}", learner_reason(*node))));
     voters.chain(learners).collect()
 }
 
@@ -39,7 +39,7 @@ fn next_voters(standing: &Standing) -> BTreeSet<NodeId> {
     }
 }
 
-fn why_it_votes(standing: &Standing, node: NodeId) -> String {
+fn voter_reason(standing: &Standing, node: NodeId) -> String {
     if standing.retired.contains(&node) {
         return "retired; will be removed once a majority of the other nodes is alive".to_owned();
     }
@@ -74,15 +74,15 @@ fn why_it_votes(standing: &Standing, node: NodeId) -> String {
     }
 }
 
-fn why_it_cannot_vote(standing: &Standing, node: NodeId) -> Option<String> {
+fn voting_obstacle(standing: &Standing, node: NodeId) -> Option<String> {
     if standing.retired.contains(&node) {
         Some("retired; will be removed".to_owned())
     } else if standing.voteless.contains(&node) {
         Some("configured never to vote".to_owned())
     } else if !standing.alive.contains(&node) {
         Some("unreachable".to_owned())
-    } else if let Some(why) = standing.unfit.get(&node) {
-        Some((*why).to_owned())
+    } else if let Some(reason) = standing.unfit.get(&node) {
+        Some((*reason).to_owned())
     } else if standing.has_caught_up(node) {
         None
     } else {
@@ -90,7 +90,7 @@ fn why_it_cannot_vote(standing: &Standing, node: NodeId) -> Option<String> {
     }
 }
 
-fn why_others_vote(standing: &Standing, node: NodeId) -> String {
+fn exclusion_reason(standing: &Standing, node: NodeId) -> String {
     let zone = standing.zone(node);
     let all = standing.voters.len();
     match voters_in(standing, zone) {

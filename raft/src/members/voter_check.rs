@@ -21,7 +21,7 @@ use crate::codec::{self, WireLogId};
 use crate::core::{Core, Raft};
 use crate::message::service;
 
-/// How many times newer memberships are asked for. Each one could name voters that know the next.
+/// How many times newer memberships are requested. Each one could name voters that know the next.
 const ROUNDS_MAX: usize = 4;
 
 /// The voters that a node knows of.
@@ -89,7 +89,7 @@ pub(crate) async fn check(core: &Arc<Core>, raft: &Raft, from: PeerId) -> Result
     if core.leader().leader == Some(node) || is_known_to_vote(raft, node) {
         return Ok(());
     }
-    let mut may_lead = judge(core, raft, node);
+    let mut may_lead = evaluate(core, raft, node);
     let may_lead = may_lead.wait_for(Option::is_some).await;
     // Without a verdict, this replica is stopping.
     if may_lead.is_ok_and(|may_lead| *may_lead == Some(true)) {
@@ -100,16 +100,16 @@ pub(crate) async fn check(core: &Arc<Core>, raft: &Raft, from: PeerId) -> Result
     )))
 }
 
-/// Finds out whether `node` may lead, or returns a recent verdict. It goes on when the waiting request is
+/// Finds out whether `node` may lead, or returns a recent verdict. It continues when the waiting request is
 /// dropped, because the next one needs the verdict too.
-fn judge(core: &Arc<Core>, raft: &Raft, node: u64) -> watch::Receiver<Option<bool>> {
-    let mut judged = core.candidates.0.lock();
-    let last = judged.as_ref();
+fn evaluate(core: &Arc<Core>, raft: &Raft, node: u64) -> watch::Receiver<Option<bool>> {
+    let mut evaluated = core.candidates.0.lock();
+    let last = evaluated.as_ref();
     if let Some(last) = last.filter(|it| it.node == node && Instant::now() < it.until) {
         return last.may_lead.clone();
     }
-    let (tell, may_lead) = watch::channel(None);
-    *judged = Some(Verdict {
+    let (report, may_lead) = watch::channel(None);
+    *evaluated = Some(Verdict {
         node,
         may_lead: may_lead.clone(),
         until: Instant::now() + core.election(),
@@ -123,7 +123,7 @@ fn judge(core: &Arc<Core>, raft: &Raft, node: u64) -> watch::Receiver<Option<boo
                 if !may_lead {
                     tracing::warn!(peer = node, "rejected a vote or append request from a node that is not a voter");
                 }
-                tell.send_replace(Some(may_lead));
+                report.send_replace(Some(may_lead));
             }
         }
     });
@@ -148,9 +148,9 @@ async fn may_lead_by_all(core: &Core, raft: &Raft, node: u64) -> bool {
         }
         let others = newest.sets.iter().flatten().copied();
         let others: BTreeSet<u64> = others.filter(|it| !heard.contains(it)).collect();
-        let answers = join_all(others.into_iter().map(|other| ask(core, other))).await;
+        let responses = join_all(others.into_iter().map(|other| send_request(core, other))).await;
         let before = newest.since;
-        for (other, voters) in answers.into_iter().flatten() {
+        for (other, voters) in responses.into_iter().flatten() {
             heard.insert(other);
             if voters.since > newest.since {
                 newest = voters;
@@ -163,14 +163,14 @@ async fn may_lead_by_all(core: &Core, raft: &Raft, node: u64) -> bool {
     newest.contain(node) || !newest.need_one_of(&heard)
 }
 
-async fn ask(core: &Core, node: u64) -> Option<(u64, Voters)> {
-    let within = core.heartbeat() * 3;
-    let asked = core
+async fn send_request(core: &Core, node: u64) -> Option<(u64, Voters)> {
+    let timeout = core.heartbeat() * 3;
+    let requested = core
         .network
-        .request(PeerId(node), service::VOTERS, Bytes::new(), within);
-    // Without an answer, nothing is known. Older builds refuse this question.
-    let answer = asked.await.ok()?;
-    match codec::decode("the voters", &answer) {
+        .request(PeerId(node), service::VOTERS, Bytes::new(), timeout);
+    // Without a response, nothing is known. Older builds reject this request.
+    let response = requested.await.ok()?;
+    match codec::decode("the voters", &response) {
         Ok(voters) => Some((node, voters)),
         Err(error) => {
             tracing::warn!(peer = node, %error, "could not decode a response");

@@ -17,36 +17,36 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 
-/// A node that lags keeps this many answers that it has not reached yet. With more, the bound gets coarser.
+/// A node that lags keeps this many responses that it has not reached yet. With more, the bound gets coarser.
 const PROOFS_MAX: usize = 16;
 
-/// The answers of leaders that say up to when a state is complete.
+/// The responses of leaders that say up to when a state is complete.
 #[derive(Debug, Default)]
 pub(crate) struct Proofs(Mutex<VecDeque<IndexProof>>);
 
-/// A state with the log up to `index` has everything that was committed before `asked`.
+/// A state with the log up to `index` has everything that was committed before `requested`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct IndexProof {
     /// By this node's boot clock.
-    asked: Duration,
+    requested: Duration,
     index: u64,
 }
 
 impl Proofs {
-    /// Notes the answer `index` to a question that this node sent at `asked`. `applied`: how far it has
+    /// Notes the response `index` to a request that this node sent at `requested`. `applied`: how far it has
     /// applied the log.
-    pub(crate) fn note(&self, asked: Duration, index: u64, applied: u64) {
+    pub(crate) fn note(&self, requested: Duration, index: u64, applied: u64) {
         let mut proofs = self.lock();
         if proofs
             .iter()
-            .any(|it| it.asked >= asked && it.index <= index)
+            .any(|it| it.requested >= requested && it.index <= index)
         {
             return;
         }
         // Kept in ascending order of both.
-        proofs.retain(|it| it.asked > asked || it.index < index);
-        let place = proofs.partition_point(|it| it.asked < asked);
-        proofs.insert(place, IndexProof { asked, index });
+        proofs.retain(|it| it.requested > requested || it.index < index);
+        let place = proofs.partition_point(|it| it.requested < requested);
+        proofs.insert(place, IndexProof { requested, index });
         // A view from a moment ago may still need the last proof but one.
         while proofs.get(2).is_some_and(|it| it.index <= applied) {
             proofs.pop_front();
@@ -62,7 +62,7 @@ impl Proofs {
         let proofs = self.lock();
         let mut latest_first = proofs.iter().rev();
         let proof = latest_first.find(|it| it.index <= index)?;
-        Some(proof.asked)
+        Some(proof.requested)
     }
 
     fn lock(&self) -> MutexGuard<'_, VecDeque<IndexProof>> {
@@ -79,11 +79,11 @@ mod tests {
     }
 
     #[test]
-    fn a_state_is_complete_up_to_the_last_question_whose_index_it_has() {
+    fn a_state_is_complete_up_to_the_last_request_whose_index_it_has() {
         let proofs = Proofs::default();
         assert_eq!(proofs.complete_until(u64::MAX), None);
-        for (asked, index) in [(100, 7), (300, 9), (200, 8)] {
-            proofs.note(ms(asked), index, 7);
+        for (requested, index) in [(100, 7), (300, 9), (200, 8)] {
+            proofs.note(ms(requested), index, 7);
         }
         let complete = [6, 7, 8, 9, 99].map(|index| proofs.complete_until(index));
         let expected = [None, Some(100), Some(200), Some(300), Some(300)];
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_says_less_than_another_changes_nothing() {
+    fn a_less_recent_response_changes_nothing() {
         let proofs = Proofs::default();
         proofs.note(ms(200), 8, 0);
         proofs.note(ms(100), 9, 0);

@@ -16,13 +16,13 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-/// The longest time that a read waits for its question to leave, unless too many are under way.
+/// The longest time that a read waits for its request to leave, unless too many are in progress.
 const PAUSE: Duration = Duration::from_millis(16);
-/// Questions under way at once. So many leave in a second, and the farthest leader answers sooner.
+/// Requests in progress at once. So many leave in a second, and the farthest leader responds sooner.
 const UNDER_WAY_MAX: usize = 64;
 
 pub(crate) struct Pacer {
-    /// While fewer questions are under way, the next one leaves without a pause.
+    /// While fewer requests are in progress, the next one leaves without a pause.
     at_once: usize,
     last: Instant,
 }
@@ -35,10 +35,10 @@ impl Pacer {
         }
     }
 
-    /// Returns when the next question may leave. `under_way`: the number of questions without an answer.
+    /// Returns when the next request may leave. `under_way`: the number of requests without a response.
     pub(crate) async fn turn(&self, under_way: usize) {
         if under_way >= UNDER_WAY_MAX {
-            // The caller asks again after the next answer.
+            // The caller asks again after the next response.
             std::future::pending::<()>().await;
         }
         if under_way >= self.at_once {
@@ -46,7 +46,7 @@ impl Pacer {
         }
     }
 
-    /// Notes that a question leaves now.
+    /// Notes that a request leaves now.
     pub(crate) fn note(&mut self) {
         self.last = Instant::now();
     }

@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_told_last_is_known_again_and_nothing_like_it() {
+    fn only_the_exact_last_position_hits_the_cache() {
         let (key, cache) = ([7; 32], PositionCache::default());
         for index in [5, 5, 6] {
             let position = Position { epoch: 2, index };

@@ -36,25 +36,25 @@ use crate::queued::QueuedRead;
 use crate::read::pacer::Pacer;
 use crate::recovery::cancel_safety::uncancelled;
 
-/// Reads that may wait for the next round; more are refused.
+/// Reads that may wait for the next round; more are rejected.
 pub(crate) const WAITING_MAX: usize = 16_384;
-/// Rounds under way at once while the leader is near.
+/// Rounds in progress at once while the leader is near.
 const ROUNDS_AT_ONCE: usize = 1;
 
 /// Returns an index that covers everything that was committed before this call.
 ///
 /// # Errors
-/// [`Error::Unavailable`] when no leader with a quorum answered by `deadline`.
+/// [`Error::Unavailable`] when no leader with a quorum responded by `deadline`.
 pub(crate) async fn fetch(core: &Core, deadline: Instant) -> Result<u64, Error> {
     let mut leadership = core.leadership.subscribe();
     loop {
         leadership.mark_unchanged();
         core.raft()?;
-        let (waiting, answer) = oneshot::channel();
+        let (waiting, response) = oneshot::channel();
         core.reads
             .try_send(waiting)
             .map_err(|_| core.unavailable("too many reads are waiting for the leader"))?;
-        match tokio::time::timeout_at(deadline, answer).await {
+        match tokio::time::timeout_at(deadline, response).await {
             Ok(Ok(Some(index))) => return Ok(index),
             Ok(Ok(None)) => {}
             Ok(Err(_)) => return Err(core.unavailable("this replica is stopping")),
@@ -99,11 +99,11 @@ pub(crate) async fn run(core: Arc<Core>, mut queue: mpsc::Receiver<QueuedRead>) 
 /// Runs one round for all these reads.
 async fn share(core: &Core, reads: Vec<QueuedRead>) {
     metrics::counter!("yin_raft_barrier_rounds_total").increment(1);
-    let asked = core.clock.since_boot();
+    let requested = core.clock.since_boot();
     let index = round(core).await;
     if let Some(index) = index {
         let applied = core.applied.progress.applied();
-        core.proofs.note(asked, index, applied);
+        core.proofs.note(requested, index, applied);
     }
     for reader in reads {
         // Fails if the reader has given up.
@@ -111,14 +111,14 @@ async fn share(core: &Core, reads: Vec<QueuedRead>) {
     }
 }
 
-/// Asks the leader once. Returns `None` when there is none, it changed meanwhile or it gave no
+/// Queries the leader once. Returns `None` when there is none, it changed meanwhile or it gave no
 /// index.
 async fn round(core: &Core) -> Option<u64> {
     let mut leadership = core.leadership.subscribe();
     let leader = leadership.borrow_and_update().leader?;
-    let asking = async {
+    let pending = async {
         if leader == core.me() {
-            return answer_as_leader(&core.raft().ok()?).await;
+            return respond_as_leader(&core.raft().ok()?).await;
         }
         let request = core.network.request(
             PeerId(leader),
@@ -127,19 +127,19 @@ async fn round(core: &Core) -> Option<u64> {
             core.election(),
         );
         match request.await {
-            Ok(answer) => codec::decode("a read index", &answer).ok(),
+            Ok(response) => codec::decode("a read index", &response).ok(),
             Err(error) => {
                 tracing::debug!(%error, leader, "the leader did not respond to a read index request");
                 None
             }
         }
     };
-    let answer = tokio::select! {
-        answer = asking => answer?,
+    let response = tokio::select! {
+        response = pending => response?,
         // The old leader may not reach a quorum any more.
         _ = leadership.changed() => return None,
     };
-    match answer {
+    match response {
         ReadIndex::At(index) => Some(index),
         ReadIndex::NotLeader { .. } | ReadIndex::NoQuorum => None,
     }
@@ -152,23 +152,23 @@ pub(crate) struct ConfirmedIndex {
     pub(crate) index: u64,
 }
 
-/// Answers at the leader, once a quorum has confirmed that it still leads.
-pub(crate) async fn answer_as_leader(raft: &Raft) -> Option<ReadIndex> {
+/// Responds at the leader, once a quorum has confirmed that it still leads.
+pub(crate) async fn respond_as_leader(raft: &Raft) -> Option<ReadIndex> {
     match confirm(raft).await {
         Ok(confirmed) => Some(ReadIndex::At(confirmed.index)),
         Err(no) => no,
     }
 }
 
-/// As [`answer_as_leader`], for the leader itself.
+/// As [`respond_as_leader`], for the leader itself.
 ///
 /// # Errors
-/// The answer for nodes that asked; `None` when openraft has stopped.
+/// The response for nodes that asked; `None` when openraft has stopped.
 pub(crate) async fn confirm(raft: &Raft) -> Result<ConfirmedIndex, Option<ReadIndex>> {
     // Never `LeaseRead`: a follower that restarts forgets the lease it gave.
-    let asked = raft.clone();
-    let asking = async move { asked.get_read_linearizer(ReadPolicy::ReadIndex).await };
-    match uncancelled(raft, asking).await {
+    let handle = raft.clone();
+    let pending = async move { handle.get_read_linearizer(ReadPolicy::ReadIndex).await };
+    match uncancelled(raft, pending).await {
         Ok(linearizer) => {
             let id = linearizer.read_log_id();
             Ok(ConfirmedIndex {
@@ -193,6 +193,6 @@ pub(crate) async fn confirm(raft: &Raft) -> Result<ConfirmedIndex, Option<ReadIn
 
 /// How long a read at a session position waits for this node to catch up. Then the node asks the
 /// leader whether the position exists at all.
-pub(crate) fn patience(core: &Core) -> Duration {
+pub(crate) fn time_limit(core: &Core) -> Duration {
     core.heartbeat() * 2
 }

@@ -44,17 +44,17 @@ pub(crate) mod table;
 
 /// Names the session of a token: the first 8 bytes of the token's hash.
 ///
-/// Two tokens with the same first bytes would share a session. That is safe: the table would only ask for
+/// Two tokens with the same first bytes would share a session. That is safe: the table would only request
 /// more than it has to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct SessionKey(pub(crate) u64);
 
-/// How long answers of the leader are good for.
+/// How long responses of the leader are good for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LeaseTiming {
-    /// A node uses an answer for this long after it sent the question.
+    /// A node uses a response for this long after it sent the request.
     pub(crate) trust: Duration,
-    /// The leader waits for this long after it took the question. It is longer by a third, so that clocks may
+    /// The leader waits for this long after it took the request. It is longer by a third, so that clocks may
     /// run at different speeds.
     pub(crate) wait: Duration,
 }
@@ -67,9 +67,9 @@ pub(crate) struct SessionLeases {
     /// The latest term that this node leads or led.
     led: watch::Sender<LedTerm>,
 
-    /// Reads that have to ask the leader.
+    /// Reads that have to query the leader.
     waiting: mpsc::Sender<QueuedSession>,
-    /// A client wants to know how old answers can be.
+    /// A client wants to know how old responses can be.
     is_age_wanted: AtomicBool,
     /// Wakes [`member::keep`].
     wanted: Notify,
@@ -119,7 +119,7 @@ impl LeaseTiming {
         }
     }
 
-    /// How often a node renews its lease, and finds out how old its answers can be.
+    /// How often a node renews its lease, and finds out how old its responses can be.
     pub(crate) fn pace(self) -> Duration {
         self.wait / 4
     }

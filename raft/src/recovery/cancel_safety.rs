@@ -94,7 +94,7 @@ mod tests {
         let (ended, has_ended) = oneshot::channel();
         let (go, may_go) = oneshot::channel::<()>();
         let call = async move {
-            may_go.await.expect("it may go on");
+            may_go.await.expect("it may continue");
             ended.send(()).expect("somebody looks");
         };
         let mut dropped = Uncancelled {
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_comes_through() {
+    async fn a_response_comes_through() {
         let call = Uncancelled {
             call: Some(Box::pin(async { 7 })),
             is_dying: || true,

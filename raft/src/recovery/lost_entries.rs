@@ -28,7 +28,7 @@ impl VerifiedTerm {
 /// certain once openraft accepts the append.
 ///
 /// # Errors
-/// When it lacks something. This node's data then counts as damaged.
+/// When it lacks something. This node's data then counts as corrupt.
 pub(crate) fn check_append(
     core: &Core,
     request: &AppendEntriesRequest<Types>,
@@ -45,9 +45,9 @@ pub(crate) fn check_append(
     let last = request.entries.last().map(|entry| entry.log_id);
     let last = last.or(request.prev_log_id);
     let entries = request.entries.iter().map(|entry| entry.log_id);
-    let told = [request.prev_log_id, request.leader_commit];
-    let told = told.into_iter().flatten().chain(entries);
-    let shared = told.filter(|id| id.index() <= applied.index());
+    let reported = [request.prev_log_id, request.leader_commit];
+    let reported = reported.into_iter().flatten().chain(entries);
+    let shared = reported.filter(|id| id.index() <= applied.index());
     if let Some(theirs) = shared.max_by_key(|id| id.index()) {
         let ours = match theirs.index() == applied.index() {
             true => Some(applied),
@@ -55,7 +55,7 @@ pub(crate) fn check_append(
                 id_at(core, theirs.index()).map_err(|error| HandlerError(error.to_string()))?
             }
         };
-        // A leader of an earlier term may rightly lack applied entries. openraft refuses its append.
+        // A leader of an earlier term may rightly lack applied entries. openraft rejects its append.
         if term > applied.committed_leader_id().term && ours.is_some_and(|ours| ours != theirs) {
             return Err(has_lost(core, applied));
         }
@@ -93,12 +93,12 @@ pub(crate) fn id_at(core: &Core, index: u64) -> io::Result<Option<LogId>> {
 }
 
 fn has_lost(core: &Core, applied: LogId) -> HandlerError {
-    let why = format!(
+    let reason = format!(
         "the cluster has lost acknowledged entries: this node has them up to entry {}, but the \
          leader has different entries at those indexes. A majority of the voters must have been \
          started from older copies of their data",
         applied.index()
     );
-    core.applied.durability.note_damage(&why);
-    HandlerError(why)
+    core.applied.durability.note_corruption(&reason);
+    HandlerError(reason)
 }

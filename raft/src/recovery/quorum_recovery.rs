@@ -149,7 +149,7 @@ pub async fn adopt(
     committed: u64,
     mut entries: Vec<(u64, Bytes)>,
 ) -> io::Result<()> {
-    let invalid = |why: String| Err(io::Error::new(io::ErrorKind::InvalidData, why));
+    let invalid = |reason: String| Err(io::Error::new(io::ErrorKind::InvalidData, reason));
     let last_index = reconcile::last_index(log)?;
     let mut known = 0;
     for (index, bytes) in entries.iter().take_while(|(index, _)| *index <= last_index) {
@@ -268,8 +268,9 @@ fn next_term(log: &dyn LogStore) -> io::Result<u64> {
 /// Makes `node` the only voter; the learners stay.
 fn sole(node: u64, old: &Membership) -> io::Result<Membership> {
     let Some(own) = old.get_node(&node) else {
-        let why = format!("according to its own data, node {node} is not a member of its cluster");
-        return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+        let reason =
+            format!("according to its own data, node {node} is not a member of its cluster");
+        return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
     };
     let learners: BTreeSet<u64> = old.learner_ids().collect();
     let staying = old.nodes().filter(|(other, _)| learners.contains(other));

@@ -34,7 +34,7 @@ use transport::network::{Error, HandlerError, PeerId};
 
 use crate::codec;
 use crate::core::Core;
-use crate::message::{Heard, Start, StartAnnouncement, service};
+use crate::message::{Start, StartAnnouncement, StartResponse, service};
 use crate::status;
 use crate::store::reconcile;
 use crate::types::index_of;
@@ -54,8 +54,8 @@ pub(super) struct StartRecords {
     names: Vec<u64>,
     /// The last start that each other node told.
     others: BTreeMap<u64, Start>,
-    /// This node was recognised as a copy. If it starts again, an operator has removed the damage note, and
-    /// wants to go on with this copy.
+    /// This node was recognised as a copy. If it starts again, an operator has removed the corruption note, and
+    /// wants to continue with this copy.
     is_copy: bool,
 }
 
@@ -63,8 +63,8 @@ pub(super) struct StartRecords {
 pub(crate) struct Starts {
     metadata: Arc<dyn MetadataStore>,
     kept: Mutex<StartRecords>,
-    /// True once every voter that answers knows this start.
-    are_told: watch::Sender<bool>,
+    /// True once every voter that responds knows this start.
+    are_reported: watch::Sender<bool>,
     /// Set when this node first follows a leader or votes. From then on the cluster counts on its log,
     /// and voters note its starts without comparing them.
     takes_part: AtomicBool,
@@ -95,7 +95,7 @@ impl Starts {
         Ok(Self {
             metadata,
             kept: Mutex::new(kept),
-            are_told: watch::Sender::default(),
+            are_reported: watch::Sender::default(),
             takes_part: AtomicBool::new(is_accepted),
         })
     }
@@ -108,7 +108,7 @@ impl Starts {
         self.takes_part.load(Ordering::Acquire)
     }
 
-    fn told(&self) -> StartAnnouncement {
+    fn announcement(&self) -> StartAnnouncement {
         let kept = self.lock();
         StartAnnouncement {
             number: kept.number,
@@ -118,13 +118,18 @@ impl Starts {
     }
 
     /// Stores the starts that node `from` tells. If the node lacks its own latest start, returns that start.
-    fn hear(&self, from: u64, told: &StartAnnouncement, members: &BTreeSet<u64>) -> Option<Start> {
+    fn hear(
+        &self,
+        from: u64,
+        reported: &StartAnnouncement,
+        members: &BTreeSet<u64>,
+    ) -> Option<Start> {
         let mut kept = self.lock();
         let known = kept.others.get(&from).copied();
-        if let Some(known) = known.filter(|known| !told.takes_part && told.lacks(*known)) {
+        if let Some(known) = known.filter(|known| !reported.takes_part && reported.lacks(*known)) {
             return Some(known);
         }
-        let latest = told.latest();
+        let latest = reported.latest();
         if known != Some(latest) {
             kept.others.insert(from, latest);
             if kept.others.len() > OTHERS_MAX {
@@ -138,8 +143,8 @@ impl Starts {
 
     /// After a failed save, they are known until this process ends.
     fn save(&self, kept: &StartRecords) {
-        if let Err(Fault(why)) = self.metadata.save(&codec::encode(kept)) {
-            tracing::warn!(why, "could not record the starts of other nodes");
+        if let Err(Fault(reason)) = self.metadata.save(&codec::encode(kept)) {
+            tracing::warn!(reason, "could not record the starts of other nodes");
         }
     }
 }
@@ -163,54 +168,57 @@ impl StartAnnouncement {
     }
 }
 
-pub(crate) fn hear(core: &Core, from: PeerId, told: &StartAnnouncement) -> Heard {
+pub(crate) fn hear(core: &Core, from: PeerId, reported: &StartAnnouncement) -> StartResponse {
     let status = status::now(core);
     let members = status.addresses.keys().map(|node| node.0).collect();
-    if let Some(Start { number, .. }) = core.starts.hear(from.0, told, &members) {
-        return Heard::Later { number };
+    if let Some(Start { number, .. }) = core.starts.hear(from.0, reported, &members) {
+        return StartResponse::Later { number };
     }
     let mut replicated = status.replicated.into_iter();
     let acknowledged = replicated.find(|(node, _)| node.0 == from.0);
-    Heard::Plausible {
+    StartResponse::Plausible {
         had: acknowledged.map_or(0, |(_, index)| index.min(status.committed_index)),
     }
 }
 
 /// Tells every voter about this start; those that are away as soon as they are back.
-pub(crate) async fn tell_all(core: Arc<Core>) {
+pub(crate) async fn notify_all(core: Arc<Core>) {
     let mut stopping = core.stopping.subscribe();
     tokio::select! {
         biased;
         _ = stopping.wait_for(|is_stopping| *is_stopping) => {}
-        () = keep_telling(&core) => {}
+        () = keep_announcing(&core) => {}
     }
 }
 
-async fn keep_telling(core: &Core) {
-    let patience = Instant::now() + Duration::from_millis(core.options.timing.election_max_ms);
-    let mut told = BTreeSet::new();
+async fn keep_announcing(core: &Core) {
+    let timeout = Instant::now() + Duration::from_millis(core.options.timing.election_max_ms);
+    let mut reported = BTreeSet::new();
     loop {
         let untold: Vec<PeerId> = match voters(core) {
-            Ok(voters) => voters.difference(&told).map(|node| PeerId(*node)).collect(),
+            Ok(voters) => voters
+                .difference(&reported)
+                .map(|node| PeerId(*node))
+                .collect(),
             // Until the voters can be read, this node does not vote.
-            Err(Fault(why)) => {
+            Err(Fault(reason)) => {
                 tracing::warn!(
-                    why,
+                    reason,
                     "could not determine which nodes to notify of this start"
                 );
                 tokio::time::sleep(Duration::from_millis(core.options.timing.watch_ms)).await;
                 continue;
             }
         };
-        let telling = untold.iter().map(|peer| tell(core, *peer));
-        let answers = join_all(telling).await;
-        let answered = untold.iter().zip(&answers).filter(|(_, it)| it.is_ok());
-        told.extend(answered.map(|(peer, _)| peer.0));
-        let is_all = answers.iter().all(Result::is_ok);
-        if is_all || Instant::now() >= patience {
-            core.starts.are_told.send_replace(true);
+        let reporting = untold.iter().map(|peer| announce(core, *peer));
+        let responses = join_all(reporting).await;
+        let responded = untold.iter().zip(&responses).filter(|(_, it)| it.is_ok());
+        reported.extend(responded.map(|(peer, _)| peer.0));
+        let is_all = responses.iter().all(Result::is_ok);
+        if is_all || Instant::now() >= timeout {
+            core.starts.are_reported.send_replace(true);
         }
-        let pause = if *core.starts.are_told.borrow() {
+        let pause = if *core.starts.are_reported.borrow() {
             Duration::from_millis(core.options.timing.watch_ms)
         } else {
             core.heartbeat() / 2
@@ -236,12 +244,12 @@ fn voters(core: &Core) -> Result<BTreeSet<u64>, Fault> {
 /// Returns once this node may follow `leader`.
 ///
 /// # Errors
-/// When `leader` does not answer, or knows that this node is an older copy.
+/// When `leader` does not respond, or knows that this node is an older copy.
 pub(crate) async fn before_following(core: &Core, leader: PeerId) -> Result<(), HandlerError> {
     if core.starts.takes_part() {
         return Ok(());
     }
-    tell(core, leader).await.map_err(HandlerError)?;
+    announce(core, leader).await.map_err(HandlerError)?;
     core.starts.takes_part.store(true, Ordering::Release);
     Ok(())
 }
@@ -251,35 +259,35 @@ pub(crate) async fn before_following(core: &Core, leader: PeerId) -> Result<(), 
 /// # Errors
 /// As [`before_following`].
 pub(crate) async fn before_voting(core: &Core, peer: PeerId) -> Result<(), HandlerError> {
-    let mut are_told = core.starts.are_told.subscribe();
-    let are_told = are_told.wait_for(|are_told| *are_told).await;
-    are_told.map_err(|_| HandlerError("this replica is stopping".to_owned()))?;
+    let mut are_reported = core.starts.are_reported.subscribe();
+    let are_reported = are_reported.wait_for(|are_reported| *are_reported).await;
+    are_reported.map_err(|_| HandlerError("this replica is stopping".to_owned()))?;
     before_following(core, peer).await
 }
 
-/// Tells `peer` about this start, and checks the answer.
+/// Tells `peer` about this start, and checks the response.
 ///
 /// # Errors
-/// When it does not answer, or knows that this node is an older copy.
-pub(crate) async fn tell(core: &Core, peer: PeerId) -> Result<(), String> {
-    let body = codec::encode(&core.starts.told());
-    let within = Duration::from_millis(core.options.timing.election_min_ms);
-    let answer = core.network.request(peer, service::START, body, within);
-    let heard = match answer.await {
-        Ok(answer) => codec::decode(service::START.name, &answer),
-        // The peer runs a build that does not know this question.
-        Err(Error::Refused { .. }) => return Ok(()),
+/// When it does not respond, or knows that this node is an older copy.
+pub(crate) async fn announce(core: &Core, peer: PeerId) -> Result<(), String> {
+    let body = codec::encode(&core.starts.announcement());
+    let timeout = Duration::from_millis(core.options.timing.election_min_ms);
+    let response = core.network.request(peer, service::START, body, timeout);
+    let heard = match response.await {
+        Ok(response) => codec::decode(service::START.name, &response),
+        // The peer runs a build that does not know this request.
+        Err(Error::Rejected { .. }) => return Ok(()),
         Err(error) => return Err(error.to_string()),
     };
-    let why = match heard.map_err(|error| error.to_string())? {
-        Heard::Later { number } => {
-            let latest = core.starts.told().number;
+    let reason = match heard.map_err(|error| error.to_string())? {
+        StartResponse::Later { number } => {
+            let latest = core.starts.announcement().number;
             format!(
                 "node {peer} has recorded start number {number} of this node, but the last start \
                  in this data is number {latest}"
             )
         }
-        Heard::Plausible { had } => {
+        StartResponse::Plausible { had } => {
             let reach = reach(core).map_err(|error| error.to_string())?;
             if reach >= had {
                 return Ok(());
@@ -290,13 +298,13 @@ pub(crate) async fn tell(core: &Core, peer: PeerId) -> Result<(), String> {
             )
         }
     };
-    let why = format!("this is an older copy of the node's data: {why}");
+    let reason = format!("this is an older copy of the node's data: {reason}");
     core.starts.takes_part.store(false, Ordering::Release);
-    core.applied.durability.note_damage(&why);
+    core.applied.durability.note_corruption(&reason);
     let mut kept = core.starts.lock();
     kept.is_copy = true;
     core.starts.save(&kept);
-    Err(why)
+    Err(reason)
 }
 
 /// Returns the last index that this node has, in its log or in its state.

@@ -25,18 +25,18 @@ use crate::store::reconcile;
 use crate::store::snapshot;
 use crate::store::state_machine::StateMachine;
 
-/// After this many deaths within [`DEATHS_WITHIN`], the replica stays stopped.
+/// After this many deaths within [`DEATHS_TIMEOUT`], the replica stays stopped.
 const DEATHS_MAX: usize = 3;
-const DEATHS_WITHIN: Duration = Duration::from_secs(60);
+const DEATHS_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a dead replica may take to release its stores.
-const RELEASE_WITHIN: Duration = Duration::from_secs(30);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause between a death and the next start.
 const PAUSE: Duration = Duration::from_millis(100);
-/// How often figures that change with every entry are published.
-const TELL_EVERY: Duration = Duration::from_millis(50);
+/// How often results that change with every entry are published.
+const REPORT_EVERY: Duration = Duration::from_millis(50);
 
 /// The reason that is given after a normal stop.
-const TOLD: &str = "shutdown was requested";
+const REPORTED: &str = "shutdown was requested";
 
 /// Opens openraft on the stores.
 ///
@@ -68,7 +68,7 @@ pub(crate) async fn open(core: &Arc<Core>) -> Result<(Raft, Shutdown), String> {
         // openraft may retry a snapshot here for a long time.
         _ = stopping.wait_for(|is_stopping| *is_stopping) => {
             shutdown.begin();
-            return Err(TOLD.to_owned());
+            return Err(REPORTED.to_owned());
         }
         raft = Raft::new(core.me(), config, Peers::new(core), log, machine) => {
             raft.map_err(|fatal| fatal.to_string())?
@@ -86,21 +86,24 @@ pub(crate) async fn supervise(core: Arc<Core>, mut raft: Raft, mut shutdown: Shu
     loop {
         let end = watch_openraft(&core, &raft).await;
         core.set_running(Running::Restarting);
-        let (why, is_released) = close(raft, shutdown).await;
+        let (reason, is_released) = close(raft, shutdown).await;
         status::publish(&core);
-        if let Some(what) = core.damage() {
+        if let Some(what) = core.corruption() {
             return stop(&core, what);
         }
         match end {
-            End::Told => return stop(&core, TOLD.to_owned()),
+            End::Reported => return stop(&core, REPORTED.to_owned()),
             End::Died if !is_released => {
-                return stop(&core, format!("{why}; it also did not release its stores"));
+                return stop(
+                    &core,
+                    format!("{reason}; it also did not release its stores"),
+                );
             }
             End::Died => {}
         }
-        tracing::error!(why, "the replica failed; restarting it from its stores");
+        tracing::error!(reason, "the replica failed; restarting it from its stores");
         metrics::counter!("yin_raft_deaths_total").increment(1);
-        let Some(reopened) = reopen(&core, &mut deaths, why).await else {
+        let Some(reopened) = reopen(&core, &mut deaths, reason).await else {
             return;
         };
         (raft, shutdown) = reopened;
@@ -142,7 +145,7 @@ pub(crate) async fn recover(core: Arc<Core>, mut raft: Raft) {
 
 /// Why [`watch_openraft`] returned.
 enum End {
-    Told,
+    Reported,
     Died,
 }
 
@@ -153,7 +156,7 @@ async fn watch_openraft(core: &Core, raft: &Raft) -> End {
     let mut stopping = core.stopping.subscribe();
     let mut addresses = BTreeMap::new();
     let mut last_led: Option<Leadership> = None;
-    let mut every = tokio::time::interval(TELL_EVERY);
+    let mut every = tokio::time::interval(REPORT_EVERY);
     every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         let leadership = {
@@ -175,13 +178,13 @@ async fn watch_openraft(core: &Core, raft: &Raft) -> End {
         call_by_address(core, &mut addresses);
         loop {
             tokio::select! {
-                _ = stopping.wait_for(|is_stopping| *is_stopping) => return End::Told,
+                _ = stopping.wait_for(|is_stopping| *is_stopping) => return End::Reported,
                 changed = server.changed() => match changed {
                     Ok(()) => break,
                     Err(_) => return End::Died,
                 },
                 _ = every.tick() => match data.changed().now_or_never() {
-                    _ if core.damage().is_some() => return End::Died,
+                    _ if core.corruption().is_some() => return End::Died,
                     None => {}
                     Some(Ok(())) => break,
                     Some(Err(_)) => return End::Died,
@@ -213,7 +216,7 @@ fn call_by_address(core: &Core, known: &mut BTreeMap<NodeId, SocketAddr>) {
 /// Shuts openraft down. Returns why it ended, and whether it released the stores.
 async fn close(raft: Raft, shutdown: Shutdown) -> (String, bool) {
     let running = raft.metrics().borrow_watched().running_state.clone();
-    let why = match running {
+    let reason = match running {
         Err(fatal) => fatal.to_string(),
         Ok(()) => "it exited without an error, so it must have panicked".to_owned(),
     };
@@ -221,47 +224,49 @@ async fn close(raft: Raft, shutdown: Shutdown) -> (String, bool) {
         tracing::warn!(%error, "openraft did not shut down cleanly");
     }
     drop(raft);
-    let is_released = tokio::time::timeout(RELEASE_WITHIN, shutdown.complete()).await;
-    (why, is_released.is_ok())
+    let is_released = tokio::time::timeout(RELEASE_TIMEOUT, shutdown.complete()).await;
+    (reason, is_released.is_ok())
 }
 
 async fn reopen(
     core: &Arc<Core>,
     deaths: &mut RecentFailures,
-    mut why: String,
+    mut reason: String,
 ) -> Option<(Raft, Shutdown)> {
     let mut stopping = core.stopping.subscribe();
     loop {
-        if let Some(what) = core.damage() {
+        if let Some(what) = core.corruption() {
             stop(core, what);
             return None;
         }
         if deaths.note(Instant::now()) {
-            let seconds = DEATHS_WITHIN.as_secs();
+            let seconds = DEATHS_TIMEOUT.as_secs();
             stop(
                 core,
-                format!("it failed {DEATHS_MAX} times in {seconds} s, most recently with: {why}"),
+                format!(
+                    "it failed {DEATHS_MAX} times in {seconds} s, most recently with: {reason}"
+                ),
             );
             return None;
         }
-        let told = stopping.wait_for(|is_stopping| *is_stopping);
-        if tokio::time::timeout(PAUSE, told).await.is_ok() {
-            stop(core, TOLD.to_owned());
+        let reported = stopping.wait_for(|is_stopping| *is_stopping);
+        if tokio::time::timeout(PAUSE, reported).await.is_ok() {
+            stop(core, REPORTED.to_owned());
             return None;
         }
         match open(core).await {
             Ok(opened) => return Some(opened),
             Err(error) => {
                 tracing::error!(error, "could not open the replica");
-                why = error;
+                reason = error;
             }
         }
     }
 }
 
-fn stop(core: &Core, why: String) {
-    tracing::info!(why, "the replica stopped");
-    core.set_running(Running::Stopped(why));
+fn stop(core: &Core, reason: String) {
+    tracing::info!(reason, "the replica stopped");
+    core.set_running(Running::Stopped(reason));
     core.leadership.send_replace(Leadership::default());
     status::publish(core);
 }
@@ -273,7 +278,7 @@ impl RecentFailures {
     /// Notes a death. Returns true when it is one too many.
     fn note(&mut self, now: Instant) -> bool {
         self.0.push_back(now);
-        while self.0.front().is_some_and(|at| now - *at > DEATHS_WITHIN) {
+        while self.0.front().is_some_and(|at| now - *at > DEATHS_TIMEOUT) {
             self.0.pop_front();
         }
         self.0.len() >= DEATHS_MAX

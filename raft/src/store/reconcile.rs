@@ -51,7 +51,7 @@ pub(crate) async fn reconcile(durability: &Arc<Durability>, log: &dyn LogStore) 
 }
 
 /// Fails if entries are missing between the end of the state and the start of the log. A snapshot that had
-/// them was damaged, or the state is an old one.
+/// them was corrupt, or the state is an old one.
 fn check_no_gap(durability: &Durability, log: &dyn LogStore, applied: u64) -> io::Result<()> {
     let purged = purged(log)?;
     if purged <= applied {
@@ -59,7 +59,7 @@ fn check_no_gap(durability: &Durability, log: &dyn LogStore, applied: u64) -> io
     }
     let what =
         format!("the state ends at entry {applied}, but the log begins after entry {purged}");
-    durability.note_damage(&what);
+    durability.note_corruption(&what);
     Err(io::Error::new(io::ErrorKind::InvalidData, what))
 }
 

@@ -88,7 +88,7 @@ impl Durability {
     }
 
     /// Repeats `work` until it succeeds; `what` names it in log messages. A full disk or too many open files
-    /// are temporary. It ends when data is damaged, or when openraft is closed.
+    /// are temporary. It ends when data is corrupt, or when openraft is closed.
     ///
     /// # Errors
     /// The last one, when trying again makes no sense.
@@ -107,7 +107,7 @@ impl Durability {
                 Ok(done) => return Ok(done),
                 Err(error) => error,
             };
-            if guard.is_shutting_down() || self.state.damage().is_some() {
+            if guard.is_shutting_down() || self.state.corruption().is_some() {
                 return Err(error);
             }
             let retry_in_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
@@ -145,7 +145,7 @@ impl Durability {
         held.map_or(true, |held| held.iter().any(|info| info.id == id))
     }
 
-    /// Returns the current snapshot: the one that reaches furthest. One that was long under way may arrive
+    /// Returns the current snapshot: the one that reaches furthest. One that was long in progress may arrive
     /// after a newer one was built, and the log behind the newer one is gone by then.
     fn furthest(&self) -> Result<Option<LocalSnapshot>, Fault> {
         Ok(self.held()?.into_iter().max_by_key(|held| held.reach))
@@ -182,8 +182,8 @@ impl Durability {
         Ok(durable)
     }
 
-    pub(crate) fn note_damage(&self, what: &str) {
-        self.state.note_damage(what);
+    pub(crate) fn note_corruption(&self, what: &str) {
+        self.state.note_corruption(what);
     }
 
     /// Returns the last applied entry's id.
@@ -325,7 +325,7 @@ pub(crate) async fn finish_interrupted(durability: &Arc<Durability>) -> io::Resu
         let id = info.id.clone();
         let durability = Arc::clone(&this);
         match this.install(&SnapshotData { durability, info }) {
-            // The snapshot was damaged. The next step checks whether the log still has its entries.
+            // The snapshot was corrupt. The next step checks whether the log still has its entries.
             Err(error) if !this.holds(&id) => {
                 tracing::error!(%error, "a previously received snapshot is missing");
                 Ok(())

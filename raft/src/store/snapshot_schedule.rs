@@ -12,7 +12,7 @@ use crate::status;
 
 const EVERY: Duration = Duration::from_secs(1);
 /// How long a requested snapshot may take.
-const NOW_WITHIN: Duration = Duration::from_secs(600);
+const NOW_TIMEOUT: Duration = Duration::from_secs(600);
 /// How often the request is repeated, in case another snapshot was being taken.
 const AGAIN: Duration = Duration::from_millis(200);
 /// A peer applies one byte of entries in the time in which this many bytes of a snapshot are built, sent and
@@ -65,7 +65,7 @@ fn is_needed(core: &Core, status: &Status) -> bool {
     let keep = core.options.limits.keep_entries;
     let enough = status.last_log_index.saturating_sub(keep);
     let outgoing = &core.outgoing_snapshots;
-    // On a full disk, the log has to make room.
+    // On a full disk, the log has to make space.
     !core.is_disk_low() && outgoing.is_needed(&status.replicated, enough)
 }
 
@@ -110,7 +110,7 @@ pub(crate) async fn renew(core: &Core, reach: u64, bytes: u64) -> bool {
 /// # Errors
 /// As [`crate::replica::Replica::snapshot_now`].
 pub(crate) async fn take_now(core: &Core) -> Result<(), Error> {
-    let deadline = Instant::now() + NOW_WITHIN;
+    let deadline = Instant::now() + NOW_TIMEOUT;
     let target = core.applied.progress.applied();
     loop {
         let raft = core.raft()?;

@@ -35,11 +35,11 @@ const KEPT_FOR: Duration = Duration::from_secs(600);
 /// The snapshots that come to this node.
 pub(crate) struct IncomingSnapshots {
     /// One comes in at a time.
-    pub(crate) places: Semaphore,
+    pub(crate) permits: Semaphore,
     beginning: Mutex<Option<PartialSnapshot>>,
 }
 
-/// A snapshot whose transfer broke off.
+/// A snapshot whose transfer was interrupted.
 struct PartialSnapshot {
     id: String,
     arrived: ArrivedPart,
@@ -54,14 +54,14 @@ pub(crate) struct ArrivedPart {
 
 /// Why a snapshot did not arrive, and the part that did, if the rest may follow.
 pub(crate) struct BrokenTransfer {
-    pub(crate) why: String,
+    pub(crate) reason: String,
     pub(crate) arrived: Option<ArrivedPart>,
 }
 
 impl From<io::Error> for BrokenTransfer {
     fn from(error: io::Error) -> Self {
         Self {
-            why: error.to_string(),
+            reason: error.to_string(),
             arrived: None,
         }
     }
@@ -70,7 +70,7 @@ impl From<io::Error> for BrokenTransfer {
 impl Default for IncomingSnapshots {
     fn default() -> Self {
         Self {
-            places: Semaphore::new(1),
+            permits: Semaphore::new(1),
             beginning: Mutex::default(),
         }
     }
@@ -117,13 +117,13 @@ impl IncomingSnapshots {
 /// The peers that get a snapshot from this node, until they have caught up.
 ///
 /// For them, the latest snapshot stays the latest one (see `snapshot_schedule`), and the log behind it stays too.
-/// With a newer snapshot, a transfer that broke off would begin anew. Over a slow line, that could go on for ever.
+/// With a newer snapshot, a transfer that was interrupted would begin again. Over a slow line, that could continue for ever.
 #[derive(Default)]
 pub(crate) struct OutgoingSnapshots(Mutex<BTreeMap<PeerId, SnapshotTarget>>);
 
 /// A peer that needs the latest snapshot.
 struct SnapshotTarget {
-    /// Transfers under way.
+    /// Transfers in progress.
     transfers: u32,
     /// The last entry that the peer was known to have.
     replicated: u64,
@@ -208,7 +208,7 @@ impl ArrivedPart {
 /// whole is undamaged, and the one announced by `marker` and `bytes`.
 ///
 /// # Errors
-/// Text for the sender, when the transfer broke off, the disk failed or the snapshot is not the one
+/// Text for the sender, when the transfer was interrupted, the disk failed or the snapshot is not the one
 /// announced.
 pub(crate) async fn receive(
     durability: &Arc<Durability>,
@@ -237,9 +237,9 @@ pub(crate) async fn receive(
         }
     }
     arrived = arrived.write(durability, gathered).await?;
-    if let Err(why) = end {
+    if let Err(reason) = end {
         let arrived = Some(arrived);
-        return Err(BrokenTransfer { why, arrived });
+        return Err(BrokenTransfer { reason, arrived });
     }
     let state = Arc::clone(durability);
     let finish = move || {
@@ -250,7 +250,7 @@ pub(crate) async fn receive(
     let info = durability.work(finish).await?;
     if info.marker != marker || info.bytes != bytes {
         return Err(BrokenTransfer {
-            why: "the received snapshot does not match the announced one".to_owned(),
+            reason: "the received snapshot does not match the announced one".to_owned(),
             arrived: None,
         });
     }

@@ -20,8 +20,7 @@ use storage::state::StateStore;
 use tokio::sync::broadcast;
 
 use crate::codec;
-use crate::options::DiskSpace;
-use crate::options::Room;
+use crate::options::{DiskProbe, DiskSpace};
 use crate::read::progress::Progress;
 use crate::recovery::shutdown::ShutdownGuard;
 use crate::store::snapshot::{Builder, Durability, SnapshotData, SnapshotOf};
@@ -44,7 +43,7 @@ pub(crate) struct AppliedState {
     pub(crate) durability: Arc<Durability>,
     pub(crate) progress: Progress,
     pub(crate) events: broadcast::Sender<Applied>,
-    pub(crate) room: Option<Room>,
+    pub(crate) space: Option<DiskProbe>,
     /// Bytes of all commands that this node has applied since it started.
     pub(crate) applied_bytes: AtomicU64,
     pub(crate) times: Arc<EntryTimes>,
@@ -52,7 +51,7 @@ pub(crate) struct AppliedState {
 
 impl AppliedState {
     pub(crate) fn disk_space(&self) -> DiskSpace {
-        self.room
+        self.space
             .as_ref()
             .map_or(DiskSpace::Sufficient, |measure| measure())
     }
@@ -115,7 +114,7 @@ impl StateMachine {
         self.applied.times.note(entries, EntryMoment::Applied);
         self.applied.progress.advance(last.index());
         self.publish(last.index(), Some(done.events.into()));
-        answer(round.responders, done.replies)
+        respond(round.responders, done.replies)
     }
 
     fn publish(&self, index: u64, events: Option<Arc<[Event]>>) {
@@ -174,7 +173,7 @@ impl RaftStateMachine<Types> for StateMachine {
     ) -> io::Result<()> {
         let durability = &self.applied.durability;
         let id = snapshot.info.id.clone();
-        // A failure leaves the old state in place, so this is tried again, unless the snapshot was damaged.
+        // A failure leaves the old state in place, so this is tried again, unless the snapshot was corrupt.
         let install = || async {
             let (this, snapshot) = (Arc::clone(durability), snapshot.clone());
             let installed = durability.work(move || this.install(&snapshot)).await;
@@ -318,7 +317,10 @@ fn share_out(replies: Vec<Reply>, counts: &[usize]) -> Result<Vec<Replies>, Faul
         .collect())
 }
 
-fn answer(responders: Vec<Option<ApplyResponder<Types>>>, replies: Vec<Replies>) -> io::Result<()> {
+fn respond(
+    responders: Vec<Option<ApplyResponder<Types>>>,
+    replies: Vec<Replies>,
+) -> io::Result<()> {
     for (responder, replies) in responders.into_iter().zip(replies) {
         if let Some(responder) = responder {
             responder.send(replies);

@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_entry_takes_the_place_of_an_old_one() {
+    fn a_newer_entry_replaces_an_old_one() {
         let times = EntryTimes::default();
         times.begin(1..=1);
         times.note(1..=1, EntryMoment::Synced);

@@ -29,7 +29,7 @@ use crate::time::clock::Clock;
 /// By how much stamps may gain on the boot clock while one leader leads, in milliseconds.
 const GAIN_MS_MAX: u64 = 30 * 60 * 1000;
 /// How long a new leader at most holds writes back to compare clocks, if its own is far from log time.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A time, and the reading of the boot clock at that moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,7 +99,7 @@ impl Stamps {
         let mut term_clock = self.term_clock.lock();
         let term_clock = TermClock::of(&mut term_clock, term, now, log_time)?;
         let is_open =
-            term_clock.is_open || now.boot.saturating_sub(term_clock.base.boot) >= PATIENCE;
+            term_clock.is_open || now.boot.saturating_sub(term_clock.base.boot) >= TIMEOUT;
         Ok(is_open.then(|| term_clock.stamp(now.boot)))
     }
 
@@ -139,7 +139,7 @@ impl Stamps {
         }
     }
 
-    /// Lets writes go on, because the clocks were compared and log time is right.
+    /// Lets writes continue, because the clocks were compared and log time is right.
     pub(crate) fn settle(&self, term: u64) {
         let mut term_clock = self.term_clock.lock();
         if let Some(term_clock) = term_clock.as_mut().filter(|it| it.term == term) {
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn when_no_majority_tells_the_time_writes_go_on_by_log_time() {
+    async fn when_no_majority_reports_the_time_writes_continue_by_log_time() {
         let (stamps, clock) = (Stamps::default(), TestClock::new());
         let friday = clock.now();
         clock.set_ahead(60 * HOUR_MS);

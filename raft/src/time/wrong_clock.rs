@@ -20,7 +20,7 @@ pub(crate) struct WrongClock {
 impl WrongClock {
     /// Reports what changed since the last survey.
     pub(crate) fn report(&mut self, core: &Core, survey: &Survey) {
-        // Too few voters answered, or the cluster is just being founded: nothing new is known.
+        // Too few voters responded, or the cluster is just being bootstrapped: nothing new is known.
         let Some(ahead_of_log_ms) = survey.ahead_of_log_ms else {
             return;
         };

@@ -14,16 +14,16 @@ use transport::network::{Error as NetworkError, PeerId};
 use crate::codec::{self, SequenceBuilder};
 use crate::core::{Core, leader_replaced, yield_to_others};
 use crate::message::{Write, WriteOutcome, service};
-use crate::queued::{Missing, OutgoingWrite, Why, queued_write};
+use crate::queued::{Missing, MissingReason, OutgoingWrite, queued_write};
 
-/// Sends `write` to `leader`, and waits at most `within` for its outcome.
+/// Sends `write` to `leader`, and waits at most `timeout` for its outcome.
 pub(crate) async fn forward(
     core: &Core,
     leader: u64,
     write: Write,
-    within: Duration,
+    timeout: Duration,
 ) -> WriteOutcome {
-    let deadline = Instant::now() + within;
+    let deadline = Instant::now() + timeout;
     let (queued, receiver) = queued_write(write);
     let outgoing = OutgoingWrite {
         leader,
@@ -31,18 +31,18 @@ pub(crate) async fn forward(
         queued,
     };
     if core.outgoing.try_send(outgoing).is_err() {
-        // The queue has room for all writes that may be under way, so it must be closed.
-        return core.refused("this replica is stopping");
+        // The queue has space for all writes that may be in progress, so it must be closed.
+        return core.rejected("this replica is stopping");
     }
     match receiver.outcome(deadline).await {
         Ok(outcome) => outcome,
-        Err(Missing::Untaken(Why::Stopped)) => core.refused("this replica is stopping"),
-        Err(Missing::Untaken(Why::Late)) => WriteOutcome::NotLeader { leader: None },
-        Err(Missing::Taken(Why::Late)) => WriteOutcome::Unknown {
-            why: format!("node {leader} did not respond in time"),
+        Err(Missing::Untaken(MissingReason::Stopped)) => core.rejected("this replica is stopping"),
+        Err(Missing::Untaken(MissingReason::Late)) => WriteOutcome::NotLeader { leader: None },
+        Err(Missing::Taken(MissingReason::Late)) => WriteOutcome::Unknown {
+            reason: format!("node {leader} did not respond in time"),
         },
-        Err(Missing::Taken(Why::Stopped)) => WriteOutcome::Unknown {
-            why: "the replica stopped while waiting for the leader".to_owned(),
+        Err(Missing::Taken(MissingReason::Stopped)) => WriteOutcome::Unknown {
+            reason: "the replica stopped while waiting for the leader".to_owned(),
         },
     }
 }
@@ -50,13 +50,13 @@ pub(crate) async fn forward(
 /// Runs until the replica stops.
 pub(crate) async fn run(core: Arc<Core>, mut queue: mpsc::Receiver<OutgoingWrite>) {
     let mut stopping = core.stopping.subscribe();
-    let places = Semaphore::new(core.options.limits.requests_in_flight_max.max(1));
-    // Bounded by the writes that clients may have under way: each request carries at least one.
+    let write_permits = Semaphore::new(core.options.limits.requests_in_flight_max.max(1));
+    // Bounded by the writes that clients may have in progress: each request carries at least one.
     let mut under_way = FuturesUnordered::new();
     let mut next = None;
     loop {
         let begin = async {
-            let place = places.acquire().await.expect("it is never closed");
+            let place = write_permits.acquire().await.expect("it is never closed");
             if next.is_none() {
                 next = queue.recv().await;
             }
@@ -84,7 +84,7 @@ struct Request {
     /// When the last caller gives up.
     deadline: Instant,
     body: Bytes,
-    answers: Vec<oneshot::Sender<WriteOutcome>>,
+    responses: Vec<oneshot::Sender<WriteOutcome>>,
 }
 
 /// Puts the waiting writes for one leader into one request, up to the limits of an entry. Also
@@ -97,67 +97,67 @@ fn gather(
     let limits = &core.options.limits;
     let (leader, mut deadline) = (first.leader, first.deadline);
     let mut builder = SequenceBuilder::new();
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     let mut next = Some(first);
     while let Some(outgoing) = next.take_if(|next| next.leader == leader) {
-        if let Some((write, answer)) = outgoing.queued.take() {
+        if let Some((write, response)) = outgoing.queued.take() {
             builder.push(&write);
-            answers.push(answer);
+            responses.push(response);
             deadline = deadline.max(outgoing.deadline);
         }
-        let has_room =
-            answers.len() < limits.entry_commands_max && builder.len() < limits.entry_bytes_max;
-        if has_room {
+        let has_capacity =
+            responses.len() < limits.entry_commands_max && builder.len() < limits.entry_bytes_max;
+        if has_capacity {
             next = queue.try_recv().ok();
         }
     }
-    let request = (!answers.is_empty()).then(|| Request {
+    let request = (!responses.is_empty()).then(|| Request {
         leader,
         deadline,
         body: builder.finish(),
-        answers,
+        responses,
     });
     (request, next)
 }
 
 impl Request {
     async fn send(self, core: &Core, place: SemaphorePermit<'_>) {
-        let answers = self.answers;
+        let responses = self.responses;
         let mut leadership = core.leadership.subscribe();
-        let within = self.deadline.saturating_duration_since(Instant::now());
+        let time_limit = self.deadline.saturating_duration_since(Instant::now());
         let peer = PeerId(self.leader);
-        let asking = core
+        let pending = core
             .network
-            .request(peer, service::WRITES, self.body, within);
-        let asking = async {
+            .request(peer, service::WRITES, self.body, time_limit);
+        let pending = async {
             tokio::select! {
                 biased;
-                answer = asking => answer,
-                () = leader_replaced(&mut leadership, self.leader) => Err(NetworkError::NoAnswer {
+                response = pending => response,
+                () = leader_replaced(&mut leadership, self.leader) => Err(NetworkError::NoResponse {
                     peer,
-                    why: "the leader changed while the write was in progress".to_owned(),
+                    reason: "the leader changed while the write was in progress".to_owned(),
                 }),
             }
         };
-        tokio::pin!(asking);
+        tokio::pin!(pending);
         // A slow leader must not block writes for another one. So the place is free again after two
         // heartbeats.
-        let answer = match timeout(core.heartbeat() * 2, &mut asking).await {
-            Ok(answer) => answer,
+        let response = match timeout(core.heartbeat() * 2, &mut pending).await {
+            Ok(response) => response,
             Err(_) => {
                 drop(place);
-                asking.await
+                pending.await
             }
         };
-        match outcomes(answer, answers.len()) {
+        match outcomes(response, responses.len()) {
             ControlFlow::Continue(outcomes) => {
-                for (waiter, outcome) in answers.into_iter().zip(outcomes) {
+                for (waiter, outcome) in responses.into_iter().zip(outcomes) {
                     // Fails if the caller has given up.
                     let _ = waiter.send(outcome);
                 }
             }
             ControlFlow::Break(same) => {
-                for waiter in answers {
+                for waiter in responses {
                     let _ = waiter.send(same.clone());
                 }
             }
@@ -167,12 +167,12 @@ impl Request {
 
 /// Returns an outcome for each of `count` writes, or one outcome for all of them.
 fn outcomes(
-    answer: Result<Bytes, NetworkError>,
+    response: Result<Bytes, NetworkError>,
     count: usize,
 ) -> ControlFlow<WriteOutcome, Vec<WriteOutcome>> {
-    let unknown = |why: String| ControlFlow::Break(WriteOutcome::Unknown { why });
-    match answer {
-        Ok(answer) => match codec::decode::<Vec<WriteOutcome>>("outcomes of writes", &answer) {
+    let unknown = |reason: String| ControlFlow::Break(WriteOutcome::Unknown { reason });
+    match response {
+        Ok(response) => match codec::decode::<Vec<WriteOutcome>>("outcomes of writes", &response) {
             Ok(outcomes) if outcomes.len() == count => ControlFlow::Continue(outcomes),
             Ok(outcomes) => unknown(format!(
                 "the response to {count} writes contained {} outcomes",
@@ -180,10 +180,10 @@ fn outcomes(
             )),
             Err(error) => unknown(error.to_string()),
         },
-        // The request never arrived, or the leader refused it without reading it.
-        Err(NetworkError::Unreachable { .. } | NetworkError::Refused { .. }) => {
+        // The request never arrived, or the leader rejected it without reading it.
+        Err(NetworkError::Unreachable { .. } | NetworkError::Rejected { .. }) => {
             ControlFlow::Break(WriteOutcome::NotLeader { leader: None })
         }
-        Err(error @ NetworkError::NoAnswer { .. }) => unknown(error.to_string()),
+        Err(error @ NetworkError::NoResponse { .. }) => unknown(error.to_string()),
     }
 }

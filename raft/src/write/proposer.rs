@@ -22,18 +22,18 @@ use crate::codec::SequenceBuilder;
 use crate::core::{Core, yield_to_others};
 use crate::interface::Error;
 use crate::message::{Write, WriteOutcome};
-use crate::queued::{Missing, OutcomeReceiver, QueuedWrite, Why, queued_write};
+use crate::queued::{Missing, MissingReason, OutcomeReceiver, QueuedWrite, queued_write};
 use crate::read::session_lease::SessionKey;
-use crate::read::session_lease::leader::take_back;
+use crate::read::session_lease::leader::revoke_leases;
 use crate::recovery::cancel_safety::uncancelled;
 use crate::status;
 use crate::time::entry_times::EntryMoment;
 use crate::types::{CommandBatch, Types};
 
-/// Proposes `write` of a client of this node, if this node leads. Waits at most `within` for its outcome.
-pub(crate) async fn propose(core: &Core, write: Write, within: Duration) -> WriteOutcome {
+/// Proposes `write` of a client of this node, if this node leads. Waits at most `timeout` for its outcome.
+pub(crate) async fn propose(core: &Core, write: Write, timeout: Duration) -> WriteOutcome {
     core.write_origins.note(core.me(), 1);
-    let outcomes = propose_all(core, core.me(), vec![write], within).await;
+    let outcomes = propose_all(core, core.me(), vec![write], timeout).await;
     let mut outcomes = outcomes.into_iter();
     outcomes.next().expect("each write has an outcome")
 }
@@ -44,9 +44,9 @@ pub(crate) async fn propose_all(
     core: &Core,
     node: u64,
     writes: Vec<Write>,
-    within: Duration,
+    timeout: Duration,
 ) -> Vec<WriteOutcome> {
-    let deadline = Instant::now() + within;
+    let deadline = Instant::now() + timeout;
     let mut sessions = SessionKey::sorted(writes.iter().filter_map(|write| write.actor));
     // All enter the queue before the first outcome is awaited, so that they share an entry.
     let entered: Vec<_> = writes.into_iter().map(|it| enqueue(core, it)).collect();
@@ -56,7 +56,7 @@ pub(crate) async fn propose_all(
     // Other nodes begin to give up these sessions while the writes are committed.
     let (mut outcomes, _) = join(
         wait_for_each(core, entered, deadline),
-        take_back(core, node, &sessions, deadline),
+        revoke_leases(core, node, &sessions, deadline),
     )
     .await;
     // The holder of an ended session must learn of that before its next read.
@@ -73,12 +73,12 @@ pub(crate) async fn propose_all(
     }
     let is_done = |outcome: &WriteOutcome| matches!(outcome, WriteOutcome::Done { .. });
     // Again, because a node may have got one of them in between, without the writes.
-    if outcomes.iter().any(is_done) && !take_back(core, node, &sessions, deadline).await {
-        let why =
+    if outcomes.iter().any(is_done) && !revoke_leases(core, node, &sessions, deadline).await {
+        let reason =
             "the write is committed, but another node may still return older data to this client";
         for outcome in outcomes.iter_mut().filter(|outcome| is_done(outcome)) {
             *outcome = WriteOutcome::Unknown {
-                why: why.to_owned(),
+                reason: reason.to_owned(),
             };
         }
     }
@@ -107,11 +107,11 @@ fn enqueue(core: &Core, write: Write) -> ControlFlow<WriteOutcome, OutcomeReceiv
     match core.proposals.try_send(queued) {
         Ok(()) => ControlFlow::Continue(receiver),
         Err(mpsc::error::TrySendError::Full(_)) => {
-            metrics::counter!("yin_raft_writes_refused_total", "why" => "queue").increment(1);
-            ControlFlow::Break(core.refused("the leader's write queue is full"))
+            metrics::counter!("yin_raft_writes_rejected_total", "reason" => "queue").increment(1);
+            ControlFlow::Break(core.rejected("the leader's write queue is full"))
         }
         Err(mpsc::error::TrySendError::Closed(_)) => {
-            ControlFlow::Break(core.refused("this replica is stopping"))
+            ControlFlow::Break(core.rejected("this replica is stopping"))
         }
     }
 }
@@ -127,14 +127,18 @@ async fn wait_for_outcome(
         Ok(outcome) => return outcome,
         Err(missing) => missing,
     };
-    let unknown = |why: &str| WriteOutcome::Unknown {
-        why: why.to_owned(),
+    let unknown = |reason: &str| WriteOutcome::Unknown {
+        reason: reason.to_owned(),
     };
     match missing {
-        Missing::Untaken(Why::Stopped) => core.refused("this replica is stopping"),
-        Missing::Untaken(Why::Late) => core.refused("the write timed out in the leader's queue"),
-        Missing::Taken(Why::Stopped) => unknown("the replica stopped while waiting for a quorum"),
-        Missing::Taken(Why::Late) => unknown("timed out waiting for a quorum"),
+        Missing::Untaken(MissingReason::Stopped) => core.rejected("this replica is stopping"),
+        Missing::Untaken(MissingReason::Late) => {
+            core.rejected("the write timed out in the leader's queue")
+        }
+        Missing::Taken(MissingReason::Stopped) => {
+            unknown("the replica stopped while waiting for a quorum")
+        }
+        Missing::Taken(MissingReason::Late) => unknown("timed out waiting for a quorum"),
     }
 }
 
@@ -151,11 +155,11 @@ fn check(core: &Core, is_essential: bool) -> ControlFlow<WriteOutcome> {
         return ControlFlow::Continue(());
     }
     if core.is_disk_low() {
-        return ControlFlow::Break(core.refused("the disk is nearly full on the leader"));
+        return ControlFlow::Break(core.rejected("the disk is nearly full on the leader"));
     }
     if is_quorum_low {
-        let why = "the disk is nearly full on a majority of the voters";
-        return ControlFlow::Break(core.refused(why));
+        let reason = "the disk is nearly full on a majority of the voters";
+        return ControlFlow::Break(core.rejected(reason));
     }
     ControlFlow::Continue(())
 }
@@ -165,7 +169,7 @@ fn check_level(core: &Core, needed: u32) -> ControlFlow<WriteOutcome> {
     if needed == level::UNSET {
         return ControlFlow::Continue(());
     }
-    let why = match core.level() {
+    let reason = match core.level() {
         Ok(level) if level >= needed => return ControlFlow::Continue(()),
         Ok(level) => format!(
             "this operation requires feature level {needed}, but the cluster is at level \
@@ -173,7 +177,7 @@ fn check_level(core: &Core, needed: u32) -> ControlFlow<WriteOutcome> {
         ),
         Err(error) => error.to_string(),
     };
-    ControlFlow::Break(core.refused(&why))
+    ControlFlow::Break(core.rejected(&reason))
 }
 
 /// Runs until the replica stops.
@@ -183,13 +187,13 @@ pub(crate) async fn run(core: Arc<Core>, mut queue: mpsc::Receiver<QueuedWrite>)
     // The first write of a new leader that has not compared clocks yet. Others wait in the queue.
     let mut held = None;
     loop {
-        let has_place = in_flight.len() < core.options.limits.entries_in_flight_max;
+        let has_capacity = in_flight.len() < core.options.limits.entries_in_flight_max;
         let first = tokio::select! {
             biased;
             _ = stopping.wait_for(|is_stopping| *is_stopping) => return,
             Some(()) = in_flight.next(), if !in_flight.is_empty() => continue,
             () = core.stamps.opened(core.heartbeat()), if held.is_some() => held.take(),
-            first = queue.recv(), if has_place && held.is_none() => first,
+            first = queue.recv(), if has_capacity && held.is_none() => first,
         };
         let Some(first) = first else { return };
         yield_to_others().await;
@@ -202,8 +206,8 @@ pub(crate) async fn run(core: Arc<Core>, mut queue: mpsc::Receiver<QueuedWrite>)
             Ok(None) => held = Some(first),
             // A caller that gave up has already returned the same error.
             Err(no) => {
-                if let Some((_, answer)) = first.take() {
-                    drop(answer.send(no));
+                if let Some((_, response)) = first.take() {
+                    drop(response.send(no));
                 }
             }
         }
@@ -232,10 +236,10 @@ pub(crate) async fn command(
         operation,
     });
     let batch = CommandBatch(builder.finish());
-    let asked = raft.clone();
-    let writing = async move { asked.client_write(batch).await };
-    let unknown = |why: &str| WriteOutcome::Unknown {
-        why: why.to_owned(),
+    let handle = raft.clone();
+    let writing = async move { handle.client_write(batch).await };
+    let unknown = |reason: &str| WriteOutcome::Unknown {
+        reason: reason.to_owned(),
     };
     match tokio::time::timeout(core.election() * 4, uncancelled(&raft, writing)).await {
         Ok(Ok(written)) => match written.data.0.into_iter().next() {
@@ -264,7 +268,7 @@ fn own_request(core: &Core) -> RequestId {
 /// The commands of one entry, and where their outcomes go.
 struct NextEntry {
     batch: CommandBatch,
-    answers: Vec<oneshot::Sender<WriteOutcome>>,
+    responses: Vec<oneshot::Sender<WriteOutcome>>,
     /// How long the oldest of them was in the queue.
     waited: Duration,
 }
@@ -283,7 +287,7 @@ fn stamp(core: &Core) -> Result<Option<Timestamp>, WriteOutcome> {
     let stamp = core
         .stamps
         .stamp(leadership.term, &*core.clock, || core.log_time());
-    stamp.map_err(|error| core.refused(&error.to_string()))
+    stamp.map_err(|error| core.rejected(&error.to_string()))
 }
 
 /// Puts the waiting writes into one entry, up to its limits.
@@ -297,11 +301,11 @@ fn gather(
     // It has waited longest of all.
     let waited = first.waited();
     let mut builder = SequenceBuilder::new();
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     let mut next = Some(first);
     while let Some(queued) = next {
         // `None` if the caller has given up, here or at the node that forwarded the write.
-        if let Some((write, answer)) = queued.take() {
+        if let Some((write, response)) = queued.take() {
             let Write {
                 request,
                 issued,
@@ -315,24 +319,24 @@ fn gather(
                 actor,
                 operation,
             });
-            answers.push(answer);
+            responses.push(response);
         }
-        let has_room =
-            answers.len() < limits.entry_commands_max && builder.len() < limits.entry_bytes_max;
-        next = if has_room {
+        let has_capacity =
+            responses.len() < limits.entry_commands_max && builder.len() < limits.entry_bytes_max;
+        next = if has_capacity {
             queue.try_recv().ok()
         } else {
             None
         };
     }
-    if answers.is_empty() {
+    if responses.is_empty() {
         return None;
     }
-    metrics::histogram!("yin_raft_entry_commands").record(as_f64(answers.len()));
+    metrics::histogram!("yin_raft_entry_commands").record(as_f64(responses.len()));
     metrics::histogram!("yin_raft_write_wait_seconds").record(waited);
     Some(NextEntry {
         batch: CommandBatch(builder.finish()),
-        answers,
+        responses,
         waited,
     })
 }
@@ -349,13 +353,13 @@ impl NextEntry {
     async fn propose(self, core: &Core) {
         let raft = match core.raft() {
             Ok(raft) => raft,
-            Err(Error::Stopped { why }) => return self.answer_all(&core.refused(&why)),
-            Err(_) => return self.answer_all(&WriteOutcome::NotLeader { leader: None }),
+            Err(Error::Stopped { reason }) => return self.respond_to_all(&core.rejected(&reason)),
+            Err(_) => return self.respond_to_all(&WriteOutcome::NotLeader { leader: None }),
         };
         status::check_disk(core);
         // Each write was checked when it was queued, and some may be essential.
         if let ControlFlow::Break(no) = check(core, true) {
-            return self.answer_all(&no);
+            return self.respond_to_all(&no);
         }
         let begun = Instant::now();
         match raft.client_write(self.batch.clone()).await {
@@ -369,41 +373,41 @@ impl NextEntry {
                 times.note_at(id.index(), EntryMoment::Committed, Instant::now());
                 // Before the writes are acknowledged, the leases of earlier leaders must be over.
                 core.sessions.lead(id.committed_leader_id().term);
-                self.answer_each(id.index(), written.data.0);
+                self.respond_to_each(id.index(), written.data.0);
             }
             Err(error) => {
                 metrics::counter!("yin_raft_proposals_failed_total").increment(1);
-                self.answer_all(&not_written(error));
+                self.respond_to_all(&not_written(error));
             }
         }
     }
 
-    fn answer_each(self, index: u64, replies: Vec<Reply>) {
-        for (answer, reply) in self.answers.into_iter().zip(replies) {
+    fn respond_to_each(self, index: u64, replies: Vec<Reply>) {
+        for (response, reply) in self.responses.into_iter().zip(replies) {
             // Fails if the caller has given up.
-            let _ = answer.send(WriteOutcome::Done { reply, index });
+            let _ = response.send(WriteOutcome::Done { reply, index });
         }
     }
 
-    fn answer_all(self, outcome: &WriteOutcome) {
-        for answer in self.answers {
-            let _ = answer.send(outcome.clone());
+    fn respond_to_all(self, outcome: &WriteOutcome) {
+        for response in self.responses {
+            let _ = response.send(outcome.clone());
         }
     }
 }
 
 fn not_written(error: RaftError<Types, ClientWriteError<Types>>) -> WriteOutcome {
     match error {
-        // Refused before it reached the log.
+        // Rejected before it reached the log.
         RaftError::APIError(ClientWriteError::ForwardToLeader(ForwardToLeader {
             leader_id,
             ..
         })) => WriteOutcome::NotLeader { leader: leader_id },
         RaftError::APIError(error) => WriteOutcome::Unknown {
-            why: error.to_string(),
+            reason: error.to_string(),
         },
         RaftError::Fatal(fatal) => WriteOutcome::Unknown {
-            why: fatal.to_string(),
+            reason: fatal.to_string(),
         },
     }
 }

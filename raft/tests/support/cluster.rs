@@ -14,16 +14,16 @@ use transport::memory::{Hub, Link, LinkFault, address_of};
 use transport::network::{Network, PeerId};
 
 use super::clock::TestClock;
+use super::flaky::{Builds, FlakyState};
 use super::lossy::Lossy;
-use super::shaky::{Builds, Shaky};
 use super::wait::{eventually, until};
 use super::words;
 use crate::interface::{Consistency, Error, Reading, Role, Written};
-use crate::options::{Options, Parts, Room};
+use crate::options::{DiskProbe, DiskSpace, Options, Parts};
 use crate::replica::Replica;
 
 /// Long enough that only a request which cannot succeed fails by it.
-pub(crate) const WITHIN: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) struct Node {
     pub(crate) id: NodeId,
@@ -42,11 +42,13 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) async fn write(&self, operation: Operation) -> Result<Written, Error> {
-        self.replica.write(words::proposal(operation), WITHIN).await
+        self.replica
+            .write(words::proposal(operation), TIMEOUT)
+            .await
     }
 
     pub(crate) async fn read(&self, consistency: Consistency) -> Result<Reading, Error> {
-        self.replica.read(consistency, WITHIN).await
+        self.replica.read(consistency, TIMEOUT).await
     }
 
     pub(crate) fn set_low(&self, is_low: bool) {
@@ -163,7 +165,7 @@ impl Cluster {
         self.nodes.keys().copied().filter(|it| *it != id).collect()
     }
 
-    /// Cuts `id` off: requests get no answer.
+    /// Cuts `id` off: requests get no response.
     pub(crate) fn isolate(&self, id: u64) {
         for other in self.others(id) {
             self.hub.cut(PeerId(id), PeerId(other));
@@ -205,13 +207,15 @@ impl Cluster {
     }
 
     /// Sends `text` through node `id`.
-    pub(crate) async fn say(&self, id: u64, text: &str) -> Result<Written, Error> {
-        self.node(id).write(words::say(self.bob, text)).await
+    pub(crate) async fn send_message(&self, id: u64, text: &str) -> Result<Written, Error> {
+        self.node(id)
+            .write(words::send_message(self.bob, text))
+            .await
     }
 
-    pub(crate) async fn said(&self, id: u64, consistency: Consistency) -> Vec<String> {
+    pub(crate) async fn messages(&self, id: u64, consistency: Consistency) -> Vec<String> {
         let reading = self.node(id).read(consistency).await.unwrap();
-        words::said(&reading, self.ann, self.bob)
+        words::messages(&reading, self.ann, self.bob)
     }
 
     /// Waits until all nodes have applied the same, and returns the messages.
@@ -219,18 +223,18 @@ impl Cluster {
         let leader = self.leader().await;
         let reading = self.node(leader).read(Consistency::Linearizable).await;
         let reading = reading.unwrap();
-        let said = words::said(&reading, self.ann, self.bob);
+        let output = words::messages(&reading, self.ann, self.bob);
         for node in self.nodes.values() {
             let position = Consistency::Session(Some(reading.position));
             let theirs = node.read(position).await.unwrap();
             assert_eq!(
-                words::said(&theirs, self.ann, self.bob),
-                said,
+                words::messages(&theirs, self.ann, self.bob),
+                output,
                 "node {}",
                 node.id
             );
         }
-        said
+        output
     }
 }
 
@@ -265,26 +269,26 @@ async fn start(hub: &Hub, options: Options, log: MemoryLog, place: Place) -> Nod
     };
     let failures = Arc::<AtomicU64>::default();
     let builds = Arc::<Builds>::default();
-    let room: Room = {
+    let space: DiskProbe = {
         let is_low = Arc::clone(&is_low);
         Arc::new(move || {
             if is_low.load(Ordering::Relaxed) {
-                crate::options::DiskSpace::Low
+                DiskSpace::Low
             } else {
-                crate::options::DiskSpace::Sufficient
+                DiskSpace::Sufficient
             }
         })
     };
     let parts = Parts {
         network: Arc::clone(&network) as Arc<dyn Network>,
         log: Arc::new(log.clone()),
-        state: Arc::new(Shaky {
+        state: Arc::new(FlakyState {
             inner: Arc::clone(&state),
             failures: Arc::clone(&failures),
             builds: Arc::clone(&builds),
         }),
         clock: Arc::clone(&clock) as Arc<dyn crate::time::clock::Clock>,
-        room: Some(room),
+        space: Some(space),
         metadata: Arc::new(metadata.clone()),
         start: STARTS.fetch_add(1, Ordering::Relaxed),
     };

@@ -13,7 +13,7 @@ use transport::network::{Error, Handlers, Network, PeerId, PeerMessage, SentCoun
 
 pub(crate) struct Lossy {
     inner: Arc<MemoryNetwork>,
-    /// This many of 100 answers to forwarded writes are lost.
+    /// This many of 100 responses to forwarded writes are lost.
     percent: AtomicU64,
     dice: AtomicU64,
     pub(crate) lost: AtomicU64,
@@ -63,15 +63,15 @@ impl Network for Lossy {
         peer: PeerId,
         service: Service,
         body: Bytes,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<Bytes, Error> {
-        let answer = self.inner.request(peer, service, body, within).await;
-        if self.is_lost(service) && answer.is_ok() {
+        let response = self.inner.request(peer, service, body, timeout).await;
+        if self.is_lost(service) && response.is_ok() {
             self.lost.fetch_add(1, Ordering::Relaxed);
-            let why = "the answer was lost".to_owned();
-            return Err(Error::NoAnswer { peer, why });
+            let reason = "the answer was lost".to_owned();
+            return Err(Error::NoResponse { peer, reason });
         }
-        answer
+        response
     }
     async fn transfer(
         &self,

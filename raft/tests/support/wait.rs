@@ -17,21 +17,21 @@ pub(crate) async fn until(what: &str, replica: &Replica, is_so: impl Fn(&Status)
     }
 }
 
-/// Calls `ask` again and again until it has an answer.
-pub(crate) async fn eventually<T, F>(what: &str, mut ask: impl FnMut() -> F) -> T
+/// Calls `request` again and again until it has a response.
+pub(crate) async fn eventually<T, F>(what: &str, mut send: impl FnMut() -> F) -> T
 where
     F: Future<Output = Option<T>>,
 {
-    let asking = async {
+    let pending = async {
         loop {
-            if let Some(answer) = ask().await {
-                return answer;
+            if let Some(response) = send().await {
+                return response;
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    match tokio::time::timeout(LONG, asking).await {
-        Ok(answer) => answer,
+    match tokio::time::timeout(LONG, pending).await {
+        Ok(response) => response,
         Err(_) => panic!("never {what}"),
     }
 }

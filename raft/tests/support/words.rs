@@ -1,7 +1,7 @@
 //! A few commands that fill a log, and how to read their results.
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use model::cluster::{Found, Identity, NodeInfo};
+use model::cluster::{Bootstrap, Identity, NodeInfo};
 use model::command::{Operation, Reply, RequestId};
 use model::id::UserId;
 use model::message::{self, Part, SendMessage};
@@ -32,7 +32,7 @@ pub(crate) fn proposal(operation: Operation) -> Proposal {
 }
 
 pub(crate) fn found() -> Operation {
-    Operation::Found(Found {
+    Operation::Bootstrap(Bootstrap {
         identity: Identity {
             cluster_id: "0123456789abcdef0123456789abcdef".to_owned(),
             epoch: EPOCH,
@@ -67,7 +67,7 @@ pub(crate) fn user_of(reply: &Reply) -> UserId {
 }
 
 /// Sends one message. Applied twice, it would be there twice.
-pub(crate) fn say(to: UserId, text: &str) -> Operation {
+pub(crate) fn send_message(to: UserId, text: &str) -> Operation {
     Operation::SendMessage(SendMessage {
         to,
         text: text.to_owned(),
@@ -75,7 +75,7 @@ pub(crate) fn say(to: UserId, text: &str) -> Operation {
 }
 
 /// Returns all messages from `from` to `to`, in order.
-pub(crate) fn said(reading: &Reading, from: UserId, to: UserId) -> Vec<String> {
+pub(crate) fn messages(reading: &Reading, from: UserId, to: UserId) -> Vec<String> {
     let messages = message::between(&reading.view, from, to, Part::Latest, 100_000)
         .unwrap()
         .unwrap_or_default();

@@ -32,10 +32,10 @@ pub struct Access {
 }
 
 impl Access {
-    /// Returns the reason if `peer`'s certificate with this number of `renewals` is refused.
+    /// Returns the reason if `peer`'s certificate with this number of `renewals` is rejected.
     ///
     /// The one before the newest is accepted, because its node may not have the newest yet.
-    pub(crate) fn refusal(&self, peer: PeerId, renewals: u64) -> Option<String> {
+    pub(crate) fn rejection(&self, peer: PeerId, renewals: u64) -> Option<String> {
         let newest = *self.renewals.get(&peer)?;
         (renewals.saturating_add(1) < newest).then(|| {
             format!(
@@ -46,19 +46,23 @@ impl Access {
         })
     }
 
-    /// Returns whether a request of `peer` to this service is refused.
+    /// Returns whether a request of `peer` to this service is rejected.
     pub(crate) fn bars(&self, peer: PeerId, service: u8) -> bool {
         self.barred.contains(&peer) && !self.open.contains(&service)
     }
 }
 
-/// Waits until `peer`'s certificate with this number of `renewals` is refused. Returns the reason.
-pub(crate) async fn refused(access: &watch::Sender<Access>, peer: PeerId, renewals: u64) -> String {
+/// Waits until `peer`'s certificate with this number of `renewals` is rejected. Returns the reason.
+pub(crate) async fn rejected(
+    access: &watch::Sender<Access>,
+    peer: PeerId,
+    renewals: u64,
+) -> String {
     let mut access = access.subscribe();
     loop {
-        let refusal = access.borrow_and_update().refusal(peer, renewals);
-        match refusal {
-            Some(why) => return why,
+        let rejection = access.borrow_and_update().rejection(peer, renewals);
+        match rejection {
+            Some(reason) => return reason,
             // The caller holds the sender, so this never happens.
             None if access.changed().await.is_err() => std::future::pending().await,
             None => {}
@@ -76,15 +80,15 @@ mod tests {
             renewals: [(PeerId(1), 3)].into(),
             ..Access::default()
         };
-        let is_refused = |peer, renewals| access.refusal(PeerId(peer), renewals).is_some();
-        assert!(is_refused(1, 0) && is_refused(1, 1));
+        let is_rejected = |peer, renewals| access.rejection(PeerId(peer), renewals).is_some();
+        assert!(is_rejected(1, 0) && is_rejected(1, 1));
         // This node's log may be behind and not know the fourth renewal yet.
-        assert!(!is_refused(1, 2) && !is_refused(1, 3) && !is_refused(1, 4));
-        assert!(!is_refused(2, 0));
+        assert!(!is_rejected(1, 2) && !is_rejected(1, 3) && !is_rejected(1, 4));
+        assert!(!is_rejected(2, 0));
     }
 
     #[test]
-    fn a_barred_node_may_ask_open_services_only() {
+    fn a_barred_node_may_call_open_services_only() {
         let access = Access {
             barred: [PeerId(1)].into(),
             open: [65].into(),

@@ -220,7 +220,7 @@ mod tests {
         let start = Instant::now();
         let mut controller = Arc::new(LossTolerantConfig).build(start, 1_450);
         let window = controller.window();
-        // Before the first answer, the line counts as short.
+        // Before the first response, the line counts as short.
         controller.on_congestion_event(start, start, false, PACKET);
         assert!(controller.window() < window);
         let mut far = LossTolerant {

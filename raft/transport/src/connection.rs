@@ -13,7 +13,7 @@ use crate::close_codes;
 use crate::counters::Counters;
 use crate::frame::{FrameError, FrameReader, HEADER_BYTES, StreamKind, VERSION};
 use crate::network::{PeerId, Service, TrafficClass};
-use crate::shared_stream::{SharedStream, StreamError, read_answer_frame};
+use crate::shared_stream::{SharedStream, StreamError, read_response_frame};
 use crate::writer::{OutgoingFrame, RequestStream};
 
 /// Priorities of the streams. When a connection is full, the highest number is sent first.
@@ -43,7 +43,7 @@ pub(crate) struct PeerConnection {
     silence: Mutex<Silence>,
 }
 
-/// What is known about a connection that gives no answers.
+/// What is known about a connection that gives no responses.
 struct Silence {
     timeouts: u32,
     datagrams: u64,
@@ -87,14 +87,14 @@ impl PeerConnection {
         }
     }
 
-    /// Says why the connection was closed.
-    pub(crate) fn why_closed(&self) -> String {
+    /// Reports why the connection was closed.
+    pub(crate) fn close_reason(&self) -> String {
         self.quic
             .close_reason()
             .map_or_else(|| "open".into(), |reason| reason.to_string())
     }
 
-    /// Sends one request and waits for its answer.
+    /// Sends one request and waits for its response.
     pub(crate) async fn request(
         &self,
         service: Service,
@@ -102,7 +102,7 @@ impl PeerConnection {
         deadline: Instant,
     ) -> Result<Bytes, StreamError> {
         let started = Instant::now();
-        let answer = match service.class {
+        let response = match service.class {
             TrafficClass::Urgent => {
                 self.request_alone(
                     StreamKind::Urgent,
@@ -135,16 +135,16 @@ impl PeerConnection {
                 stream.request(service.number, body, deadline).await
             }
         };
-        self.close_if_silent(started, &answer);
-        answer
+        self.close_if_silent(started, &response);
+        response
     }
 
     /// Closes a silent connection: several requests timed out in a row, and nothing at all arrived.
     /// A slow handler does not cause this, because acknowledgements still arrive.
-    pub(crate) fn close_if_silent<T>(&self, started: Instant, answer: &Result<T, StreamError>) {
+    pub(crate) fn close_if_silent<T>(&self, started: Instant, response: &Result<T, StreamError>) {
         let mut silence = self.silence.lock();
-        match answer {
-            Ok(_) | Err(StreamError::Refused(_)) => {
+        match response {
+            Ok(_) | Err(StreamError::Rejected(_)) => {
                 silence.timeouts = 0;
                 return;
             }
@@ -213,38 +213,38 @@ impl PeerConnection {
             counters.bytes_sent.increment(sent as u64);
             sending.finish();
             let mut reader = FrameReader::new(receive);
-            self.read_answer(&mut reader, service.class).await
+            self.read_response(&mut reader, service.class).await
         };
-        let answer = timeout_at(deadline, exchange)
+        let response = timeout_at(deadline, exchange)
             .await
             .unwrap_or(Err(StreamError::TimedOut));
-        if matches!(answer, Ok(_) | Err(StreamError::Refused(_))) {
+        if matches!(response, Ok(_) | Err(StreamError::Rejected(_))) {
             sending.complete();
         }
-        answer
+        response
     }
 
-    /// Reads the only answer of a stream.
-    pub(crate) async fn read_answer(
+    /// Reads the only response of a stream.
+    pub(crate) async fn read_response(
         &self,
         reader: &mut FrameReader,
         class: TrafficClass,
     ) -> Result<Bytes, StreamError> {
-        let answer = match reader.next().await {
+        let response = match reader.next().await {
             Ok(Some(frame)) => {
                 let bytes = HEADER_BYTES + frame.body.len();
                 self.counters
                     .class(class)
                     .bytes_received
                     .increment(bytes as u64);
-                read_answer_frame(&frame)
+                read_response_frame(&frame)
             }
             Ok(None) => Ok(Err(StreamError::Lost("the peer closed the stream".into()))),
             Err(error) => Err(error),
         };
-        answer.unwrap_or_else(|error| {
-            if let FrameError::Malformed(why) = &error {
-                self.quic.close(close_codes::MALFORMED, why.as_bytes());
+        response.unwrap_or_else(|error| {
+            if let FrameError::Malformed(reason) = &error {
+                self.quic.close(close_codes::MALFORMED, reason.as_bytes());
             }
             Err(StreamError::Lost(error.to_string()))
         })

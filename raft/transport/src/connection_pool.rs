@@ -20,9 +20,9 @@ use crate::tls;
 /// Time limit for a handshake, enough to repeat several lost packets on a slow line.
 const DIAL_TIME: Duration = Duration::from_millis(1500);
 /// Requests wait no longer than this while a peer is dialled again after a failure, unless the peer is so far
-/// away that [`PATIENCE_ROUND_TRIPS`] take longer.
-const PATIENCE: Duration = Duration::from_millis(200);
-const PATIENCE_ROUND_TRIPS: u32 = 3;
+/// away that [`TIMEOUT_ROUND_TRIPS`] take longer.
+const TIMEOUT: Duration = Duration::from_millis(200);
+const TIMEOUT_ROUND_TRIPS: u32 = 3;
 /// Pause between a failed dial and the next one. It doubles up to [`BACKOFF_MAX`]. Requests fail at
 /// once during the pause.
 const BACKOFF_MIN: Duration = Duration::from_millis(25);
@@ -34,16 +34,16 @@ type Dialled = Option<Result<Arc<PeerConnection>, String>>;
 
 /// Why a dial gave no connection.
 struct DialFailure {
-    why: String,
-    /// An answer came, but not with the certificate that was asked for.
-    is_stranger: bool,
+    reason: String,
+    /// A response came, but not with the certificate that was requested.
+    is_outsider: bool,
 }
 
 impl From<String> for DialFailure {
-    fn from(why: String) -> Self {
+    fn from(reason: String) -> Self {
         Self {
-            why,
-            is_stranger: false,
+            reason,
+            is_outsider: false,
         }
     }
 }
@@ -60,7 +60,7 @@ pub(crate) struct Dialler {
 }
 
 impl Dialler {
-    /// Dials `address`. TLS checks that the node `expected` answers there, or any node of this
+    /// Dials `address`. TLS checks that the node `expected` responses there, or any node of this
     /// cluster.
     async fn dial(
         &self,
@@ -74,12 +74,15 @@ impl Dialler {
                 "the address belongs to node {peer}, not to node {expected}"
             )),
             _ if peer == self.me => Some("the address belongs to this node".to_owned()),
-            _ => self.refusal(peer, renewals),
+            _ => self.rejection(peer, renewals),
         };
-        if let Some(why) = objection {
-            connection.close(close_codes::BAD_CERTIFICATE, why.as_bytes());
-            let is_stranger = expected.is_some_and(|expected| expected != peer);
-            return Err(DialFailure { why, is_stranger });
+        if let Some(reason) = objection {
+            connection.close(close_codes::BAD_CERTIFICATE, reason.as_bytes());
+            let is_outsider = expected.is_some_and(|expected| expected != peer);
+            return Err(DialFailure {
+                reason,
+                is_outsider,
+            });
         }
         self.counters.count_dialled(peer);
         Ok(PeerConnection::new(
@@ -90,18 +93,18 @@ impl Dialler {
     }
 
     /// Returns the reason if this node must not ask `peer` any more.
-    fn refusal(&self, peer: PeerId, renewals: u64) -> Option<String> {
+    fn rejection(&self, peer: PeerId, renewals: u64) -> Option<String> {
         let access = self.access.borrow();
         if access.barred.contains(&peer) {
             return Some(format!("node {peer} was retired"));
         }
-        access.refusal(peer, renewals)
+        access.rejection(peer, renewals)
     }
 
-    /// Returns the node that answers at `address`, by its certificate. It can be this node.
+    /// Returns the node that responds at `address`, by its certificate. It can be this node.
     pub(crate) async fn who_is_at(&self, address: SocketAddr) -> Result<PeerId, String> {
         let connected = self.connect(address, None).await;
-        let (connection, (peer, _)) = connected.map_err(|failure| failure.why)?;
+        let (connection, (peer, _)) = connected.map_err(|failure| failure.reason)?;
         connection.close(close_codes::BYE, b"");
         Ok(peer)
     }
@@ -113,8 +116,8 @@ impl Dialler {
     pub(crate) fn proven_peer(&self, connection: &Connection) -> Result<(PeerId, u64), String> {
         let proven = tls::proven_peer(connection, &self.cluster_id);
         let (peer, renewals) = proven.map_err(|error| error.to_string())?;
-        match self.access.borrow().refusal(peer, renewals) {
-            Some(why) => Err(why),
+        match self.access.borrow().rejection(peer, renewals) {
+            Some(reason) => Err(reason),
             None => Ok((peer, renewals)),
         }
     }
@@ -137,15 +140,15 @@ impl Dialler {
             .await
             .map_err(|_| format!("{address} does not respond"))?
             .map_err(|error| DialFailure {
-                why: format!("{address}: {error}"),
+                reason: format!("{address}: {error}"),
                 // This side ended the handshake.
-                is_stranger: matches!(error, ConnectionError::TransportError(_)),
+                is_outsider: matches!(error, ConnectionError::TransportError(_)),
             })?;
         match self.proven_peer(&connection) {
             Ok(proven) => Ok((connection, proven)),
-            Err(why) => {
-                connection.close(close_codes::BAD_CERTIFICATE, why.as_bytes());
-                Err(why.into())
+            Err(reason) => {
+                connection.close(close_codes::BAD_CERTIFICATE, reason.as_bytes());
+                Err(reason.into())
             }
         }
     }
@@ -166,17 +169,17 @@ struct PoolEntries {
 
 impl PoolEntries {
     /// Returns the peer at `address`. If several peers claim that address, only one
-    /// that is connected there counts. A peer does not count either if another node answered in its place: nodes
+    /// that is connected there counts. A peer does not count either if another node responded in its place: nodes
     /// that swap their addresses find each other only by messages to any node at an address.
     fn at(&self, address: SocketAddr) -> Option<Arc<PoolEntry>> {
         let is_there = |entry: &&Arc<PoolEntry>| {
             let state = entry.state();
-            state.address == address && !state.has_met_stranger
+            state.address == address && !state.has_met_foreign_peer
         };
-        let said: Vec<_> = self.peers.values().filter(is_there).collect();
-        let found = match said[..] {
+        let output: Vec<_> = self.peers.values().filter(is_there).collect();
+        let found = match output[..] {
             [only] => Some(only),
-            _ => said
+            _ => output
                 .into_iter()
                 .find(|entry| entry.open_connection().is_some()),
         };
@@ -282,7 +285,7 @@ struct EntryState {
     moves: u64,
     failures: u32,
     /// The last dial of this address reached another node.
-    has_met_stranger: bool,
+    has_met_foreign_peer: bool,
     /// The round trip of the last connection.
     round_trip: Duration,
     phase: Phase,
@@ -292,17 +295,17 @@ enum Phase {
     Idle,
     Dialling(watch::Receiver<Dialled>),
     Up(Arc<PeerConnection>),
-    Down { until: Instant, why: String },
+    Down { until: Instant, reason: String },
 }
 
 impl EntryState {
     /// Notes a failed dial and starts the back-off.
-    fn fail(&mut self, why: String, backoff: Duration) {
+    fn fail(&mut self, reason: String, backoff: Duration) {
         self.failures = self.failures.saturating_add(1);
-        tracing::debug!(address = %self.address, why, failures = self.failures, "no connection");
+        tracing::debug!(address = %self.address, reason, failures = self.failures, "no connection");
         self.phase = Phase::Down {
             until: Instant::now() + backoff,
-            why,
+            reason,
         };
     }
 }
@@ -316,7 +319,7 @@ impl PoolEntry {
                 address,
                 moves: 0,
                 failures: 0,
-                has_met_stranger: false,
+                has_met_foreign_peer: false,
                 round_trip: Duration::ZERO,
                 phase: Phase::Idle,
             }),
@@ -334,31 +337,31 @@ impl PoolEntry {
             let mut state = self.state();
             let outcome = match &state.phase {
                 Phase::Up(connection) if connection.is_open() => {
-                    let Some(why) = self.dialler.refusal(connection.peer, connection.renewals)
+                    let Some(reason) = self.dialler.rejection(connection.peer, connection.renewals)
                     else {
                         return Ok(connection.clone());
                     };
                     connection
                         .quic
-                        .close(close_codes::BAD_CERTIFICATE, why.as_bytes());
-                    state.fail(why.clone(), BACKOFF_MAX);
-                    return Err(why);
+                        .close(close_codes::BAD_CERTIFICATE, reason.as_bytes());
+                    state.fail(reason.clone(), BACKOFF_MAX);
+                    return Err(reason);
                 }
                 Phase::Up(connection) if connection.is_rejected() => {
-                    let why = connection.why_closed();
-                    state.fail(why.clone(), BACKOFF_MAX);
-                    return Err(why);
+                    let reason = connection.close_reason();
+                    state.fail(reason.clone(), BACKOFF_MAX);
+                    return Err(reason);
                 }
-                Phase::Down { until, why } if now < *until => return Err(why.clone()),
+                Phase::Down { until, reason } if now < *until => return Err(reason.clone()),
                 Phase::Dialling(outcome) => outcome.clone(),
                 Phase::Idle | Phase::Up(_) | Phase::Down { .. } => self.start_dial(&mut state),
             };
-            let patience = if state.failures > 0 {
-                PATIENCE.max(state.round_trip * PATIENCE_ROUND_TRIPS)
+            let timeout = if state.failures > 0 {
+                TIMEOUT.max(state.round_trip * TIMEOUT_ROUND_TRIPS)
             } else {
                 DIAL_TIME
             };
-            (outcome, deadline.min(now + patience))
+            (outcome, deadline.min(now + timeout))
         };
         match timeout_at(until, outcome.wait_for(Option::is_some)).await {
             Ok(Ok(outcome)) => outcome.clone().unwrap_or_else(|| Err("not dialled".into())),
@@ -392,16 +395,16 @@ impl PoolEntry {
         if state.moves != moves {
             return Err("the peer's address changed while connecting".into());
         }
-        state.has_met_stranger = dialled.as_ref().is_err_and(|failure| failure.is_stranger);
-        let dialled = dialled.map_err(|failure| failure.why);
+        state.has_met_foreign_peer = dialled.as_ref().is_err_and(|failure| failure.is_outsider);
+        let dialled = dialled.map_err(|failure| failure.reason);
         match &dialled {
             Ok(connection) => {
                 state.failures = 0;
                 state.phase = Phase::Up(connection.clone());
             }
-            Err(why) => {
+            Err(reason) => {
                 let backoff = BACKOFF_MIN * 2_u32.pow(state.failures.min(8));
-                state.fail(why.clone(), backoff.min(BACKOFF_MAX));
+                state.fail(reason.clone(), backoff.min(BACKOFF_MAX));
             }
         }
         dialled
@@ -413,7 +416,7 @@ impl PoolEntry {
         if before != address {
             state.moves += 1;
             state.failures = 0;
-            state.has_met_stranger = false;
+            state.has_met_foreign_peer = false;
             if let Phase::Up(connection) = std::mem::replace(&mut state.phase, Phase::Idle) {
                 connection
                     .quic

@@ -17,7 +17,7 @@ const BYTES: &str = "yin_transport_bytes_total";
 const MESSAGES: &str = "yin_transport_messages_total";
 const MESSAGES_DROPPED: &str = "yin_transport_messages_dropped_total";
 const CONNECTIONS: &str = "yin_transport_connections_total";
-const CONNECTIONS_REFUSED: &str = "yin_transport_connections_refused_total";
+const CONNECTIONS_REJECTED: &str = "yin_transport_connections_rejected_total";
 
 /// Values of the label `direction` of [`CONNECTIONS`].
 const DIALLED: &str = "dialled";
@@ -36,11 +36,11 @@ pub(crate) struct Counters {
     classes: [ClassCounters; 4],
     pub(crate) messages_sent: Counter,
     pub(crate) messages_received: Counter,
-    /// Not sent: too many waited, it was too long, or no node answered.
+    /// Not sent: too many waited, it was too long, or no node responded.
     pub(crate) messages_unsent: Counter,
     /// Received, but the reader was too slow.
     pub(crate) messages_untaken: Counter,
-    pub(crate) connections_refused: Counter,
+    pub(crate) connections_rejected: Counter,
     requests: AtomicU64,
     transfers: AtomicU64,
     messages: AtomicU64,
@@ -65,7 +65,7 @@ impl Counters {
             messages_received: counter!(MESSAGES, "direction" => "received"),
             messages_unsent: counter!(MESSAGES_DROPPED, "direction" => "sent"),
             messages_untaken: counter!(MESSAGES_DROPPED, "direction" => "received"),
-            connections_refused: counter!(CONNECTIONS_REFUSED),
+            connections_rejected: counter!(CONNECTIONS_REJECTED),
             requests: AtomicU64::new(0),
             transfers: AtomicU64::new(0),
             messages: AtomicU64::new(0),
@@ -90,7 +90,7 @@ impl Counters {
         connections(peer, ACCEPTED).absolute(0);
     }
 
-    /// Counts a request or transfer without an answer.
+    /// Counts a request or transfer without a response.
     pub(crate) fn count_error(&self, peer: PeerId, class: TrafficClass) {
         errors(peer, class).increment(1);
     }

@@ -180,7 +180,7 @@ impl Endpoint {
         let configs = tls::quic_configs(identity)?;
         dialler.endpoint.set_server_config(Some(configs.server));
         *dialler.config.write() = configs.client;
-        // The peers refuse the old certificate after the next renewal.
+        // The peers reject the old certificate after the next renewal.
         self.shared.pool.redial();
         Ok(())
     }
@@ -225,11 +225,11 @@ impl Network for Endpoint {
         peer: PeerId,
         service: Service,
         body: Bytes,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<Bytes, Error> {
         self.shared.counters.count_request(service.class);
-        let answer = self.shared.request(peer, service, body, within).await;
-        answer.map_err(|error| self.shared.error(peer, service.class, error))
+        let response = self.shared.request(peer, service, body, timeout).await;
+        response.map_err(|error| self.shared.error(peer, service.class, error))
     }
 
     async fn transfer(
@@ -241,7 +241,7 @@ impl Network for Endpoint {
         stalled: Duration,
     ) -> Result<Bytes, Error> {
         self.shared.counters.count_transfer();
-        let answer = async {
+        let response = async {
             check_body_length(&head)?;
             let deadline = Instant::now() + stalled.min(WAIT_MAX);
             let connection = self.shared.connection(peer, deadline).await?;
@@ -249,8 +249,8 @@ impl Network for Endpoint {
                 .transfer(service, head, chunks, stalled.min(WAIT_MAX))
                 .await
         };
-        let answer = answer.await;
-        answer.map_err(|error| self.shared.error(peer, TrafficClass::Bulk, error))
+        let response = response.await;
+        response.map_err(|error| self.shared.error(peer, TrafficClass::Bulk, error))
     }
 
     fn message(&self, address: SocketAddr, body: Bytes) {
@@ -284,8 +284,8 @@ impl Network for Endpoint {
 
     async fn close(&self) {
         self.shared.stop();
-        let told = self.shared.dialler.endpoint.wait_idle();
-        if timeout(CLOSE_TIME, told).await.is_err() {
+        let reported = self.shared.dialler.endpoint.wait_idle();
+        if timeout(CLOSE_TIME, reported).await.is_err() {
             tracing::debug!("closed the endpoint before all peers acknowledged it");
         }
     }
@@ -325,21 +325,21 @@ impl EndpointState {
         peer: PeerId,
         service: Service,
         body: Bytes,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<Bytes, StreamError> {
         check_body_length(&body)?;
-        let deadline = Instant::now() + within.min(WAIT_MAX);
+        let deadline = Instant::now() + timeout.min(WAIT_MAX);
         let mut attempt = 1;
         loop {
             let connection = self.connection(peer, deadline).await?;
-            let answer = connection.request(service, body.clone(), deadline).await;
+            let response = connection.request(service, body.clone(), deadline).await;
             // The connection was dead already, so a new one may work.
-            let is_worth_another = matches!(answer, Err(StreamError::Unsent(_)))
+            let is_worth_another = matches!(response, Err(StreamError::Unsent(_)))
                 && attempt < ATTEMPTS
                 && !connection.is_open()
                 && Instant::now() < deadline;
             if !is_worth_another {
-                return answer;
+                return response;
             }
             attempt += 1;
         }
@@ -362,8 +362,8 @@ impl EndpointState {
     }
 
     fn error(&self, peer: PeerId, class: TrafficClass, error: StreamError) -> Error {
-        // A handler's refusal is an answer, so it is not counted as an error of the network.
-        if !matches!(error, StreamError::Refused(_)) {
+        // A handler's rejection is a response, so it is not counted as an error of the network.
+        if !matches!(error, StreamError::Rejected(_)) {
             self.counters.count_error(peer, class);
         }
         error.at(peer)
@@ -386,8 +386,8 @@ impl EndpointState {
             let sent = timeout(MESSAGE_TIME, post(&entry, body)).await;
             match sent.unwrap_or_else(|_| Err("timed out".into())) {
                 Ok(()) => counters.messages_sent.increment(1),
-                Err(why) => {
-                    tracing::debug!(%address, why, "message dropped");
+                Err(reason) => {
+                    tracing::debug!(%address, reason, "message dropped");
                     counters.messages_unsent.increment(1);
                 }
             }

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | 4 | length of the rest of the frame, header included |
 //! | 1 | format version, [`VERSION`] |
-//! | 1 | code: a service number, an [`AnswerCode`] or a [`TransferPart`] |
+//! | 1 | code: a service number, an [`ResponseCode`] or a [`TransferPart`] |
 //! | 8 | request number, repeated in the response |
 //! | 4 | the sender's remaining timeout in ms; 0 in responses |
 //! | … | body |
@@ -17,7 +17,7 @@ use quinn::{ReadError, RecvStream};
 
 /// Version of the layout of frames and messages.
 pub(crate) const VERSION: u8 = 1;
-/// Longest body of a request or answer. Longer bodies are sent as transfers.
+/// Longest body of a request or response. Longer bodies are sent as transfers.
 pub(crate) const BODY_BYTES_MAX: usize = 64 << 20;
 /// Bytes of a frame before its body.
 pub(crate) const HEADER_BYTES: usize = 18;
@@ -58,13 +58,13 @@ impl StreamKind {
     }
 }
 
-/// The code of an answer. The numbers never change.
+/// The code of a response. The numbers never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub(crate) enum AnswerCode {
-    /// The body is the handler's answer.
-    Answer = 0,
-    /// The body is the message of the handler's refusal.
+pub(crate) enum ResponseCode {
+    /// The body is the handler's response.
+    Response = 0,
+    /// The body is the message of the handler's rejection.
     HandlerError = 1,
     /// The time ended before the handler was done. The request may or may not have had an effect.
     Late = 2,
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn the_layout_is_for_ever() {
+    fn the_layout_is_frozen() {
         assert_eq!(
             frame(7, 0x0102_0304_0506_0708, 250, b"hi").to_vec(),
             [
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_comes_out_whole_or_not_at_all() {
+    fn a_frame_is_read_completely_or_not_at_all() {
         let whole = frame(3, 9, 100, b"body");
         for cut in 0..whole.len() {
             let mut part = BytesMut::from(&whole[..cut]);
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn impossible_frames_are_refused_at_their_header() {
+    fn impossible_frames_are_rejected_at_their_header() {
         let cases: [(&[u8], &str); 3] = [
             (&[0, 0, 0, 3], "too short"),
             (&[0xff; 4], "too long"),
@@ -272,7 +272,7 @@ mod tests {
         ];
         for (bytes, word) in cases {
             match take(&mut BytesMut::from(bytes)) {
-                Err(FrameError::Malformed(why)) => assert!(why.contains(word), "{why}"),
+                Err(FrameError::Malformed(reason)) => assert!(reason.contains(word), "{reason}"),
                 other => panic!("{bytes:?} gave {other:?}"),
             }
         }

@@ -12,7 +12,7 @@ use crate::frame::{FrameError, FrameReader, HEADER_BYTES, StreamKind};
 use crate::network::{HandlerError, PeerId, TrafficClass};
 use crate::order::begin;
 use crate::serve::{
-    ANSWERS_WAITING, HandlerTable, IncomingRequest, LOG_AT_ONCE, answer_frame, unknown_service,
+    HandlerTable, IncomingRequest, LOG_AT_ONCE, RESPONSES_WAITING, response_frame, unknown_service,
 };
 use crate::writer::{OutgoingFrame, write_frames};
 use crate::{close_codes, transfer};
@@ -27,13 +27,13 @@ pub(crate) struct IncomingStream {
 }
 
 impl IncomingStream {
-    /// Answers what arrives, until the stream ends.
+    /// Responds to what arrives, until the stream ends.
     pub(crate) async fn serve(self, send: SendStream, receive: RecvStream) {
         let connection = self.connection.clone();
         let served = self.dispatch(send, FrameReader::new(receive)).await;
-        if let Err(FrameError::Malformed(why)) = served {
-            tracing::warn!(peer = %self.peer, why, "malformed frame, closing the connection");
-            connection.close(close_codes::MALFORMED, why.as_bytes());
+        if let Err(FrameError::Malformed(reason)) = served {
+            tracing::warn!(peer = %self.peer, reason, "malformed frame, closing the connection");
+            connection.close(close_codes::MALFORMED, reason.as_bytes());
         }
     }
 
@@ -45,7 +45,7 @@ impl IncomingStream {
             StreamKind::Forward => (TrafficClass::Forward, priority::FORWARD),
             StreamKind::Bulk | StreamKind::Transfer => (TrafficClass::Bulk, priority::BULK),
         };
-        // This fails only on a closed stream, and then the answer fails, too.
+        // This fails only on a closed stream, and then the response fails, too.
         let _ = send.set_priority(priority);
         let Some(table) = self.shared.table().await else {
             return Ok(());
@@ -70,12 +70,12 @@ impl IncomingStream {
         let Some(request) = self.next(class, &mut reader).await? else {
             return Ok(());
         };
-        let answer = self.shared.answer(&table, self.peer, request).await;
-        self.answer_one(class, send, answer).await;
+        let response = self.shared.respond(&table, self.peer, request).await;
+        self.respond_to_one(class, send, response).await;
         Ok(())
     }
 
-    /// Starts requests in the order of arrival, without waiting for earlier ones. Answers go back
+    /// Starts requests in the order of arrival, without waiting for earlier ones. Responses go back
     /// in the same order.
     async fn serve_log(
         &self,
@@ -83,15 +83,15 @@ impl IncomingStream {
         send: SendStream,
         mut reader: FrameReader,
     ) -> Result<(), FrameError> {
-        let answers = self.start_answers(TrafficClass::Log, send);
+        let responses = self.start_responses(TrafficClass::Log, send);
         let mut under_way = FuturesOrdered::new();
         let mut is_open = true;
         while is_open || !under_way.is_empty() {
             let has_place = under_way.len() < LOG_AT_ONCE;
             tokio::select! {
                 biased;
-                Some(answer) = under_way.next(), if !under_way.is_empty() => {
-                    if answers.send(answer).await.is_err() {
+                Some(response) = under_way.next(), if !under_way.is_empty() => {
+                    if responses.send(response).await.is_err() {
                         break; // the connection has ended
                     }
                 }
@@ -100,9 +100,9 @@ impl IncomingStream {
                         Some(request) => {
                             let (shared, table) = (self.shared.clone(), table.clone());
                             let peer = self.peer;
-                            let answer =
-                                async move { shared.answer(&table, peer, request).await };
-                            under_way.push_back(begin(answer).await);
+                            let response =
+                                async move { shared.respond(&table, peer, request).await };
+                            under_way.push_back(begin(response).await);
                         }
                         None => is_open = false,
                     }
@@ -119,19 +119,19 @@ impl IncomingStream {
         send: SendStream,
         mut reader: FrameReader,
     ) -> Result<(), FrameError> {
-        let answers = self.start_answers(TrafficClass::Forward, send);
+        let responses = self.start_responses(TrafficClass::Forward, send);
         loop {
             let permit = self.forward.clone().acquire_owned().await;
             let permit = permit.expect("the semaphore is never closed");
             let Some(request) = self.next(TrafficClass::Forward, &mut reader).await? else {
                 return Ok(());
             };
-            let (table, answers, peer) = (table.clone(), answers.clone(), self.peer);
+            let (table, responses, peer) = (table.clone(), responses.clone(), self.peer);
             let shared = self.shared.clone();
             tokio::spawn(async move {
-                let answer = shared.answer(&table, peer, request).await;
+                let response = shared.respond(&table, peer, request).await;
                 // This fails only when the connection has ended.
-                let _ = answers.send(answer).await;
+                let _ = responses.send(response).await;
                 drop(permit);
             });
         }
@@ -151,7 +151,7 @@ impl IncomingStream {
         let receiver = table.transfers.get(&frame.code);
         let receiver = receiver.ok_or_else(|| unknown_service(frame.code));
         let barred = self.shared.barred(self.peer, frame.code);
-        let answer = match barred.map_or(receiver, Err) {
+        let response = match barred.map_or(receiver, Err) {
             Ok((_, receiver)) => {
                 let bytes = &self
                     .shared
@@ -163,12 +163,12 @@ impl IncomingStream {
                     .await
                     .map_err(FrameError::Malformed)?
             }
-            Err(refusal) => {
+            Err(rejection) => {
                 reader.stop();
-                Err(refusal)
+                Err(rejection)
             }
         };
-        self.answer_one(TrafficClass::Bulk, send, answer_frame(0, answer))
+        self.respond_to_one(TrafficClass::Bulk, send, response_frame(0, response))
             .await;
         Ok(())
     }
@@ -188,13 +188,13 @@ impl IncomingStream {
         Ok(Some(frame.into()))
     }
 
-    /// Starts the task that writes the answers of a shared stream.
-    fn start_answers(
+    /// Starts the task that writes the responses of a shared stream.
+    fn start_responses(
         &self,
         class: TrafficClass,
         mut send: SendStream,
     ) -> mpsc::Sender<OutgoingFrame> {
-        let (answers, queue) = mpsc::channel(ANSWERS_WAITING);
+        let (responses, queue) = mpsc::channel(RESPONSES_WAITING);
         let (shared, peer) = (self.shared.clone(), self.peer);
         tokio::spawn(async move {
             let bytes = &shared.counters().class(class).bytes_sent;
@@ -203,14 +203,19 @@ impl IncomingStream {
                 tracing::debug!(%peer, %error, "could not write responses");
             }
         });
-        answers
+        responses
     }
 
-    async fn answer_one(&self, class: TrafficClass, mut send: SendStream, answer: OutgoingFrame) {
+    async fn respond_to_one(
+        &self,
+        class: TrafficClass,
+        mut send: SendStream,
+        response: OutgoingFrame,
+    ) {
         let (queue, frames) = mpsc::channel(1);
         queue
-            .try_send(answer)
-            .expect("the queue is new and has room for one");
+            .try_send(response)
+            .expect("the queue is new and has space for one");
         drop(queue);
         let bytes = &self.shared.counters().class(class).bytes_sent;
         let written = |count: usize| bytes.increment(count as u64);
@@ -221,7 +226,7 @@ impl IncomingStream {
 }
 
 impl EndpointState {
-    /// Returns the refusal if `peer` was retired and must not use this service.
+    /// Returns the rejection if `peer` was retired and must not use this service.
     fn barred(&self, peer: PeerId, service: u8) -> Option<HandlerError> {
         let is_barred = self.dialler().access.borrow().bars(peer, service);
         is_barred.then(|| {
@@ -230,16 +235,16 @@ impl EndpointState {
         })
     }
 
-    /// Lets the handler answer, unless `peer` was retired.
-    async fn answer(
+    /// Lets the handler response, unless `peer` was retired.
+    async fn respond(
         &self,
         table: &HandlerTable,
         peer: PeerId,
         request: IncomingRequest,
     ) -> OutgoingFrame {
         match self.barred(peer, request.frame.code) {
-            Some(refusal) => answer_frame(request.frame.number, Err(refusal)),
-            None => table.answer(peer, request).await,
+            Some(rejection) => response_frame(request.frame.number, Err(rejection)),
+            None => table.respond(peer, request).await,
         }
     }
 }

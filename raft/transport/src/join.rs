@@ -28,16 +28,16 @@ use crate::token::PlainJoinToken;
 const GRANT_BYTES_MAX: usize = 1 << 20;
 /// Time limit for the handshake with one address.
 const DIAL_TIME: Duration = Duration::from_secs(3);
-/// Pause after no address gave an answer.
+/// Pause after no address gave a response.
 const PAUSE: Duration = Duration::from_millis(250);
 /// The server name in the handshake. No node has it, and none checks it.
 const ANY_NODE: &str = "join.yin.internal";
 
-/// Version of the layout of requests and answers.
+/// Version of the layout of requests and responses.
 pub(crate) const VERSION: u8 = 1;
-/// The code of an answer. The numbers never change.
+/// The code of a response. The numbers never change.
 pub(crate) const GRANTED: u8 = 0;
-pub(crate) const REFUSED: u8 = 1;
+pub(crate) const REJECTED: u8 = 1;
 pub(crate) const LATER: u8 = 2;
 
 /// The request of a new node.
@@ -100,53 +100,55 @@ pub enum JoinError {
     #[error("no join address was given: specify at least one node of the cluster as host:port")]
     NoAddress,
     #[error(
-        "{address} does not belong to the cluster that issued this join token ({why}); check the \
+        "{address} does not belong to the cluster that issued this join token ({reason}); check the \
          address and the token"
     )]
-    WrongCluster { address: String, why: String },
+    WrongCluster { address: String, reason: String },
     #[error("the cluster rejected the join request: {0}")]
-    Refused(String),
-    #[error("{address} sent an invalid response: {why}")]
-    BadAnswer { address: String, why: String },
+    Rejected(String),
+    #[error("{address} sent an invalid response: {reason}")]
+    BadResponse { address: String, reason: String },
     #[error(
         "no node responded in time; {0}; check the addresses, and that UDP is allowed between \
          the machines"
     )]
-    NoAnswer(String),
+    NoResponse(String),
 }
 
-/// Tries the nodes at `addresses` (`host:port`) in turn, until one responds or the timeout `within`
+/// Tries the nodes at `addresses` (`host:port`) in turn, until one responds or the timeout `timeout`
 /// expires.
 ///
 /// The returned grant was checked: it comes from the token's CA and is for this node's key. A retry
 /// with the same `request` gives the same grant.
 ///
 /// # Errors
-/// See [`JoinError`]. After [`JoinError::NoAnswer`] the cluster may have admitted the node.
+/// See [`JoinError`]. After [`JoinError::NoResponse`] the cluster may have admitted the node.
 pub async fn join(
     addresses: &[String],
     token: &PlainJoinToken,
     request: JoinRequest,
-    within: Duration,
+    timeout: Duration,
 ) -> Result<JoinGrant, JoinError> {
     if addresses.is_empty() {
         return Err(JoinError::NoAddress);
     }
-    let deadline = Instant::now() + within;
+    let deadline = Instant::now() + timeout;
     let mut message = vec![VERSION];
     message.extend(postcard::to_allocvec(&request).expect("a join request is plain data"));
     loop {
         let mut failures = Vec::new();
         let mut wrong = None;
         for address in addresses {
-            let asked = ask(address, token, &request, &message);
-            match timeout_at(deadline, asked).await {
+            let requested = send_request(address, token, &request, &message);
+            match timeout_at(deadline, requested).await {
                 Ok(Ok(grant)) => return Ok(grant),
                 Ok(Err(AttemptError::Final(error @ JoinError::WrongCluster { .. }))) => {
                     wrong = Some(error);
                 }
                 Ok(Err(AttemptError::Final(error))) => return Err(error),
-                Ok(Err(AttemptError::Temporary(why))) => failures.push(format!("{address}: {why}")),
+                Ok(Err(AttemptError::Temporary(reason))) => {
+                    failures.push(format!("{address}: {reason}"))
+                }
                 Err(_elapsed) => failures.push(format!("{address}: no response")),
             }
         }
@@ -157,7 +159,7 @@ pub async fn join(
             return Err(wrong);
         }
         if Instant::now() + PAUSE >= deadline {
-            return Err(JoinError::NoAnswer(failures.join("; ")));
+            return Err(JoinError::NoResponse(failures.join("; ")));
         }
         sleep_until(Instant::now() + PAUSE).await;
     }
@@ -170,29 +172,29 @@ enum AttemptError {
     Temporary(String),
 }
 
-async fn ask(
+async fn send_request(
     address: &str,
     token: &PlainJoinToken,
     request: &JoinRequest,
     message: &[u8],
 ) -> Result<JoinGrant, AttemptError> {
     let connection = dial(address, token).await?;
-    let answer = exchange(&connection, message).await;
+    let response = exchange(&connection, message).await;
     connection.close(close_codes::BYE, b"done");
-    let answer = answer.map_err(AttemptError::Temporary)?;
-    let bad = |why: String| {
-        AttemptError::Final(JoinError::BadAnswer {
+    let response = response.map_err(AttemptError::Temporary)?;
+    let bad = |reason: String| {
+        AttemptError::Final(JoinError::BadResponse {
             address: address.to_owned(),
-            why,
+            reason,
         })
     };
-    let grant = match answer.as_slice() {
+    let grant = match response.as_slice() {
         [VERSION, GRANTED, grant @ ..] => {
             postcard::from_bytes(grant).map_err(|error| bad(error.to_string()))?
         }
-        [VERSION, REFUSED, words @ ..] => {
+        [VERSION, REJECTED, words @ ..] => {
             let words = String::from_utf8_lossy(words).into_owned();
-            return Err(AttemptError::Final(JoinError::Refused(words)));
+            return Err(AttemptError::Final(JoinError::Rejected(words)));
         }
         [VERSION, LATER, words @ ..] => {
             let words = String::from_utf8_lossy(words).into_owned();
@@ -208,7 +210,7 @@ async fn ask(
     Ok(grant)
 }
 
-/// Dials the addresses of a host name in turn, until one answers.
+/// Dials the addresses of a host name in turn, until one responses.
 async fn dial(address: &str, token: &PlainJoinToken) -> Result<Connection, AttemptError> {
     let resolved = tokio::net::lookup_host(address).await;
     let resolved = resolved.map_err(|error| {
@@ -246,7 +248,7 @@ async fn dial_at(
         .map_err(|_| temporary("does not respond".into()))?;
     let address = address.to_owned();
     dialled.map_err(|error| match pinned.objection() {
-        Some(why) => AttemptError::Final(JoinError::WrongCluster { address, why }),
+        Some(reason) => AttemptError::Final(JoinError::WrongCluster { address, reason }),
         None => temporary(error.to_string()),
     })
 }
@@ -308,7 +310,7 @@ fn client_config(pinned: Arc<PinnedCa>) -> Result<quinn::ClientConfig, String> {
 /// Accepts a server if its certificate was signed by the CA with this digest.
 struct PinnedCa {
     digest: [u8; 32],
-    /// Why the server's certificate was refused.
+    /// Why the server's certificate was rejected.
     objection: Mutex<Option<String>>,
 }
 
@@ -320,7 +322,7 @@ impl PinnedCa {
         }
     }
 
-    /// Returns why the server's certificate was refused, if it was.
+    /// Returns why the server's certificate was rejected, if it was.
     fn objection(&self) -> Option<String> {
         self.objection.lock().clone()
     }
@@ -330,8 +332,8 @@ impl PinnedCa {
         leaf: &CertificateDer<'_>,
         chain: &[CertificateDer<'_>],
     ) -> Result<(), rustls::Error> {
-        self.find_objection(leaf, chain).map_err(|why| {
-            *self.objection.lock() = Some(why);
+        self.find_objection(leaf, chain).map_err(|reason| {
+            *self.objection.lock() = Some(reason);
             CertificateError::ApplicationVerificationFailure.into()
         })
     }

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use crate::close_codes;
 use crate::endpoint::EndpointState;
-use crate::join::{Admission, GRANTED, JoinGrant, JoinRequest, LATER, REFUSED, VERSION};
+use crate::join::{Admission, GRANTED, JoinGrant, JoinRequest, LATER, REJECTED, VERSION};
 use crate::network::HandlerError;
 
 /// Joins that a node decides in parallel.
@@ -21,7 +21,7 @@ const CONNECTIONS_MAX: usize = 256;
 const CONNECTIONS_OF_ONE_MAX: usize = 64;
 /// Time limit until the request has arrived. Before that, a join does not count for [`DECIDED_AT_ONCE`].
 const REQUEST_TIME: Duration = Duration::from_secs(3);
-/// Time limit for one join on the answering side.
+/// Time limit for one join on the responding side.
 const JOIN_TIME: Duration = Duration::from_secs(10);
 /// Longest join request. A usual one has some 400 bytes.
 const REQUEST_BYTES_MAX: usize = 4 << 10;
@@ -80,10 +80,10 @@ impl Drop for CountedConnection<'_> {
     }
 }
 
-/// Answers one joining node. Reads only one request of limited size, for a limited time.
+/// Responds to one joining node. Reads only one request of limited size, for a limited time.
 pub(crate) async fn serve(shared: &EndpointState, connection: Connection) {
     let Some(_counted) = shared.joins.count(connection.remote_address().ip()) else {
-        shared.counters().connections_refused.increment(1);
+        shared.counters().connections_rejected.increment(1);
         connection.close(
             close_codes::BUSY,
             b"too many nodes are joining concurrently; try again",
@@ -91,9 +91,9 @@ pub(crate) async fn serve(shared: &EndpointState, connection: Connection) {
         return;
     };
     let address = connection.remote_address();
-    match timeout(JOIN_TIME, answer(shared, &connection)).await {
+    match timeout(JOIN_TIME, respond(shared, &connection)).await {
         Ok(Ok(())) => tracing::debug!(%address, "join answered"),
-        Ok(Err(why)) => tracing::warn!(%address, why, "join aborted"),
+        Ok(Err(reason)) => tracing::warn!(%address, reason, "join aborted"),
         Err(_elapsed) => tracing::warn!(%address, "join timed out"),
     }
     connection.close(close_codes::BYE, b"");
@@ -110,15 +110,15 @@ async fn decide(
     admission.admit(request).await
 }
 
-async fn answer(shared: &EndpointState, connection: &Connection) -> Result<(), String> {
-    let asked = async {
+async fn respond(shared: &EndpointState, connection: &Connection) -> Result<(), String> {
+    let requested = async {
         let (send, mut receive) = connection.accept_bi().await.map_err(|e| e.to_string())?;
         let message = receive.read_to_end(REQUEST_BYTES_MAX).await;
         message
             .map(|message| (send, message))
             .map_err(|error| error.to_string())
     };
-    let (mut send, message) = timeout(REQUEST_TIME, asked)
+    let (mut send, message) = timeout(REQUEST_TIME, requested)
         .await
         .map_err(|_elapsed| "no request was received".to_owned())??;
     let request = match message.as_slice() {
@@ -129,7 +129,7 @@ async fn answer(shared: &EndpointState, connection: &Connection) -> Result<(), S
         (None, _) => {
             let words =
                 "could not decode the join request; does the new node run a different release?";
-            (REFUSED, words.into())
+            (REJECTED, words.into())
         }
         (Some(_), None) => (LATER, b"the node is still starting".to_vec()),
         (Some(request), Some(admission)) => match decide(shared, &*admission, request).await {
@@ -139,15 +139,15 @@ async fn answer(shared: &EndpointState, connection: &Connection) -> Result<(), S
             }
             Err(HandlerError(words)) => {
                 tracing::warn!(address = %connection.remote_address(), words, "join refused");
-                (REFUSED, words.into_bytes())
+                (REJECTED, words.into_bytes())
             }
         },
     };
-    let mut answer = vec![VERSION, code];
-    answer.extend(body);
-    send.write_all(&answer).await.map_err(|e| e.to_string())?;
+    let mut response = vec![VERSION, code];
+    response.extend(body);
+    send.write_all(&response).await.map_err(|e| e.to_string())?;
     send.finish().map_err(|error| error.to_string())?;
-    // Wait until the answer was read. Closing at once could discard it.
+    // Wait until the response was read. Closing at once could discard it.
     let read = send.stopped().await;
     read.map(|_| ()).map_err(|error| error.to_string())
 }

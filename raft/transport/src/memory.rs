@@ -134,7 +134,7 @@ impl Hub {
             .is_some_and(|current| Arc::ptr_eq(&current, node))
     }
 
-    /// Returns how long an item is under way whose length counts as `bytes`.
+    /// Returns how long an item is in progress whose length counts as `bytes`.
     fn journey(&self, from: PeerId, to: PeerId, bytes: usize) -> Duration {
         let mut state = self.0.lock();
         let link = state.links.get(&(from, to)).copied().unwrap_or_default();
@@ -183,8 +183,8 @@ impl MemoryNetwork {
             && fault != LinkFault::Unreachable
             && self.hub.is_plugged_in(&self.node);
         let node = self.hub.node(peer).filter(|_| is_possible);
-        let why = "no connection".to_owned();
-        node.ok_or(Error::Unreachable { peer, why })
+        let reason = "no connection".to_owned();
+        node.ok_or(Error::Unreachable { peer, reason })
     }
 }
 
@@ -211,10 +211,10 @@ impl Network for MemoryNetwork {
         peer: PeerId,
         service: Service,
         body: Bytes,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<Bytes, Error> {
         self.counters.count_request(service.class);
-        let until = Instant::now() + within;
+        let until = Instant::now() + timeout;
         let node = self.dial(peer)?;
         let bytes = match service.class {
             TrafficClass::Urgent => 0,
@@ -223,10 +223,10 @@ impl Network for MemoryNetwork {
         if self.hub.cross(&self.node, &node, bytes, until).await {
             // The handler continues when the caller goes away, as in the real network.
             let handling = handle(node.clone(), self.node.peer, service, body, until);
-            if let Ok(Some(answer)) = tokio::spawn(handling).await
+            if let Ok(Some(response)) = tokio::spawn(handling).await
                 && self.hub.cross(&node, &self.node, 0, until).await
             {
-                return answer.map_err(|HandlerError(why)| Error::Refused { peer, why });
+                return response.map_err(|HandlerError(reason)| Error::Rejected { peer, reason });
             }
         }
         sleep_until(until).await;
@@ -255,14 +255,14 @@ impl Network for MemoryNetwork {
                     sleep_until(until).await;
                     return None;
                 }
-                // A receiver that takes no more chunks is about to answer.
+                // A receiver that takes no more chunks is about to respond.
                 let sent = timeout_at(until, parts.send(part)).await.ok()?;
                 if is_last || sent.is_err() {
                     return Some(());
                 }
             }
         };
-        let answer = tokio::select! {
+        let response = tokio::select! {
             early = &mut receiving => Some(early),
             sent = send => match sent {
                 Some(()) => timeout(stalled, receiving).await.ok(),
@@ -270,9 +270,9 @@ impl Network for MemoryNetwork {
             },
         };
         let until = Instant::now() + stalled;
-        match answer {
-            Some(Ok(Some(answer))) if self.hub.cross(&node, &self.node, 0, until).await => {
-                answer.map_err(|HandlerError(why)| Error::Refused { peer, why })
+        match response {
+            Some(Ok(Some(response))) if self.hub.cross(&node, &self.node, 0, until).await => {
+                response.map_err(|HandlerError(reason)| Error::Rejected { peer, reason })
             }
             _ => Err(lost(peer)),
         }
@@ -387,7 +387,7 @@ async fn receive(
     };
     let mut receiving = receiver.receive(from, head, rest);
     tokio::select! {
-        answer = &mut receiving => Some(answer),
+        response = &mut receiving => Some(response),
         () = relay => Some(receiving.await),
     }
 }
@@ -404,8 +404,8 @@ fn unknown(service: Service) -> HandlerError {
 }
 
 fn lost(peer: PeerId) -> Error {
-    let why = "timed out".to_owned();
-    Error::NoAnswer { peer, why }
+    let reason = "timed out".to_owned();
+    Error::NoResponse { peer, reason }
 }
 
 /// Returns the address of a node, which is made from its id.

@@ -46,7 +46,7 @@ pub fn describe() {
          (label direction). A steady increase means that connections fail repeatedly"
     );
     describe_counter!(
-        "yin_transport_connections_refused_total",
+        "yin_transport_connections_rejected_total",
         Unit::Count,
         "Connections rejected because the peer has no valid certificate, or because too many \
          nodes are joining concurrently. The log shows the addresses of peers without a valid \

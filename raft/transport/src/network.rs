@@ -46,17 +46,17 @@ pub struct Service {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// Certainly not delivered: there was no connection.
-    #[error("node {peer} cannot be reached: {why}")]
-    Unreachable { peer: PeerId, why: String },
+    #[error("node {peer} cannot be reached: {reason}")]
+    Unreachable { peer: PeerId, reason: String },
     /// Possibly delivered: the connection failed or the timeout expired after the request was sent.
-    #[error("node {peer} did not respond: {why}")]
-    NoAnswer { peer: PeerId, why: String },
-    /// The peer's handler rejected the request, for the reason `why`.
-    #[error("node {peer} rejected the request: {why}")]
-    Refused { peer: PeerId, why: String },
+    #[error("node {peer} did not respond: {reason}")]
+    NoResponse { peer: PeerId, reason: String },
+    /// The peer's handler rejected the request, for the reason `reason`.
+    #[error("node {peer} rejected the request: {reason}")]
+    Rejected { peer: PeerId, reason: String },
 }
 
-/// A handler's rejection. The caller gets it as [`Error::Refused`].
+/// A handler's rejection. The caller gets it as [`Error::Rejected`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct HandlerError(pub String);
@@ -64,7 +64,7 @@ pub struct HandlerError(pub String);
 /// What a handler returns: `Box::pin(async move { … })`.
 ///
 /// Handlers do not use `#[async_trait]`. That macro adds lifetime bounds to each method, and with them rustc
-/// 1.95 proves anew for each handler that all its fields are `Send`. For a handler that holds a replica, this
+/// 1.95 proves again for each handler that all its fields are `Send`. For a handler that holds a replica, this
 /// took two to three seconds of a first build (`-Zself-profile`).
 pub type HandlerFuture<'a, T = Bytes> = BoxFuture<'a, Result<T, HandlerError>>;
 
@@ -129,13 +129,13 @@ pub trait Network: Send + Sync + 'static {
     /// Returns the last known address of `peer`.
     fn address(&self, peer: PeerId) -> Option<SocketAddr>;
 
-    /// Sends a request to `peer`, and waits at most `within` for the response.
+    /// Sends a request to `peer`, and waits at most `timeout` for the response.
     async fn request(
         &self,
         peer: PeerId,
         service: Service,
         body: Bytes,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<Bytes, Error>;
 
     /// Sends a long body in chunks on its own stream and waits for the response.

@@ -11,7 +11,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
 use crate::endpoint::EndpointState;
-use crate::frame::{AnswerCode, BODY_BYTES_MAX, MESSAGE_BYTES_MAX, RpcFrame, VERSION};
+use crate::frame::{BODY_BYTES_MAX, MESSAGE_BYTES_MAX, ResponseCode, RpcFrame, VERSION};
 use crate::incoming::IncomingStream;
 use crate::network::{Handler, HandlerError, Handlers, PeerId, PeerMessage, Receiver, Service};
 use crate::writer::OutgoingFrame;
@@ -29,8 +29,8 @@ const MESSAGE_TIME: Duration = Duration::from_secs(5);
 pub(crate) const FORWARD_AT_ONCE: usize = 1024;
 /// Parallel log requests per stream.
 pub(crate) const LOG_AT_ONCE: usize = 64;
-/// Answers that may wait to be written to one stream.
-pub(crate) const ANSWERS_WAITING: usize = 1024;
+/// Responses that may wait to be written to one stream.
+pub(crate) const RESPONSES_WAITING: usize = 1024;
 
 /// The handlers of this node, by service number.
 pub(crate) struct HandlerTable {
@@ -79,7 +79,7 @@ pub(crate) async fn accept(shared: Arc<EndpointState>) {
     while let Some(incoming) = shared.dialler().endpoint.accept().await {
         let permit = unproven.clone().try_acquire_owned().ok();
         if permit.is_none() && !incoming.remote_address_validated() {
-            // A retry needs no memory here, and a forged address never answers it.
+            // A retry needs no memory here, and a forged address never responds to it.
             if let Err(error) = incoming.retry() {
                 tracing::debug!(%error, "handshake dropped");
             }
@@ -134,21 +134,21 @@ async fn admit(shared: Arc<EndpointState>, connection: Connection, protocol: &[u
             let access = &dialler.access;
             tokio::select! {
                 () = serve(shared.clone(), connection.clone(), peer) => {}
-                why = access::refused(access, peer, renewals) => {
+                reason = access::rejected(access, peer, renewals) => {
                     // The node has a newer certificate and dials again with that.
                     tracing::info!(%peer, "closing a connection that uses a superseded certificate");
-                    connection.close(close_codes::BAD_CERTIFICATE, why.as_bytes());
+                    connection.close(close_codes::BAD_CERTIFICATE, reason.as_bytes());
                 }
             }
         }
-        Err(why) => refuse(&shared, &connection, &why),
+        Err(reason) => reject(&shared, &connection, &reason),
     }
 }
 
-fn refuse(shared: &EndpointState, connection: &Connection, why: &str) {
-    shared.counters().connections_refused.increment(1);
-    tracing::warn!(address = %connection.remote_address(), why, "connection refused");
-    connection.close(close_codes::BAD_CERTIFICATE, why.as_bytes());
+fn reject(shared: &EndpointState, connection: &Connection, reason: &str) {
+    shared.counters().connections_rejected.increment(1);
+    tracing::warn!(address = %connection.remote_address(), reason, "connection refused");
+    connection.close(close_codes::BAD_CERTIFICATE, reason.as_bytes());
 }
 
 /// Handles the streams of a peer until its connection ends.
@@ -172,7 +172,7 @@ async fn serve(shared: Arc<EndpointState>, connection: Connection, peer: PeerId)
             }
         }
     }
-    tracing::debug!(%peer, why = ?connection.close_reason(), "connection ended");
+    tracing::debug!(%peer, reason = ?connection.close_reason(), "connection ended");
 }
 
 async fn receive_message(
@@ -184,8 +184,8 @@ async fn receive_message(
     let bytes = match timeout(MESSAGE_TIME, stream.read_to_end(MESSAGE_BYTES_MAX + 1)).await {
         Ok(Ok(bytes)) => Bytes::from(bytes),
         Ok(Err(quinn::ReadToEndError::TooLong)) => {
-            let why = format!("a message may have at most {MESSAGE_BYTES_MAX} bytes");
-            connection.close(close_codes::MALFORMED, why.as_bytes());
+            let reason = format!("a message may have at most {MESSAGE_BYTES_MAX} bytes");
+            connection.close(close_codes::MALFORMED, reason.as_bytes());
             return;
         }
         // Delivery is best effort; the sender will send another message.
@@ -232,19 +232,19 @@ impl From<RpcFrame> for IncomingRequest {
 }
 
 impl HandlerTable {
-    /// Lets the handler answer while the sender waits.
-    pub(crate) async fn answer(&self, from: PeerId, request: IncomingRequest) -> OutgoingFrame {
+    /// Lets the handler response while the sender waits.
+    pub(crate) async fn respond(&self, from: PeerId, request: IncomingRequest) -> OutgoingFrame {
         let IncomingRequest { frame, deadline } = request;
         let Some((service, handler)) = self.requests.get(&frame.code) else {
-            return answer_frame(frame.number, Err(unknown_service(frame.code)));
+            return response_frame(frame.number, Err(unknown_service(frame.code)));
         };
         let left = deadline.saturating_duration_since(Instant::now());
         match timeout(left, handler.handle(from, frame.body, left)).await {
-            Ok(answer) => answer_frame(frame.number, answer),
+            Ok(response) => response_frame(frame.number, response),
             Err(_elapsed) => {
                 tracing::debug!(%from, service = service.name, ?left, "the handler missed its deadline");
                 OutgoingFrame {
-                    code: AnswerCode::Late as u8,
+                    code: ResponseCode::Late as u8,
                     number: frame.number,
                     deadline: None,
                     body: Bytes::new(),
@@ -254,25 +254,25 @@ impl HandlerTable {
     }
 }
 
-/// Refuses a request for a service that is not in the table.
+/// Rejects a request for a service that is not in the table.
 pub(crate) fn unknown_service(number: u8) -> HandlerError {
     HandlerError(format!(
         "unknown service {number}; do the nodes run different releases?"
     ))
 }
 
-/// Makes the frame that carries an answer.
-pub(crate) fn answer_frame(number: u64, answer: Result<Bytes, HandlerError>) -> OutgoingFrame {
-    let answer = match answer {
+/// Makes the frame that carries a response.
+pub(crate) fn response_frame(number: u64, response: Result<Bytes, HandlerError>) -> OutgoingFrame {
+    let response = match response {
         Ok(body) if body.len() > BODY_BYTES_MAX => Err(HandlerError(format!(
             "the response has {} bytes, which exceeds the frame limit of {BODY_BYTES_MAX}",
             body.len()
         ))),
-        answer => answer,
+        response => response,
     };
-    let (code, body) = match answer {
-        Ok(body) => (AnswerCode::Answer, body),
-        Err(HandlerError(words)) => (AnswerCode::HandlerError, Bytes::from(words)),
+    let (code, body) = match response {
+        Ok(body) => (ResponseCode::Response, body),
+        Err(HandlerError(words)) => (ResponseCode::HandlerError, Bytes::from(words)),
     };
     OutgoingFrame {
         code: code as u8,

@@ -16,40 +16,40 @@ use tokio::time::{Instant, timeout_at};
 use crate::close_codes;
 use crate::counters::Counters;
 use crate::frame::{
-    AnswerCode, BODY_BYTES_MAX, FrameError, FrameReader, HEADER_BYTES, RpcFrame, StreamKind,
+    BODY_BYTES_MAX, FrameError, FrameReader, HEADER_BYTES, ResponseCode, RpcFrame, StreamKind,
 };
 use crate::network::{Error, PeerId, TrafficClass};
 use crate::writer::{OutgoingFrame, write_frames};
 
 /// Requests that can wait in the queue of one stream.
 const QUEUE_FRAMES: usize = 1024;
-/// Requests per stream that have no answer yet.
+/// Requests per stream that have no response yet.
 const IN_FLIGHT_MAX: usize = 4096;
 
-/// Why a request has no answer, as its stream knows it.
+/// Why a request has no response, as its stream knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum StreamError {
     /// Certainly not written to the stream.
     Unsent(String),
     /// Written to the stream, which then broke.
     Lost(String),
-    /// Written to the stream, but no answer came in time.
+    /// Written to the stream, but no response came in time.
     TimedOut,
-    /// The handler refused, with this message.
-    Refused(String),
+    /// The handler rejected, with this message.
+    Rejected(String),
 }
 
 impl StreamError {
     /// Returns the error for the caller that asked `peer`.
     pub(crate) fn at(self, peer: PeerId) -> Error {
         match self {
-            StreamError::Unsent(why) => Error::Unreachable { peer, why },
-            StreamError::Lost(why) => Error::NoAnswer { peer, why },
-            StreamError::TimedOut => Error::NoAnswer {
+            StreamError::Unsent(reason) => Error::Unreachable { peer, reason },
+            StreamError::Lost(reason) => Error::NoResponse { peer, reason },
+            StreamError::TimedOut => Error::NoResponse {
                 peer,
-                why: "timed out".into(),
+                reason: "timed out".into(),
             },
-            StreamError::Refused(why) => Error::Refused { peer, why },
+            StreamError::Rejected(reason) => Error::Rejected { peer, reason },
         }
     }
 }
@@ -57,12 +57,12 @@ impl StreamError {
 /// Checks that a body fits into one frame.
 ///
 /// # Errors
-/// [`StreamError::Refused`] when it is too long.
+/// [`StreamError::Rejected`] when it is too long.
 pub(crate) fn check_body_length(body: &Bytes) -> Result<(), StreamError> {
     if body.len() <= BODY_BYTES_MAX {
         return Ok(());
     }
-    Err(StreamError::Refused(format!(
+    Err(StreamError::Rejected(format!(
         "the request has {} bytes, which exceeds the frame limit of {BODY_BYTES_MAX}; send it as \
          a transfer",
         body.len()
@@ -117,12 +117,12 @@ impl SharedStream {
         (stream, frames)
     }
 
-    /// Returns the callers that wait for answers.
+    /// Returns the callers that wait for responses.
     pub(crate) fn pending(&self) -> Arc<PendingRequests> {
         self.pending.clone()
     }
 
-    /// Sends a request and waits for its answer.
+    /// Sends a request and waits for its response.
     ///
     /// # Errors
     /// See [`StreamError`].
@@ -139,7 +139,7 @@ impl SharedStream {
             .map_err(crowded)?
             .expect("the semaphore is never closed");
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        let answer = self.pending.add(number)?;
+        let response = self.pending.add(number)?;
         let _forget = ForgetOnDrop(&self.pending, number);
         let frame = OutgoingFrame {
             code: service,
@@ -152,8 +152,8 @@ impl SharedStream {
             Ok(Err(_closed)) => return Err(StreamError::Unsent("the connection was lost".into())),
             Err(elapsed) => return Err(crowded(elapsed)),
         }
-        match timeout_at(deadline, answer).await {
-            Ok(Ok(answer)) => answer,
+        match timeout_at(deadline, response).await {
+            Ok(Ok(response)) => response,
             Ok(Err(_dropped)) => Err(StreamError::Lost("the stream's task ended".into())),
             Err(elapsed) => match self.pending.remove(number) {
                 Some(request) if !request.is_written => Err(crowded(elapsed)),
@@ -194,11 +194,11 @@ impl SharedStreamTask {
             while let Some(frame) = reader.next().await? {
                 let bytes = HEADER_BYTES + frame.body.len();
                 counters.bytes_received.increment(bytes as u64);
-                self.pending.answer(frame)?;
+                self.pending.respond(frame)?;
             }
             Err(FrameError::Lost("the peer closed the stream".into()))
         };
-        let (code, why) = tokio::select! {
+        let (code, reason) = tokio::select! {
             written = write => match written {
                 // The stream was dropped, so no caller is left.
                 Ok(()) => (close_codes::BYE, "no longer needed".to_owned()),
@@ -206,20 +206,20 @@ impl SharedStreamTask {
             },
             read = read => match read {
                 Ok(()) => (close_codes::STREAM_ENDED, String::new()),
-                Err(FrameError::Malformed(why)) => (close_codes::MALFORMED, why),
-                Err(FrameError::Lost(why)) => (close_codes::STREAM_ENDED, why),
+                Err(FrameError::Malformed(reason)) => (close_codes::MALFORMED, reason),
+                Err(FrameError::Lost(reason)) => (close_codes::STREAM_ENDED, reason),
             },
         };
-        self.pending.fail_all(&why);
-        self.connection.close(code, why.as_bytes());
+        self.pending.fail_all(&reason);
+        self.connection.close(code, reason.as_bytes());
     }
 }
 
-/// The requests that have no answer yet, by number; `None` once the stream is broken.
+/// The requests that have no response yet, by number; `None` once the stream is broken.
 pub(crate) struct PendingRequests(Mutex<Option<HashMap<u64, PendingRequest>>>);
 
 struct PendingRequest {
-    answer: oneshot::Sender<Result<Bytes, StreamError>>,
+    response: oneshot::Sender<Result<Bytes, StreamError>>,
     is_written: bool,
 }
 
@@ -236,9 +236,9 @@ impl PendingRequests {
         &self,
         number: u64,
     ) -> Result<oneshot::Receiver<Result<Bytes, StreamError>>, StreamError> {
-        let (answer, waiter) = oneshot::channel();
+        let (response, waiter) = oneshot::channel();
         let request = PendingRequest {
-            answer,
+            response,
             is_written: false,
         };
         self.with(|requests| match requests {
@@ -267,30 +267,30 @@ impl PendingRequests {
         )
     }
 
-    /// Gives an answer to the caller that waits for it.
+    /// Gives a response to the caller that waits for it.
     ///
     /// # Errors
-    /// [`FrameError::Malformed`] when the frame is no valid answer.
-    pub(crate) fn answer(&self, frame: RpcFrame) -> Result<(), FrameError> {
-        let answer = read_answer_frame(&frame)?;
-        // If the request is no longer there, the answer came too late, which is no error.
+    /// [`FrameError::Malformed`] when the frame is no valid response.
+    pub(crate) fn respond(&self, frame: RpcFrame) -> Result<(), FrameError> {
+        let response = read_response_frame(&frame)?;
+        // If the request is no longer there, the response came too late, which is no error.
         if let Some(request) = self.remove(frame.number) {
-            let _ = request.answer.send(answer);
+            let _ = request.response.send(response);
         }
         Ok(())
     }
 
     /// Gives an error to every caller, now and later: the stream is broken.
-    pub(crate) fn fail_all(&self, why: &str) {
+    pub(crate) fn fail_all(&self, reason: &str) {
         let requests = self.with(Option::take).unwrap_or_default();
         for request in requests.into_values() {
             let error = if request.is_written {
-                StreamError::Lost(why.to_owned())
+                StreamError::Lost(reason.to_owned())
             } else {
-                StreamError::Unsent(why.to_owned())
+                StreamError::Unsent(reason.to_owned())
             };
             // This fails only for a caller that has gone.
-            let _ = request.answer.send(Err(error));
+            let _ = request.response.send(Err(error));
         }
     }
 }
@@ -304,17 +304,17 @@ impl Drop for ForgetOnDrop<'_> {
     }
 }
 
-/// Returns the result that an answer frame carries.
-pub(crate) fn read_answer_frame(
+/// Returns the result that a response frame carries.
+pub(crate) fn read_response_frame(
     frame: &RpcFrame,
 ) -> Result<Result<Bytes, StreamError>, FrameError> {
     match frame.code {
-        code if code == AnswerCode::Answer as u8 => Ok(Ok(frame.body.clone())),
-        code if code == AnswerCode::HandlerError as u8 => {
+        code if code == ResponseCode::Response as u8 => Ok(Ok(frame.body.clone())),
+        code if code == ResponseCode::HandlerError as u8 => {
             let words = String::from_utf8_lossy(&frame.body).into_owned();
-            Ok(Err(StreamError::Refused(words)))
+            Ok(Err(StreamError::Rejected(words)))
         }
-        code if code == AnswerCode::Late as u8 => Ok(Err(StreamError::TimedOut)),
+        code if code == ResponseCode::Late as u8 => Ok(Err(StreamError::TimedOut)),
         code => Err(FrameError::Malformed(format!(
             "unknown response code {code}"
         ))),

@@ -141,9 +141,9 @@ pub fn rustls_configs(identity: &NodeIdentity) -> Result<RustlsConfigs, String> 
 
 /// Returns a time at which the certificate is valid. So its dates do not count: a wrong clock must
 /// not split the cluster, and a node that was off for long must be able to return. The cluster's log
-/// says which certificates are still accepted ([`crate::access`]).
+/// reports which certificates are still accepted ([`crate::access`]).
 pub(crate) fn date_within_validity(certificate: &[u8]) -> UnixTime {
-    // A certificate that cannot be read is refused at any time.
+    // A certificate that cannot be read is rejected at any time.
     let begin = valid_from(certificate).unwrap_or(SystemTime::UNIX_EPOCH);
     UnixTime::since_unix_epoch(
         begin
@@ -279,7 +279,7 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
 }
 
 /// The reset key comes from the node's key, so it is the same after a restart. The new process can
-/// then answer packets for old connections with a stateless reset. So the peer reconnects at once
+/// then respond packets for old connections with a stateless reset. So the peer reconnects at once
 /// instead of after the idle time.
 fn endpoint(identity: &NodeIdentity) -> EndpointConfig {
     let mut hash = Sha256::new();

@@ -22,7 +22,7 @@ const LAST_WINDOW_TIME: Duration = Duration::from_secs(STREAM_WINDOW_BYTES as u6
 const CHUNKS_WAITING: usize = 4;
 
 impl PeerConnection {
-    /// Sends `head` and `chunks`, then returns the receiver's answer.
+    /// Sends `head` and `chunks`, then returns the receiver's response.
     pub(crate) async fn transfer(
         &self,
         service: Service,
@@ -37,14 +37,14 @@ impl PeerConnection {
         let (stream, receive) = opened.map_err(|error| StreamError::Unsent(error.to_string()))?;
         let mut sending = RequestStream::new(stream, priority::BULK);
         let mut reader = FrameReader::new(receive);
-        let answer = self
+        let response = self
             .exchange(&mut sending, &mut reader, service, head, chunks, stalled)
             .await;
-        if matches!(answer, Ok(_) | Err(StreamError::Refused(_))) {
+        if matches!(response, Ok(_) | Err(StreamError::Rejected(_))) {
             sending.complete();
         }
-        self.close_if_silent(started, &answer);
-        answer
+        self.close_if_silent(started, &response);
+        response
     }
 
     async fn exchange(
@@ -64,26 +64,26 @@ impl PeerConnection {
         };
         let sent = timeout(stalled, sending.begin(StreamKind::Transfer, head)).await;
         self.count(progress(sent)?);
-        let answer = self.read_answer(reader, TrafficClass::Bulk);
-        tokio::pin!(answer);
-        // The receiver may refuse before it has read everything.
+        let response = self.read_response(reader, TrafficClass::Bulk);
+        tokio::pin!(response);
+        // The receiver may reject before it has read everything.
         tokio::select! {
             biased;
-            early = &mut answer => return early,
+            early = &mut response => return early,
             sent = self.send_chunks(sending, chunks, stalled) => sent?,
         }
         tokio::select! {
             biased;
-            answer = &mut answer => return answer,
-            // If it does not arrive, neither does the answer.
+            response = &mut response => return response,
+            // If it does not arrive, neither does the response.
             _ = timeout(LAST_WINDOW_TIME, sending.delivered()) => {}
         }
-        timeout(stalled, answer)
+        timeout(stalled, response)
             .await
             .unwrap_or(Err(StreamError::TimedOut))
     }
 
-    /// Also returns `Ok` when the receiver stops reading. Its answer then tells the reason.
+    /// Also returns `Ok` when the receiver stops reading. Its response then tells the reason.
     async fn send_chunks(
         &self,
         sending: &mut RequestStream,
@@ -150,7 +150,7 @@ fn progress(
     }
 }
 
-/// Gives a transfer's chunks to `receiver` and returns its answer. An error means an invalid frame.
+/// Gives a transfer's chunks to `receiver` and returns its response. An error means an invalid frame.
 pub(crate) async fn receive(
     receiver: Arc<dyn Receiver>,
     from: PeerId,
@@ -162,15 +162,15 @@ pub(crate) async fn receive(
     let receiving = receiver.receive(from, head.body, rest);
     tokio::pin!(receiving);
     let pumped = tokio::select! {
-        // A receiver that answers early needs no more chunks.
-        answer = &mut receiving => {
+        // A receiver that responds early needs no more chunks.
+        response = &mut receiving => {
             reader.stop();
-            return Ok(answer);
+            return Ok(response);
         }
         pumped = pump(from, reader, chunks, received) => pumped,
     };
-    let answer = receiving.await;
-    pumped.map(|()| answer)
+    let response = receiving.await;
+    pumped.map(|()| response)
 }
 
 /// Forwards all chunks. It drops `chunks` at the end of a complete transfer.
@@ -180,10 +180,10 @@ async fn pump(
     chunks: mpsc::Sender<Result<Bytes, Error>>,
     received: impl Fn(usize),
 ) -> Result<(), String> {
-    let broken_off = |why: String| {
-        Err(Error::NoAnswer {
+    let broken_off = |reason: String| {
+        Err(Error::NoResponse {
             peer: from,
-            why: format!("the transfer was aborted: {why}"),
+            reason: format!("the transfer was aborted: {reason}"),
         })
     };
     let mut expected = 1;
@@ -193,24 +193,25 @@ async fn pump(
                 received(HEADER_BYTES + frame.body.len());
                 match frame.code {
                     _ if frame.number != expected => {
-                        let why = format!("received part {} instead of {expected}", frame.number);
-                        (broken_off(why.clone()), Some(Err(why)))
+                        let reason =
+                            format!("received part {} instead of {expected}", frame.number);
+                        (broken_off(reason.clone()), Some(Err(reason)))
                     }
                     code if code == TransferPart::End as u8 => return Ok(()),
                     code if code == TransferPart::Chunk as u8 => (Ok(frame.body), None),
                     code => {
-                        let why = format!("unknown part kind {code}");
-                        (broken_off(why.clone()), Some(Err(why)))
+                        let reason = format!("unknown part kind {code}");
+                        (broken_off(reason.clone()), Some(Err(reason)))
                     }
                 }
             }
             Ok(None) => (broken_off("the stream ended".into()), Some(Ok(()))),
-            Err(FrameError::Lost(why)) => (broken_off(why), Some(Ok(()))),
-            Err(FrameError::Malformed(why)) => (broken_off(why.clone()), Some(Err(why))),
+            Err(FrameError::Lost(reason)) => (broken_off(reason), Some(Ok(()))),
+            Err(FrameError::Malformed(reason)) => (broken_off(reason.clone()), Some(Err(reason))),
         };
         expected += 1;
-        // The receiver dropped its end, so it is about to answer. The `select!` in `receive` takes
-        // the answer.
+        // The receiver dropped its end, so it is about to respond. The `select!` in `receive` takes
+        // the response.
         if chunks.send(item).await.is_err() {
             return std::future::pending().await;
         }

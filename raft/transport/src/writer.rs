@@ -18,7 +18,7 @@ const COPY_BYTES_MAX: usize = 4 << 10;
 pub(crate) struct OutgoingFrame {
     pub(crate) code: u8,
     pub(crate) number: u64,
-    /// How long an answer is of use; `None` in answers.
+    /// How long a response is of use; `None` in responses.
     pub(crate) deadline: Option<Instant>,
     pub(crate) body: Bytes,
 }
@@ -136,12 +136,12 @@ impl RequestStream {
     pub(crate) fn delivered(&self) -> impl Future<Output = ()> + use<> {
         let stopped = self.stream.stopped();
         async move {
-            // Which of them it was shows in the answer.
+            // Which of them it was shows in the response.
             let _ = stopped.await;
         }
     }
 
-    /// Notes that the answer has arrived, so nothing is left to cancel.
+    /// Notes that the response has arrived, so nothing is left to cancel.
     pub(crate) fn complete(mut self) {
         self.is_complete = true;
     }

@@ -174,8 +174,8 @@ impl FeedIndex {
             let old = slot.and_then(|slot| position(entries, *slot, *signal));
             old.is_none_or(|at| entries[at].generation != group.generation)
         });
-        let room = USER_SIGNALS_MAX.saturating_sub(entries.len());
-        group.signals.truncate(room);
+        let space = USER_SIGNALS_MAX.saturating_sub(entries.len());
+        group.signals.truncate(space);
     }
 
     /// Returns the videos that a user has watched, latest first, each with a unique, descending sort key.

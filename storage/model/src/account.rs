@@ -141,84 +141,84 @@ pub fn password_hash(view: &impl View, user: UserId) -> Result<Option<String>, F
 }
 
 impl ChangePassword {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let user = verified_actor(at, &self.verified_hash)?;
-        let (current, _) = at.token()?;
-        let recovery = recovery(&at.db, user)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = verified_actor(tx, &self.verified_hash)?;
+        let (current, _) = tx.token()?;
+        let recovery = recovery(&tx.db, user)?;
 
-        set_password(at, user, self.password_hash, recovery)?;
-        let sessions = token::end_sessions(at, user, |token| token != current)?;
+        set_password(tx, user, self.password_hash, recovery)?;
+        let sessions = token::end_sessions(tx, user, |token| token != current)?;
         Ok(Reply::SessionsEnded { sessions })
     }
 }
 
 impl SetRecoveryCodes {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let user = verified_actor(at, &self.verified_hash)?;
-        let mut recovery = recovery(&at.db, user)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = verified_actor(tx, &self.verified_hash)?;
+        let mut recovery = recovery(&tx.db, user)?;
 
         recovery.codes = self.codes;
-        store(at, user, &recovery)?;
+        store(tx, user, &recovery)?;
         Ok(Reply::Done)
     }
 }
 
 impl SetEmail {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let user = verified_actor(at, &self.verified_hash)?;
-        let mut recovery = recovery(&at.db, user)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = verified_actor(tx, &self.verified_hash)?;
+        let mut recovery = recovery(&tx.db, user)?;
 
         if let Some((address, code)) = self.pending {
-            add_code(&mut recovery.verifications, code, at.now, CODE_LIFETIME_MS)?;
+            add_code(&mut recovery.verifications, code, tx.now, CODE_LIFETIME_MS)?;
             recovery.pending_email = Some(address);
         } else {
             (recovery.email, recovery.pending_email) = (None, None);
             recovery.resets.clear();
         }
-        store(at, user, &recovery)?;
+        store(tx, user, &recovery)?;
         Ok(Reply::Done)
     }
 }
 
 impl VerifyEmail {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let mut recovery = recovery(&at.db, self.user)?;
-        if !recovery.accepts_verification(self.code, at.now) {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let mut recovery = recovery(&tx.db, self.user)?;
+        if !recovery.accepts_verification(self.code, tx.now) {
             return Err(Rejection::InvalidCode.into());
         }
 
         recovery.email = recovery.pending_email.take();
         // They were mailed to the previous address.
         recovery.resets.clear();
-        store(at, self.user, &recovery)?;
+        store(tx, self.user, &recovery)?;
         Ok(Reply::Done)
     }
 }
 
 impl IssueResetCode {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let user = self.user;
-        let mut recovery = recovery(&at.db, user)?;
+        let mut recovery = recovery(&tx.db, user)?;
         let is_other_address = self.mailed_to.is_some() && self.mailed_to != recovery.email;
-        if is_other_address || !at.db.has(&key::AccountOf { user })? {
+        if is_other_address || !tx.db.has(&key::AccountOf { user })? {
             return Err(Rejection::UserNotFound.into());
         }
 
         if self.mailed_to.is_some() {
-            add_code(&mut recovery.resets, self.code, at.now, MAILED_RESET_MS)?;
+            add_code(&mut recovery.resets, self.code, tx.now, MAILED_RESET_MS)?;
         } else {
             recovery.resets.clear();
-            recovery.operator_reset = Some(ExpiringCode::new(self.code, at.now, CODE_LIFETIME_MS));
+            recovery.operator_reset = Some(ExpiringCode::new(self.code, tx.now, CODE_LIFETIME_MS));
         }
-        store(at, user, &recovery)?;
+        store(tx, user, &recovery)?;
         Ok(Reply::Done)
     }
 }
 
 impl ResetPassword {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let mut recovery = recovery(&at.db, self.user)?;
-        if !recovery.accepts_reset(self.code, at.now) {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let mut recovery = recovery(&tx.db, self.user)?;
+        if !recovery.accepts_reset(self.code, tx.now) {
             return Err(Rejection::InvalidCode.into());
         }
 
@@ -229,8 +229,8 @@ impl ResetPassword {
             recovery = Recovery::default();
         }
         recovery.codes.retain(|code| *code != self.code);
-        set_password(at, self.user, self.password_hash, recovery)?;
-        let sessions = token::end_sessions(at, self.user, |_| true)?;
+        set_password(tx, self.user, self.password_hash, recovery)?;
+        let sessions = token::end_sessions(tx, self.user, |_| true)?;
         Ok(Reply::SessionsEnded { sessions })
     }
 }
@@ -243,25 +243,25 @@ pub(crate) fn of(view: &impl View, user: UserId) -> Result<Account, Fault> {
 
 /// Writes the recovery data. An empty record is not stored.
 pub(crate) fn store(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
     recovery: &Recovery,
 ) -> Result<(), Fault> {
     let key = key::RecoveryOf { user };
     if *recovery != Recovery::default() {
-        at.db.put(&key, recovery);
-    } else if at.db.has(&key)? {
-        at.db.delete(&key);
+        tx.db.put(&key, recovery);
+    } else if tx.db.has(&key)? {
+        tx.db.delete(&key);
     }
     Ok(())
 }
 
 pub(crate) fn verified_actor(
-    at: &Transaction<'_, impl View>,
+    tx: &Transaction<'_, impl View>,
     verified_hash: &str,
 ) -> Result<UserId, Error> {
-    let (_, user) = at.token()?;
-    if of(&at.db, user)?.password_hash != verified_hash {
+    let (_, user) = tx.token()?;
+    if of(&tx.db, user)?.password_hash != verified_hash {
         return Err(Rejection::PasswordChanged.into());
     }
     Ok(user)
@@ -269,20 +269,20 @@ pub(crate) fn verified_actor(
 
 /// Stores a new password, and cancels whatever a holder of the old one may have started.
 fn set_password(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
     password_hash: String,
     mut recovery: Recovery,
 ) -> Result<(), Fault> {
     let account = Account {
         password_hash,
-        ..of(&at.db, user)?
+        ..of(&tx.db, user)?
     };
-    at.db.put(&key::AccountOf { user }, &account);
+    tx.db.put(&key::AccountOf { user }, &account);
     recovery.resets.clear();
     recovery.operator_reset = None;
     recovery.pending_email = None;
-    store(at, user, &recovery)
+    store(tx, user, &recovery)
 }
 
 fn add_code(

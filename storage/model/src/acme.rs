@@ -16,7 +16,7 @@ use crate::view::View;
 pub struct AcmeState {
     /// The number of updates so far.
     pub revision: u64,
-    /// The thumbprint of the account's key, which answers challenges; empty without an account.
+    /// The thumbprint of the account's key, which responds challenges; empty without an account.
     pub thumbprint: String,
     /// The certificate chain in PEM; empty before the first one.
     pub chain: String,
@@ -38,10 +38,10 @@ pub fn state(view: &impl View) -> Result<AcmeState, Fault> {
 }
 
 impl UpdateAcme {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let stored = at.db.read(&key::Acme {})?.map_or(0, |it| it.revision);
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let stored = tx.db.read(&key::Acme {})?.map_or(0, |it| it.revision);
         if self.state.revision.checked_sub(1) == Some(stored) {
-            at.db.put(&key::Acme {}, &self.state);
+            tx.db.put(&key::Acme {}, &self.state);
         }
         Ok(Reply::Done)
     }

@@ -116,23 +116,23 @@ pub(crate) fn is_forgotten(issued: Timestamp, now: Timestamp) -> bool {
     issued.0.saturating_add(REPEAT_HORIZON_MS) < now.0
 }
 
-fn run(at: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operation) -> RuleResult {
+fn run(tx: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operation) -> RuleResult {
     let needed = operation.level();
-    if at.totals.level < needed {
+    if tx.totals.level < needed {
         return Err(Rejection::LevelTooLow { needed }.into());
     }
-    let now = at.request_time;
+    let now = tx.request_time;
     // A request from far in the future would be remembered for ever, so it is rejected too.
     if is_forgotten(issued, now) || is_forgotten(now, issued) {
         return Err(Rejection::RequestExpired.into());
     }
-    let reply = operation.dispatch(at)?;
-    crate::journal::record(at)?;
-    quota::follow_events(at)?;
+    let reply = operation.dispatch(tx)?;
+    crate::journal::record(tx)?;
+    quota::follow_events(tx)?;
     // An import would overflow the queues.
     if !matches!(reply, Reply::Imported { .. }) {
-        outbox::follow_events(at)?;
-        crate::push::follow_events(at)?;
+        outbox::follow_events(tx)?;
+        crate::push::follow_events(tx)?;
     }
     Ok(reply)
 }

@@ -137,16 +137,16 @@ impl ReportTime {
 }
 
 impl ReportBackup {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let mut status = status(&at.db)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let mut status = status(&tx.db)?;
         let now = Some(ReportTime {
-            stamp: at.stamp,
-            request_time: at.request_time,
+            stamp: tx.stamp,
+            request_time: tx.request_time,
         });
 
         for event in self.events {
             match event {
-                BackupEvent::Started { id } => at.db.put(&key::OwnBackup { id }, &()),
+                BackupEvent::Started { id } => tx.db.put(&key::OwnBackup { id }, &()),
                 BackupEvent::Completed {
                     backup,
                     is_scheduled,
@@ -166,7 +166,7 @@ impl ReportBackup {
                 },
             }
         }
-        at.db.put(&key::Backups {}, &status);
+        tx.db.put(&key::Backups {}, &status);
         Ok(Reply::Done)
     }
 }

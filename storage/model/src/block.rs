@@ -94,7 +94,7 @@ pub(crate) fn between(view: &impl View, user: UserId, other: UserId) -> Result<B
 
 /// Stores both sides of a barrier. The default removes them.
 pub(crate) fn store(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
     other: UserId,
     barrier: Barrier,
@@ -104,12 +104,12 @@ pub(crate) fn store(
         (barrier_key(other, user), barrier.reversed()),
     ] {
         if side == Barrier::default() {
-            at.db.delete(&key);
+            tx.db.delete(&key);
         } else {
-            at.db.put(&key, &side);
+            tx.db.put(&key, &side);
         }
     }
-    at.emit(Event::BarrierChanged { user, other });
+    tx.emit(Event::BarrierChanged { user, other });
 }
 
 fn barrier_key(user: UserId, other: UserId) -> key::BarrierOf {
@@ -118,34 +118,34 @@ fn barrier_key(user: UserId, other: UserId) -> key::BarrierOf {
 
 /// Changes the barrier between the actor and `other`, and returns the actor.
 fn change(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     other: UserId,
     change: impl FnOnce(&mut Barrier),
 ) -> Result<UserId, Error> {
-    let user = at.actor()?;
+    let user = tx.actor()?;
     if user == other {
         return Err(Rejection::CannotBlockSelf.into());
     }
-    let record = at.db.read(&key::UserById { user: other })?;
+    let record = tx.db.read(&key::UserById { user: other })?;
     if record.is_none_or(|it| it.standing.state == UserState::Deleted) {
         return Err(Rejection::UserNotFound.into());
     }
-    let old = between(&at.db, user, other)?;
+    let old = between(&tx.db, user, other)?;
     let mut new = old;
     change(&mut new);
     if new != old {
-        store(at, user, other, new);
+        store(tx, user, other, new);
     }
     Ok(user)
 }
 
 impl SetBlock {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let user = change(at, self.user, |barrier| barrier.blocks = self.is_on)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = change(tx, self.user, |barrier| barrier.blocks = self.is_on)?;
         if self.is_on {
             for (follower, followee) in [(user, self.user), (self.user, user)] {
-                relation::end_follow(at, follower, followee)?;
-                relation::end_request(at, follower, followee)?;
+                relation::end_follow(tx, follower, followee)?;
+                relation::end_request(tx, follower, followee)?;
             }
         }
         Ok(Reply::Done)
@@ -153,8 +153,8 @@ impl SetBlock {
 }
 
 impl SetMute {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        change(at, self.user, |barrier| barrier.mutes = self.is_on)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        change(tx, self.user, |barrier| barrier.mutes = self.is_on)?;
         Ok(Reply::Done)
     }
 }

@@ -18,9 +18,9 @@ use crate::view::View;
 
 /// The first command of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Found {
+pub struct Bootstrap {
     pub identity: Identity,
-    /// The founding node, which gets the first node id (1).
+    /// The first node, which gets the first node id (1).
     pub node: NodeInfo,
 }
 
@@ -118,7 +118,7 @@ pub struct Node {
 
 /// A join token that admits nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Ticket {
+pub struct ValidJoinToken {
     pub token: TokenHash,
     /// By log time.
     pub expires: Timestamp,
@@ -142,9 +142,9 @@ pub struct SettingRevision {
     pub reason: String,
 }
 
-/// Returns the cluster's identity; `None` before the cluster is founded.
+/// Returns the cluster's identity; `None` before the cluster is bootstrapped.
 pub fn identity(view: &impl View) -> Result<Option<Identity>, Fault> {
-    view.read(&key::Founded {})
+    view.read(&key::ClusterIdentity {})
 }
 
 /// Returns the current settings.
@@ -201,18 +201,18 @@ pub fn renewals(view: &impl View) -> Result<BTreeMap<NodeId, Renewal>, Fault> {
 }
 
 /// Returns the join tokens that are valid now, in no particular order.
-pub fn tickets(view: &impl View) -> Result<Vec<Ticket>, Fault> {
+pub fn tickets(view: &impl View) -> Result<Vec<ValidJoinToken>, Fault> {
     let now = crate::time::log_time(view)?;
     let listed = view.list::<key::Joining>((), None);
     let tickets = listed.map(|entry| {
         let (key::Joining { token }, record::JoinToken { expires, uses }) = entry?;
-        Ok(Ticket {
+        Ok(ValidJoinToken {
             token,
             expires,
             uses,
         })
     });
-    let is_valid = |ticket: &Result<Ticket, Fault>| match ticket {
+    let is_valid = |ticket: &Result<ValidJoinToken, Fault>| match ticket {
         Ok(ticket) => ticket.expires > now,
         Err(_) => true,
     };
@@ -229,49 +229,49 @@ pub(crate) fn token_lifetime_days(view: &impl View) -> Result<u32, Fault> {
     setting::applied(view, &TOKEN_LIFETIME_DAYS)
 }
 
-impl Found {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        if at.db.has(&key::Founded {})? {
-            return Err(Rejection::AlreadyFounded.into());
+impl Bootstrap {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        if tx.db.has(&key::ClusterIdentity {})? {
+            return Err(Rejection::AlreadyBootstrapped.into());
         }
 
-        at.db.put(&key::Founded {}, &self.identity);
-        admit(at, self.node)
+        tx.db.put(&key::ClusterIdentity {}, &self.identity);
+        admit(tx, self.node)
     }
 }
 
 impl CreateJoinToken {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self {
             token,
             expires,
             uses,
         } = self;
-        if uses == 0 || expires <= at.now {
+        if uses == 0 || expires <= tx.now {
             return Err(Rejection::InvalidJoinToken.into());
         }
-        token::check_unused(at, token)?;
+        token::check_unused(tx, token)?;
 
-        at.db.put(
+        tx.db.put(
             &key::Joining { token },
             &record::JoinToken { expires, uses },
         );
-        at.db
+        tx.db
             .put(&key::Expiry { expires, token }, &Expiring::Joining);
         Ok(Reply::Done)
     }
 }
 
 impl AdmitNode {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let ticket = match self.token {
-            Some(token) => Some((token, valid_ticket(at, token)?)),
+            Some(token) => Some((token, valid_ticket(tx, token)?)),
             None => None,
         };
         let replaced = match self.replaces {
             Some(node) => Some((
                 node,
-                at.db
+                tx.db
                     .read(&key::Member { node })?
                     .ok_or(Rejection::NodeNotFound)?,
             )),
@@ -283,77 +283,77 @@ impl AdmitNode {
         }
 
         if let Some((token, ticket)) = ticket {
-            use_once(at, token, ticket);
+            use_once(tx, token, ticket);
         }
         if let Some((node, mut old)) = replaced {
             old.is_retired = true;
-            old.replaced_by = Some(NodeId(at.totals.nodes + 1));
-            at.db.put(&key::Member { node }, &old);
-            at.emit(Event::NodeRetired);
+            old.replaced_by = Some(NodeId(tx.totals.nodes + 1));
+            tx.db.put(&key::Member { node }, &old);
+            tx.emit(Event::NodeRetired);
         }
-        admit(at, self.node)
+        admit(tx, self.node)
     }
 }
 
 impl RetireNode {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let key = key::Member { node: self.node };
-        let mut node = at.db.read(&key)?.ok_or(Rejection::NodeNotFound)?;
+        let mut node = tx.db.read(&key)?.ok_or(Rejection::NodeNotFound)?;
         if node.is_retired {
             return Ok(Reply::Done);
         }
 
         node.is_retired = true;
-        at.db.put(&key, &node);
-        at.emit(Event::NodeRetired);
+        tx.db.put(&key, &node);
+        tx.emit(Event::NodeRetired);
         Ok(Reply::Done)
     }
 }
 
 impl RenewNode {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { node, renewal } = self;
-        let known = at.db.read(&key::Member { node })?;
+        let known = tx.db.read(&key::Member { node })?;
         // A retired node gets no new certificate.
         known
             .filter(|node| !node.is_retired)
             .ok_or(Rejection::NodeNotFound)?;
-        let before = at.db.read(&key::Renewed { node })?;
+        let before = tx.db.read(&key::Renewed { node })?;
         if before.is_some_and(|before| renewal.count <= before.count) {
             return Ok(Reply::Done);
         }
 
-        at.db.put(&key::Renewed { node }, &renewal);
-        at.emit(Event::NodeRenewed);
+        tx.db.put(&key::Renewed { node }, &renewal);
+        tx.emit(Event::NodeRenewed);
         Ok(Reply::Done)
     }
 }
 
 impl WithdrawJoinToken {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { token } = self;
-        let ticket = at.db.read(&key::Joining { token })?;
+        let ticket = tx.db.read(&key::Joining { token })?;
         let record::JoinToken { expires, .. } = ticket.ok_or(Rejection::InvalidJoinToken)?;
 
-        at.db.delete(&key::Joining { token });
-        at.db.delete(&key::Expiry { expires, token });
+        tx.db.delete(&key::Joining { token });
+        tx.db.delete(&key::Expiry { expires, token });
         Ok(Reply::Done)
     }
 }
 
 fn valid_ticket(
-    at: &Transaction<'_, impl View>,
+    tx: &Transaction<'_, impl View>,
     token: TokenHash,
 ) -> Result<record::JoinToken, Error> {
-    let ticket = at.db.read(&key::Joining { token })?;
-    let valid = ticket.filter(|ticket| ticket.uses > 0 && ticket.expires > at.now);
+    let ticket = tx.db.read(&key::Joining { token })?;
+    let valid = ticket.filter(|ticket| ticket.uses > 0 && ticket.expires > tx.now);
     Ok(valid.ok_or(Rejection::InvalidJoinToken)?)
 }
 
-fn use_once(at: &mut Transaction<'_, impl View>, token: TokenHash, ticket: record::JoinToken) {
+fn use_once(tx: &mut Transaction<'_, impl View>, token: TokenHash, ticket: record::JoinToken) {
     let record::JoinToken { expires, uses } = ticket;
     if uses > 1 {
-        at.db.put(
+        tx.db.put(
             &key::Joining { token },
             &record::JoinToken {
                 expires,
@@ -361,23 +361,23 @@ fn use_once(at: &mut Transaction<'_, impl View>, token: TokenHash, ticket: recor
             },
         );
     } else {
-        at.db.delete(&key::Joining { token });
-        at.db.delete(&key::Expiry { expires, token });
+        tx.db.delete(&key::Joining { token });
+        tx.db.delete(&key::Expiry { expires, token });
     }
 }
 
 /// Adds a node, with the next id. Node ids are counted from 1, have no slot, and are never reused.
-fn admit(at: &mut Transaction<'_, impl View>, info: NodeInfo) -> RuleResult {
-    at.totals.nodes += 1;
-    let node = NodeId(at.totals.nodes);
-    let admitted = at.stamp;
+fn admit(tx: &mut Transaction<'_, impl View>, info: NodeInfo) -> RuleResult {
+    tx.totals.nodes += 1;
+    let node = NodeId(tx.totals.nodes);
+    let admitted = tx.stamp;
     let record = Node {
         info,
         admitted,
         is_retired: false,
         replaced_by: None,
     };
-    at.db.put(&key::Member { node }, &record);
-    at.emit(Event::NodeAdmitted);
+    tx.db.put(&key::Member { node }, &record);
+    tx.emit(Event::NodeAdmitted);
     Ok(Reply::Admitted { node })
 }

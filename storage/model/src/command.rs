@@ -68,9 +68,9 @@ macro_rules! commands {
             }
 
             /// Runs the operation's rule. The caller has checked the feature level.
-            pub(crate) fn dispatch(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+            pub(crate) fn dispatch(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
                 match self {
-                    $(Self::$name(command) => command.apply(at),)*
+                    $(Self::$name(command) => command.apply(tx),)*
                 }
             }
         }
@@ -92,7 +92,7 @@ commands! {
     message::SendMessage,
     sweep::RetireBlob,
     sweep::Sweep,
-    cluster::Found,
+    cluster::Bootstrap,
     cluster::CreateJoinToken,
     cluster::AdmitNode,
     cluster::RetireNode,
@@ -225,7 +225,7 @@ impl Operation {
             | O::AckEvents(_) | O::SettlePushes(_)
             // Settings, certificates, clocks, membership and backups.
             | O::ChangeSettings(_) | O::UpdateAcme(_) | O::RenewNode(_) | O::AdvanceClock(_)
-            | O::RaiseLevel(_) | O::Found(_) | O::CreateJoinToken(_) | O::WithdrawJoinToken(_) | O::RetireNode(_)
+            | O::RaiseLevel(_) | O::Bootstrap(_) | O::CreateJoinToken(_) | O::WithdrawJoinToken(_) | O::RetireNode(_)
             | O::ReportBackup(_) | O::ReportErasure(_) | O::StartTimeline(_) => true,
             O::CreateInvitation(it) => it.is_operator,
             O::SetAvatar(it) => it.image.is_none(),

@@ -227,9 +227,9 @@ pub(crate) fn referenced(
 }
 
 /// Returns the actor, if that user may comment on `video`.
-fn commenter(at: &Transaction<'_, impl View>, video: VideoId) -> Result<UserId, Error> {
-    let author = at.active_actor()?;
-    let record = at.visible_video(author, video, Context::Interaction)?;
+fn commenter(tx: &Transaction<'_, impl View>, video: VideoId) -> Result<UserId, Error> {
+    let author = tx.active_actor()?;
+    let record = tx.visible_video(author, video, Context::Interaction)?;
     if record.access.comments_off {
         return Err(Rejection::CommentsOff.into());
     }
@@ -237,28 +237,28 @@ fn commenter(at: &Transaction<'_, impl View>, video: VideoId) -> Result<UserId, 
 }
 
 fn post(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     author: UserId,
     text: String,
     reply_to: Option<CommentId>,
-    answered: &[UserId],
+    responded: &[UserId],
 ) -> Result<PostedComment, Error> {
-    quota::spend_comment(at, author, &text)?;
-    let id = CommentId(at.next_id(|totals| &mut totals.comments, slot::of_id(video.0))?);
+    quota::spend_comment(tx, author, &text)?;
+    let id = CommentId(tx.next_id(|totals| &mut totals.comments, slot::of_id(video.0))?);
     let record = record::Comment {
         author,
         text,
-        created: at.stamp,
+        created: tx.stamp,
         reply_to,
         reply_count: 0,
     };
-    at.db.put(&comment_key(video, id), &record);
+    tx.db.put(&comment_key(video, id), &record);
     let comment = id;
-    at.db.put(&key::CommentBy { author, comment }, &video);
-    at.emit(Event::CommentAdded { video, comment: id });
-    at.count_video(video, |counts| up(&mut counts.comment_count))?;
-    notification::commented(at, (video, id), &record, answered)?;
+    tx.db.put(&key::CommentBy { author, comment }, &video);
+    tx.emit(Event::CommentAdded { video, comment: id });
+    tx.count_video(video, |counts| up(&mut counts.comment_count))?;
+    notification::commented(tx, (video, id), &record, responded)?;
     Ok(PostedComment {
         id,
         video,
@@ -280,20 +280,20 @@ pub(crate) fn authors(
 
 /// Deletes a comment and its replies. Returns false if it does not exist.
 pub(crate) fn delete(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     id: CommentId,
 ) -> Result<bool, Fault> {
-    let found = with_replies(&at.db, video, id)?;
+    let found = with_replies(&tx.db, video, id)?;
     if let [(_, only)] = &found[..]
         && let Some(parent) = only.reply_to
     {
-        let mut record = referenced(&at.db, video, parent)?;
+        let mut record = referenced(&tx.db, video, parent)?;
         down(&mut record.reply_count)?;
-        at.db.put(&comment_key(video, parent), &record);
+        tx.db.put(&comment_key(video, parent), &record);
     }
     for (id, record) in &found {
-        remove(at, video, *id, record)?;
+        remove(tx, video, *id, record)?;
     }
     Ok(!found.is_empty())
 }
@@ -318,39 +318,39 @@ fn with_replies(
 }
 
 fn remove(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     comment: CommentId,
     record: &record::Comment,
 ) -> Result<(), Fault> {
-    at.db.delete(&comment_key(video, comment));
+    tx.db.delete(&comment_key(video, comment));
     if let Some(parent) = record.reply_to {
-        at.db.delete(&reply_key(video, parent, comment));
+        tx.db.delete(&reply_key(video, parent, comment));
     }
     let author = record.author;
-    at.db.delete(&key::CommentBy { author, comment });
-    at.emit(Event::CommentDeleted { video, comment });
-    at.count_video(video, |counts| down(&mut counts.comment_count))
+    tx.db.delete(&key::CommentBy { author, comment });
+    tx.emit(Event::CommentDeleted { video, comment });
+    tx.count_video(video, |counts| down(&mut counts.comment_count))
 }
 
 impl AddComment {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let author = commenter(at, self.video)?;
-        let comment = post(at, self.video, author, self.text, None, &[])?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let author = commenter(tx, self.video)?;
+        let comment = post(tx, self.video, author, self.text, None, &[])?;
         Ok(Reply::Commented { comment })
     }
 }
 
 impl AddReply {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let video = self.video;
-        let author = commenter(at, video)?;
+        let author = commenter(tx, video)?;
         let find = |id| {
-            let found = visible(&at.db, Some(author), video, id)?;
+            let found = visible(&tx.db, Some(author), video, id)?;
             found.ok_or(Error::Rejected(Rejection::CommentNotFound))
         };
         let target = find(self.reply_to)?;
-        let answered = target.author;
+        let responded = target.author;
         let (reply_to, mut parent) = match target.reply_to {
             Some(parent) => (parent, find(parent)?),
             None => (self.reply_to, target),
@@ -359,34 +359,34 @@ impl AddReply {
             return Err(Rejection::ThreadFull.into());
         }
 
-        let answered = [answered, parent.author];
-        let comment = post(at, video, author, self.text, Some(reply_to), &answered)?;
+        let responded = [responded, parent.author];
+        let comment = post(tx, video, author, self.text, Some(reply_to), &responded)?;
         up(&mut parent.reply_count)?;
-        at.db.put(&comment_key(video, reply_to), &parent);
-        at.db.put(&reply_key(video, reply_to, comment.id), &());
+        tx.db.put(&comment_key(video, reply_to), &parent);
+        tx.db.put(&reply_key(video, reply_to, comment.id), &());
         Ok(Reply::Replied { comment, reply_to })
     }
 }
 
 impl DeleteComment {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { video, comment } = self;
-        let actor = at.actor()?;
+        let actor = tx.actor()?;
         // The key contains the video, so a comment under another video is not found.
-        let record = at.db.read(&comment_key(video, comment))?;
+        let record = tx.db.read(&comment_key(video, comment))?;
         let record = record.ok_or(Rejection::CommentNotFound)?;
         // Users can delete their own comments even under a video that is hidden from them now.
         if actor != record.author {
-            let link = at.link;
+            let link = tx.link;
             let reference = VideoRef { id: video, link };
-            let seen = visibility::video(&at.db, Some(actor), reference, Context::Direct)?;
+            let seen = visibility::video(&tx.db, Some(actor), reference, Context::Direct)?;
             if seen.ok_or(Rejection::CommentNotFound)?.author != actor {
-                visible(&at.db, Some(actor), video, comment)?.ok_or(Rejection::CommentNotFound)?;
+                visible(&tx.db, Some(actor), video, comment)?.ok_or(Rejection::CommentNotFound)?;
                 return Err(Rejection::NotTheAuthor.into());
             }
         }
 
-        delete(at, video, comment)?;
+        delete(tx, video, comment)?;
         Ok(Reply::Done)
     }
 }

@@ -31,26 +31,26 @@ pub struct CountVideos {}
 pub struct ClaimBucket {}
 
 impl EditTitle {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        EditVideo::title(self.video, self.title).apply(at)
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        EditVideo::title(self.video, self.title).apply(tx)
     }
 }
 
 impl CountVideos {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let after = at.db.read(&key::VideosCounted {})?.unwrap_or(VideoId(0));
-        let last = video::records(&at.db, after).nth(999).transpose()?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let after = tx.db.read(&key::VideosCounted {})?.unwrap_or(VideoId(0));
+        let last = video::records(&tx.db, after).nth(999).transpose()?;
         let last = last.map_or(VideoId(u64::MAX), |(video, _)| video);
-        at.db.put(&key::VideosCounted {}, &last);
+        tx.db.put(&key::VideosCounted {}, &last);
         Ok(Reply::Done)
     }
 }
 
 impl ClaimBucket {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let mut bucket = bucket::known(&at.db)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let mut bucket = bucket::known(&tx.db)?;
         bucket.is_claimed = true;
-        at.db.put(&key::BucketKnown {}, &bucket);
+        tx.db.put(&key::BucketKnown {}, &bucket);
         Ok(Reply::Done)
     }
 }

@@ -157,48 +157,48 @@ fn with_peers(
 
 /// Counts message `number`, which `peer` has just sent, as unread for `user`.
 pub(crate) fn count_unread(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
     peer: UserId,
     number: u64,
 ) -> Result<(), Fault> {
     let key = key::UnreadFrom { user, peer };
-    let unread = match at.db.read(&key)? {
+    let unread = match tx.db.read(&key)? {
         // The count must include every message after the mark, even an imported one.
         Some(Unread { first, count }) => Unread {
             first,
             count: count + 1,
         },
-        None if at.is_import() => return Ok(()),
+        None if tx.is_import() => return Ok(()),
         None => Unread {
             first: number,
             count: 1,
         },
     };
-    at.db.put(&key, &unread);
+    tx.db.put(&key, &unread);
     Ok(())
 }
 
 impl MarkRead {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (user, peer) = (at.actor()?, self.peer);
-        if !message::is_readable(&at.db, user, peer)? {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (user, peer) = (tx.actor()?, self.peer);
+        if !message::is_readable(&tx.db, user, peer)? {
             return Err(Rejection::UserNotFound.into());
         }
         let (key, pair) = (key::UnreadFrom { user, peer }, UserPair::of(user, peer));
-        let (Some(unread), Some(head)) = (at.db.read(&key)?, at.db.read(&pair.head())?) else {
+        let (Some(unread), Some(head)) = (tx.db.read(&key)?, tx.db.read(&pair.head())?) else {
             return Ok(Reply::Done);
         };
         let end = head.messages + 1;
         let mut first = match self.up_to {
-            Some(last) => message::first_with(&at.db, pair, head, |id, _| id > last)?,
+            Some(last) => message::first_with(&tx.db, pair, head, |id, _| id > last)?,
             None => end,
         };
         if first <= unread.first {
             return Ok(Reply::Done);
         }
         let from_peer = |numbers: std::ops::Range<u64>| {
-            let messages = at.db.read_many(numbers.map(|it| pair.message(it)))?;
+            let messages = tx.db.read_many(numbers.map(|it| pair.message(it)))?;
             let sent = messages.iter().flatten().filter(|it| it.from == peer);
             Ok::<_, Fault>(sent.count() as u64)
         };
@@ -210,11 +210,11 @@ impl MarkRead {
         };
 
         if count == 0 {
-            at.db.delete(&key);
+            tx.db.delete(&key);
         } else {
-            at.db.put(&key, &Unread { first, count });
+            tx.db.put(&key, &Unread { first, count });
         }
-        at.emit(Event::MessagesRead { user, peer });
+        tx.emit(Event::MessagesRead { user, peer });
         Ok(Reply::Done)
     }
 }

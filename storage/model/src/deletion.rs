@@ -48,10 +48,10 @@ pub(crate) fn barred_name(name: &str) -> key::BarredName {
 
 /// Deletes a video. Returns false, and changes nothing, if it is missing or already deleted.
 pub(crate) fn delete_video(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     video: VideoId,
 ) -> Result<bool, Fault> {
-    let record = video::record(&at.db, video)?;
+    let record = video::record(&tx.db, video)?;
     let Some(mut record) = record.filter(|it| it.access.state != VideoState::Deleted) else {
         return Ok(false);
     };
@@ -60,7 +60,7 @@ pub(crate) fn delete_video(
         state: VideoState::Deleted,
         ..record.access
     };
-    video::set_access(at, video, &mut record, access)?;
+    video::set_access(tx, video, &mut record, access)?;
     // Their workers are then rejected, and the sweep removes whatever they have stored.
     for task in Task::ALL {
         let job = JobId {
@@ -68,77 +68,77 @@ pub(crate) fn delete_video(
             author,
             video,
         };
-        if at.db.has(&job.key())? {
-            at.db.delete(&job.key());
+        if tx.db.has(&job.key())? {
+            tx.db.delete(&job.key());
         }
     }
-    purge::enqueue(at, PurgeId::of_video(author, video))?;
+    purge::enqueue(tx, PurgeId::of_video(author, video))?;
     Ok(true)
 }
 
 /// Deletes an account, and returns its sessions, which have ended. Returns `None`, and changes nothing, if it
 /// is missing or already deleted.
 pub(crate) fn delete_account(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
 ) -> Result<Option<Vec<SessionId>>, Error> {
-    let record = at.db.read(&key::UserById { user })?;
+    let record = tx.db.read(&key::UserById { user })?;
     let Some(record) = record.filter(|it| it.standing.state != UserState::Deleted) else {
         return Ok(None);
     };
-    let sessions = token::end_sessions(at, user, |_| true)?;
-    at.db.delete(&key::AccountOf { user });
+    let sessions = token::end_sessions(tx, user, |_| true)?;
+    tx.db.delete(&key::AccountOf { user });
     // All codes end now. The address stays until the purge, because a legal hold may require it.
     let recovery = Recovery {
-        email: account::recovery(&at.db, user)?.email,
+        email: account::recovery(&tx.db, user)?.email,
         ..Recovery::default()
     };
-    account::store(at, user, &recovery)?;
+    account::store(tx, user, &recovery)?;
     let folded = user::canonical_name(&record.name);
-    at.db.delete(&key::UserByName { folded });
-    at.db.put(&barred_name(&record.name), &());
+    tx.db.delete(&key::UserByName { folded });
+    tx.db.put(&barred_name(&record.name), &());
     let standing = Standing {
         state: UserState::Deleted,
         ..record.standing
     };
-    user::set_standing(at, user, standing)?;
-    purge::enqueue(at, PurgeId::of_user(Part::Account, user))?;
-    remove_comments_of(at, user)?;
+    user::set_standing(tx, user, standing)?;
+    purge::enqueue(tx, PurgeId::of_user(Part::Account, user))?;
+    remove_comments_of(tx, user)?;
     Ok(Some(sessions))
 }
 
 /// Queues the removal of all comments that `user` has written so far, with their replies.
 pub(crate) fn remove_comments_of(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
 ) -> Result<(), Fault> {
-    purge::enqueue(at, PurgeId::of_user(Part::Comments, user))
+    purge::enqueue(tx, PurgeId::of_user(Part::Comments, user))
 }
 
 impl DeleteVideo {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        video::own(at, self.video)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        video::own(tx, self.video)?;
 
-        delete_video(at, self.video)?;
+        delete_video(tx, self.video)?;
         Ok(Reply::Done)
     }
 }
 
 impl DeleteAccount {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let user = account::verified_actor(at, &self.verified_hash)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = account::verified_actor(tx, &self.verified_hash)?;
 
-        ForceDelete::Account(user).apply(at)
+        ForceDelete::Account(user).apply(tx)
     }
 }
 
 impl ForceDelete {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         match self {
-            Self::Video(video) if delete_video(at, video)? => Ok(Reply::Done),
+            Self::Video(video) if delete_video(tx, video)? => Ok(Reply::Done),
             Self::Video(_) => Err(Rejection::VideoNotFound.into()),
             Self::Account(user) => {
-                let sessions = delete_account(at, user)?.ok_or(Rejection::UserNotFound)?;
+                let sessions = delete_account(tx, user)?.ok_or(Rejection::UserNotFound)?;
                 Ok(Reply::SessionsEnded { sessions })
             }
         }

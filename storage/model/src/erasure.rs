@@ -123,11 +123,11 @@ impl ErasureProgress {
 }
 
 impl ReportErasure {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let mut progress = at.db.read(&key::Erasure {})?.unwrap_or_default();
-        let time = self.clean_before.min(at.request_time);
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let mut progress = tx.db.read(&key::Erasure {})?.unwrap_or_default();
+        let time = self.clean_before.min(tx.request_time);
         progress.clean_before.insert(self.place, time);
-        at.db.put(&key::Erasure {}, &progress);
+        tx.db.put(&key::Erasure {}, &progress);
         Ok(Reply::Done)
     }
 }

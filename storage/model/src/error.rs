@@ -37,7 +37,7 @@ pub enum Rejection {
     #[error("no such node")]
     NodeNotFound,
     #[error("this cluster is already initialised")]
-    AlreadyFounded,
+    AlreadyBootstrapped,
     #[error("invalid setting: {0}")]
     InvalidSetting(String),
     #[error(

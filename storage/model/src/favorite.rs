@@ -64,76 +64,76 @@ pub fn place(view: &impl View, user: UserId, video: VideoId) -> Result<Option<u6
 }
 
 impl Like {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let video = self.video;
-        let user = at.active_actor()?;
-        let author = at.visible_video(user, video, Context::Interaction)?.author;
+        let user = tx.active_actor()?;
+        let author = tx.visible_video(user, video, Context::Interaction)?.author;
         let edge = key::Favorite { video, user };
         // The next lines overwrite this key, so the engine need not cache this read.
-        if at.db.read_once(&edge)?.is_some() {
+        if tx.db.read_once(&edge)?.is_some() {
             return Ok(Reply::Done);
         }
 
-        let sequence = at.next_sequence();
-        at.db.put(&edge, &sequence);
-        at.db.put(
+        let sequence = tx.next_sequence();
+        tx.db.put(&edge, &sequence);
+        tx.db.put(
             &key::FavoriteBy {
                 user,
                 sequence: Newest(sequence),
             },
             &video,
         );
-        count(at, video, user, author, up)?;
-        at.emit(Event::Liked { user, video });
-        notification::liked(at, user, video, author)?;
+        count(tx, video, user, author, up)?;
+        tx.emit(Event::Liked { user, video });
+        notification::liked(tx, user, video, author)?;
         Ok(Reply::Done)
     }
 }
 
 impl Unlike {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let video = self.video;
-        let user = at.actor()?;
+        let user = tx.actor()?;
         // A like can be removed even if its video is hidden now.
-        let Some(sequence) = remove(at, user, video)? else {
-            at.visible_video(user, video, Context::Direct)?;
+        let Some(sequence) = remove(tx, user, video)? else {
+            tx.visible_video(user, video, Context::Direct)?;
             return Ok(Reply::Done);
         };
-        at.db.put(&key::FavoriteEnded { video, user }, &sequence);
+        tx.db.put(&key::FavoriteEnded { video, user }, &sequence);
         Ok(Reply::Done)
     }
 }
 
 /// Removes a like if it exists, and returns its [`place`]. It stores no `FavoriteEnded`.
 pub(crate) fn remove(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
     video: VideoId,
 ) -> Result<Option<u64>, Fault> {
     let edge = key::Favorite { video, user };
-    let Some(sequence) = at.db.read_once(&edge)? else {
+    let Some(sequence) = tx.db.read_once(&edge)? else {
         return Ok(None);
     };
-    let record = at.db.read(&key::VideoById { video })?;
+    let record = tx.db.read(&key::VideoById { video })?;
     let record = record.ok_or_else(|| Fault(format!("video {video} is liked but not stored")))?;
-    at.db.delete(&edge);
-    at.db.delete(&key::FavoriteBy {
+    tx.db.delete(&edge);
+    tx.db.delete(&key::FavoriteBy {
         user,
         sequence: Newest(sequence),
     });
-    count(at, video, user, record.author, down)?;
-    at.emit(Event::Unliked { user, video });
+    count(tx, video, user, record.author, down)?;
+    tx.emit(Event::Unliked { user, video });
     Ok(Some(sequence))
 }
 
 fn count(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     user: UserId,
     author: UserId,
     step: fn(&mut u64) -> Result<(), Fault>,
 ) -> Result<(), Fault> {
-    at.count_video(video, |counts| step(&mut counts.favorite_count))?;
-    at.count_user(user, |counts| step(&mut counts.favorite_count))?;
-    at.count_user(author, |counts| step(&mut counts.total_favorited))
+    tx.count_video(video, |counts| step(&mut counts.favorite_count))?;
+    tx.count_user(user, |counts| step(&mut counts.favorite_count))?;
+    tx.count_user(author, |counts| step(&mut counts.total_favorited))
 }

@@ -50,32 +50,32 @@ pub struct KeyedReply {
 }
 
 impl Idempotent {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         Fingerprinted {
             fingerprint: fingerprint(&self.operation),
             write: self,
         }
-        .apply(at)
+        .apply(tx)
     }
 }
 
 impl Fingerprinted {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let (Idempotent { key, operation }, fingerprint) = (self.write, self.fingerprint);
-        let user = at.actor()?;
+        let user = tx.actor()?;
         let used = key::UsedKey { user, key };
         // Repeats are rare, so the engine need not cache this read.
-        if let Some(first) = at.db.read_once(&used)? {
+        if let Some(first) = tx.db.read_once(&used)? {
             if first.fingerprint != fingerprint {
                 return Err(Rejection::KeyReused.into());
             }
             return Ok(first.reply.with_text_of(*operation));
         }
 
-        let reply = operation.dispatch(at)?;
+        let reply = operation.dispatch(tx)?;
         let mut first = KeyedReply { fingerprint, reply };
         let text = first.reply.take_text();
-        at.db.put(&used, &first);
+        tx.db.put(&used, &first);
         first.reply.put_text(text);
         Ok(Reply::Keyed {
             user,

@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! user 77, "ann"            Taken: 77 is user 1536 from now on
-//! user 77 likes video 99    Refused(VideoNotFound): no video was imported as 99
+//! user 77 likes video 99    Rejected(VideoNotFound): no video was imported as 99
 //! user 77, "ann"            Known
 //! ```
 //!
@@ -95,7 +95,8 @@ pub enum ImportResult {
     Late,
     /// It already exists, or its user has since removed it.
     Known,
-    Refused(Rejection),
+    #[serde(alias = "Refused")]
+    Rejected(Rejection),
 }
 
 /// The nouns whose old ids are remembered.
@@ -132,31 +133,31 @@ impl OldNoun {
 }
 
 impl Import {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let stamp = at.stamp;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let stamp = tx.stamp;
         let mut results = Vec::with_capacity(self.records.len());
         for record in self.records {
             // Every rule makes all checks before its first write, so a rejection leaves no changes.
-            let result = match take(at, record, stamp) {
+            let result = match take(tx, record, stamp) {
                 Ok(result) => result,
-                Err(Error::Rejected(why)) => ImportResult::Refused(why),
+                Err(Error::Rejected(reason)) => ImportResult::Rejected(reason),
                 Err(Error::Fault(fault)) => return Err(fault.into()),
             };
             results.push(result);
         }
-        at.stamp = stamp;
+        tx.stamp = stamp;
         Ok(Reply::Imported { results })
     }
 }
 
 /// Imports one record. Timestamps are capped at `stamp`.
 fn take(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     record: OldRecord,
     stamp: Timestamp,
 ) -> Result<ImportResult, Error> {
     match record {
-        OldRecord::User(it) => add_user(at, it, stamp),
+        OldRecord::User(it) => add_user(tx, it, stamp),
         OldRecord::Video(it) => {
             let key = OldNoun::Video.key(it.old);
             let publish = Publish {
@@ -165,95 +166,95 @@ fn take(
                 cover: it.cover,
                 ..Publish::default()
             };
-            create(at, &key, it.author, it.published.min(stamp), |at| {
-                let (video, published) = publish.insert(at, None)?;
+            create(tx, &key, it.author, it.published.min(stamp), |tx| {
+                let (video, published) = publish.insert(tx, None)?;
                 Ok(Reply::Published { video, published })
             })
         }
         OldRecord::Comment(it) => {
             let key = OldNoun::Comment.key(it.old);
-            let (video, text) = (video_of(at, it.video)?, it.text);
+            let (video, text) = (video_of(tx, it.video)?, it.text);
             let comment = AddComment { video, text };
-            create(at, &key, it.author, it.created.min(stamp), |at| {
-                comment.apply(at)
+            create(tx, &key, it.author, it.created.min(stamp), |tx| {
+                comment.apply(tx)
             })
         }
         OldRecord::Message(it) => {
             let key = OldNoun::Message.key(it.old);
-            let (to, text) = (user_of(at, it.to)?, it.text);
+            let (to, text) = (user_of(tx, it.to)?, it.text);
             let message = SendMessage { to, text };
-            create(at, &key, it.from, it.created.min(stamp), |at| {
-                message.apply(at)
+            create(tx, &key, it.from, it.created.min(stamp), |tx| {
+                message.apply(tx)
             })
         }
         OldRecord::Like { user, video } => {
-            let (user, video) = (user_of(at, user)?, video_of(at, video)?);
-            if favorite::place(&at.db, user, video)?.is_some() {
+            let (user, video) = (user_of(tx, user)?, video_of(tx, video)?);
+            if favorite::place(&tx.db, user, video)?.is_some() {
                 return Ok(ImportResult::Known);
             }
-            at.act_as(user, stamp);
-            Like { video }.apply(at)?;
+            tx.act_as(user, stamp);
+            Like { video }.apply(tx)?;
             Ok(ImportResult::Taken)
         }
         OldRecord::Follow { follower, followee } => {
-            let (follower, followee) = (user_of(at, follower)?, user_of(at, followee)?);
-            if relation::place(&at.db, follower, followee)?.is_some() {
+            let (follower, followee) = (user_of(tx, follower)?, user_of(tx, followee)?);
+            if relation::place(&tx.db, follower, followee)?.is_some() {
                 return Ok(ImportResult::Known);
             }
-            at.act_as(follower, stamp);
-            Follow { user: followee }.apply(at)?;
+            tx.act_as(follower, stamp);
+            Follow { user: followee }.apply(tx)?;
             Ok(ImportResult::Taken)
         }
     }
 }
 
 fn add_user(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: OldUser,
     stamp: Timestamp,
 ) -> Result<ImportResult, Error> {
     let key = OldNoun::User.key(user.old);
-    if at.db.has(&key)? {
+    if tx.db.has(&key)? {
         return Ok(ImportResult::Known);
     }
     let registered = user.registered.min(stamp);
-    let new = user::create(at, user.name, user.password_hash, registered)?;
-    at.db.put(&key, &new.0);
+    let new = user::create(tx, user.name, user.password_hash, registered)?;
+    tx.db.put(&key, &new.0);
     Ok(ImportResult::Taken)
 }
 
 /// Creates an object as if the user with the old id `by` did so at `time`, unless `key` exists.
 fn create<V: View>(
-    at: &mut Transaction<'_, V>,
+    tx: &mut Transaction<'_, V>,
     key: &key::Imported,
     by: u64,
     time: Timestamp,
     rule: impl FnOnce(&mut Transaction<'_, V>) -> RuleResult,
 ) -> Result<ImportResult, Error> {
-    if at.db.has(key)? {
+    if tx.db.has(key)? {
         return Ok(ImportResult::Known);
     }
-    let user = user_of(at, by)?;
-    at.act_as(user, time);
-    let (id, created) = match rule(at)? {
+    let user = user_of(tx, by)?;
+    tx.act_as(user, time);
+    let (id, created) = match rule(tx)? {
         Reply::Published { video, published } => (video.0, published),
         Reply::Commented { comment } => (comment.id.0, comment.created),
         Reply::Sent { message, created } => (message.0, created),
         other => return Err(Fault(format!("an imported object became {other:?}")).into()),
     };
-    at.db.put(key, &id);
+    tx.db.put(key, &id);
     if created.0 >= time.0.saturating_add(LATE_MS) {
         return Ok(ImportResult::Late);
     }
     Ok(ImportResult::Taken)
 }
 
-fn user_of(at: &Transaction<'_, impl View>, old: u64) -> Result<UserId, Error> {
-    let user = at.db.read(&OldNoun::User.key(old))?;
+fn user_of(tx: &Transaction<'_, impl View>, old: u64) -> Result<UserId, Error> {
+    let user = tx.db.read(&OldNoun::User.key(old))?;
     Ok(UserId(user.ok_or(Rejection::UserNotFound)?))
 }
 
-fn video_of(at: &Transaction<'_, impl View>, old: u64) -> Result<VideoId, Error> {
-    let video = at.db.read(&OldNoun::Video.key(old))?;
+fn video_of(tx: &Transaction<'_, impl View>, old: u64) -> Result<VideoId, Error> {
+    let video = tx.db.read(&OldNoun::Video.key(old))?;
     Ok(VideoId(video.ok_or(Rejection::VideoNotFound)?))
 }

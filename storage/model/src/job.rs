@@ -228,14 +228,14 @@ pub(crate) fn has_transcoder(view: &impl View, now: Timestamp) -> Result<bool, F
 }
 
 /// Queues a job. An existing one is replaced, so its worker cannot finish it.
-pub(crate) fn enqueue(at: &mut Transaction<'_, impl View>, id: JobId, cover_ms: Option<u64>) {
+pub(crate) fn enqueue(tx: &mut Transaction<'_, impl View>, id: JobId, cover_ms: Option<u64>) {
     let job = Job {
-        queued: at.request_time,
+        queued: tx.request_time,
         cover_ms,
         attempts: 0,
         lease: None,
     };
-    at.db.put(&id.key(), &job);
+    tx.db.put(&id.key(), &job);
 }
 
 /// Returns the job if `lease` is its latest lease.
@@ -245,71 +245,71 @@ fn held(view: &impl View, id: JobId, lease: u64) -> Result<Job, Error> {
 }
 
 /// Deletes a job, and stores its result in the video.
-fn finish(at: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> Result<(), Error> {
+fn finish(tx: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> Result<(), Error> {
     let video = id.video;
     let key = key::VideoById { video };
-    let record = at.db.read(&key)?;
+    let record = tx.db.read(&key)?;
     let mut record =
         record.ok_or_else(|| Fault(format!("video {video} has a job but no record")))?;
-    at.db.delete(&id.key());
+    tx.db.delete(&id.key());
     match (id.task, result, &mut record.media) {
         (Task::Cover, JobResult::Cover(cover), _) => {
-            media::replace(at, video, &mut record.cover, cover)?;
+            media::replace(tx, video, &mut record.cover, cover)?;
         }
         (Task::Transcode | Task::Backfill, JobResult::Renditions(renditions), Some(media)) => {
             for rendition in &renditions {
-                media::attach(at, video, &rendition.file)?;
+                media::attach(tx, video, &rendition.file)?;
             }
             (media.status, media.renditions) = (Status::Ready, renditions);
         }
-        (Task::Transcode, JobResult::Failed(why), Some(media)) => {
-            media.status = Status::Failed(why);
+        (Task::Transcode, JobResult::Failed(reason), Some(media)) => {
+            media.status = Status::Failed(reason);
         }
         (_, JobResult::Failed(_), _) => return Ok(()),
         // The result belongs to another task.
         _ => return Err(Rejection::JobTaken.into()),
     }
-    at.db.put(&key, &record);
-    at.emit(Event::VideoEdited { video });
+    tx.db.put(&key, &record);
+    tx.emit(Event::VideoEdited { video });
     if id.task == Task::Transcode {
-        notification::add(at, record.author, Kind::Upload.about(Some(video), 0), None)?;
-        notification::shown(at, video, &record)?;
+        notification::add(tx, record.author, Kind::Upload.about(Some(video), 0), None)?;
+        notification::shown(tx, video, &record)?;
     }
     Ok(())
 }
 
 /// Makes a processing video ready without renditions, and turns its job into a backfill.
-fn publish_as_uploaded(at: &mut Transaction<'_, impl View>, id: JobId) -> Result<(), Error> {
-    finish(at, id, JobResult::Renditions(Vec::new()))?;
+fn publish_as_uploaded(tx: &mut Transaction<'_, impl View>, id: JobId) -> Result<(), Error> {
+    finish(tx, id, JobResult::Renditions(Vec::new()))?;
     let task = Task::Backfill;
-    enqueue(at, JobId { task, ..id }, None);
+    enqueue(tx, JobId { task, ..id }, None);
     Ok(())
 }
 
 impl AnnounceTranscoder {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let mut nodes = transcoders(&at.db, at.request_time)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let mut nodes = transcoders(&tx.db, tx.request_time)?;
 
         if self.is_available {
-            nodes.0.insert(self.node, at.request_time);
+            nodes.0.insert(self.node, tx.request_time);
         } else {
             nodes.0.remove(&self.node);
         }
-        at.db.put(&key::Transcoding {}, &nodes);
+        tx.db.put(&key::Transcoding {}, &nodes);
         Ok(Reply::Done)
     }
 }
 
 impl ClaimJob {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let now = at.request_time;
-        let job = get(&at.db, self.job)?.filter(|job| job.valid_lease(now).is_none());
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let now = tx.request_time;
+        let job = get(&tx.db, self.job)?.filter(|job| job.valid_lease(now).is_none());
         let mut job = job.ok_or(Rejection::JobTaken)?;
 
         if job.attempts >= ATTEMPTS_MAX {
             match self.job.task {
-                Task::Transcode => publish_as_uploaded(at, self.job)?,
-                Task::Cover | Task::Backfill => at.db.delete(&self.job.key()),
+                Task::Transcode => publish_as_uploaded(tx, self.job)?,
+                Task::Cover | Task::Backfill => tx.db.delete(&self.job.key()),
             }
             return Ok(Reply::Swept { removed: 1 });
         }
@@ -322,44 +322,44 @@ impl ClaimJob {
             expires: Timestamp(now.0.saturating_add(length_ms)),
             percent: 0,
         });
-        at.db.put(&self.job.key(), &job);
+        tx.db.put(&self.job.key(), &job);
         Ok(Reply::Done)
     }
 }
 
 impl RenewJob {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let mut job = held(&at.db, self.job, self.lease)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let mut job = held(&tx.db, self.job, self.lease)?;
 
         job.lease = job.lease.map(|lease| Lease {
-            expires: Timestamp(at.request_time.0.saturating_add(lease.length_ms)),
+            expires: Timestamp(tx.request_time.0.saturating_add(lease.length_ms)),
             percent: self.percent.min(100),
             ..lease
         });
-        at.db.put(&self.job.key(), &job);
+        tx.db.put(&self.job.key(), &job);
         Ok(Reply::Done)
     }
 }
 
 impl FinishJob {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        held(&at.db, self.job, self.lease)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        held(&tx.db, self.job, self.lease)?;
 
-        finish(at, self.job, self.result)?;
+        finish(tx, self.job, self.result)?;
         Ok(Reply::Done)
     }
 }
 
 impl SettleJobs {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        if has_transcoder(&at.db, at.request_time)? {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        if has_transcoder(&tx.db, tx.request_time)? {
             return Ok(Reply::Swept { removed: 0 });
         }
-        let jobs = list(&at.db, Task::Transcode, UserId(0)).take(SETTLED_MAX);
+        let jobs = list(&tx.db, Task::Transcode, UserId(0)).take(SETTLED_MAX);
         let jobs = jobs.collect::<Result<Vec<_>, _>>()?;
 
         for &(id, _) in &jobs {
-            publish_as_uploaded(at, id)?;
+            publish_as_uploaded(tx, id)?;
         }
         let removed = jobs.len() as u64;
         Ok(Reply::Swept { removed })

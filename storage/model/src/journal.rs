@@ -64,37 +64,39 @@ pub fn contains(view: &impl View, entry: &JournalEntry) -> Result<bool, Fault> {
 pub fn repeat(view: &impl View, entries: &[JournalEntry]) -> Result<Changes, Fault> {
     let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
     let stamp = totals.stamped;
-    let mut at = Transaction::new(Overlay::new(view), totals, stamp, None);
+    let mut tx = Transaction::new(Overlay::new(view), totals, stamp, None);
     let repeated = entries.iter().try_for_each(|entry| {
-        entry.change.apply(&mut at)?;
-        record(&mut at)?;
-        quota::follow_events(&mut at)?;
-        at.events.clear();
+        entry.change.apply(&mut tx)?;
+        record(&mut tx)?;
+        quota::follow_events(&mut tx)?;
+        tx.events.clear();
         Ok(())
     });
     match repeated {
-        Ok(()) => Ok(at.commit(&mut Vec::new()).into_changes()),
+        Ok(()) => Ok(tx.commit(&mut Vec::new()).into_changes()),
         Err(Error::Fault(fault)) => Err(fault),
-        Err(Error::Rejected(why)) => Err(Fault(format!("the journal cannot be applied: {why}"))),
+        Err(Error::Rejected(reason)) => {
+            Err(Fault(format!("the journal cannot be applied: {reason}")))
+        }
     }
 }
 
 /// Appends the entries for the events of the running command.
-pub(crate) fn record(at: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+pub(crate) fn record(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
     let mut changes = Vec::new();
-    for event in &at.events {
-        changes.extend(Change::of(&at.db, event)?);
+    for event in &tx.events {
+        changes.extend(Change::of(&tx.db, event)?);
     }
     if changes.is_empty() {
         return Ok(());
     }
-    for (change, number) in changes.into_iter().zip(length(&at.db)? + 1..) {
+    for (change, number) in changes.into_iter().zip(length(&tx.db)? + 1..) {
         let entry = JournalEntry {
             number,
-            time: at.now,
+            time: tx.now,
             change,
         };
-        at.db.put(&key_of(number), &entry);
+        tx.db.put(&key_of(number), &entry);
     }
     Ok(())
 }
@@ -129,52 +131,52 @@ impl Change {
         })
     }
 
-    fn apply(self, at: &mut Transaction<'_, impl View>) -> Result<(), Error> {
+    fn apply(self, tx: &mut Transaction<'_, impl View>) -> Result<(), Error> {
         match self {
-            Self::Video { video, state } => match video::record(&at.db, video)? {
+            Self::Video { video, state } => match video::record(&tx.db, video)? {
                 Some(_) if state == VideoState::Deleted => {
-                    deletion::delete_video(at, video)?;
+                    deletion::delete_video(tx, video)?;
                 }
                 Some(mut record) if record.access.state != VideoState::Deleted => {
                     let access = Access {
                         state,
                         ..record.access
                     };
-                    video::set_access(at, video, &mut record, access)?;
+                    video::set_access(tx, video, &mut record, access)?;
                 }
                 _ => {}
             },
-            Self::User { user, state } => match at.db.read(&key::UserById { user })? {
+            Self::User { user, state } => match tx.db.read(&key::UserById { user })? {
                 Some(_) if state == UserState::Deleted => {
-                    deletion::delete_account(at, user)?;
+                    deletion::delete_account(tx, user)?;
                 }
                 Some(record) if record.standing.state != UserState::Deleted => {
                     let standing = Standing {
                         state,
                         ..record.standing
                     };
-                    user::set_standing(at, user, standing)?;
+                    user::set_standing(tx, user, standing)?;
                 }
                 _ => {}
             },
             Self::CommentDeleted { video, comment } => {
-                comment::delete(at, video, comment)?;
+                comment::delete(tx, video, comment)?;
             }
             Self::HistoryCleared { user } => {
-                let record = at.db.read(&key::UserById { user })?;
+                let record = tx.db.read(&key::UserById { user })?;
                 let is_live = record.is_some_and(|it| it.standing.state != UserState::Deleted);
                 if is_live {
-                    crate::viewing::clear(at, user)?;
+                    crate::viewing::clear(tx, user)?;
                 }
             }
             Self::LegalHold { user, is_held } => {
                 let key = key::LegalHold { user };
-                if at.db.has(&key::UserById { user })? && at.db.has(&key)? != is_held {
+                if tx.db.has(&key::UserById { user })? && tx.db.has(&key)? != is_held {
                     if is_held {
-                        at.db.put(&key, &at.now);
-                        at.emit(Event::LegalHoldChanged { user });
+                        tx.db.put(&key, &tx.now);
+                        tx.emit(Event::LegalHoldChanged { user });
                     } else {
-                        moderation::release_hold(at, user)?;
+                        moderation::release_hold(tx, user)?;
                     }
                 }
             }

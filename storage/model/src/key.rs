@@ -220,7 +220,7 @@ keys! {
     /// Log clock, id counters and watermarks: all that every command moves, in one record.
     0x01 Watermarks {} => Totals;
     /// What makes this cluster this one.
-    0x02 Founded {} => Identity;
+    0x02 ClusterIdentity {} => Identity;
     /// A node that was admitted, for ever.
     0x03 Member { node: NodeId } => Node;
     /// A right to join, by the hash of its secret.

@@ -76,13 +76,13 @@ impl Operation {
 }
 
 impl RaiseLevel {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         check(self.to)?;
-        if at.totals.level == UNSET && self.to != UNSET {
-            let progress = ErasureProgress::starting(at.request_time);
-            at.db.put(&key::Erasure {}, &progress);
+        if tx.totals.level == UNSET && self.to != UNSET {
+            let progress = ErasureProgress::starting(tx.request_time);
+            tx.db.put(&key::Erasure {}, &progress);
         }
-        at.totals.level = at.totals.level.max(self.to);
+        tx.totals.level = tx.totals.level.max(self.to);
         Ok(Reply::Done)
     }
 }

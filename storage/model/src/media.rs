@@ -125,42 +125,42 @@ impl record::Video {
 
 /// Makes `video` the owner of a new blob.
 pub(crate) fn attach(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     file: &BlobRef,
 ) -> Result<(), Error> {
-    bucket::check_unreferenced(&at.db, &file.key)?;
+    bucket::check_unreferenced(&tx.db, &file.key)?;
     let key = file.key.clone();
-    at.db.put(&key::UsedBlob { key }, &video);
+    tx.db.put(&key::UsedBlob { key }, &video);
     Ok(())
 }
 
 /// Replaces `current`, a file or the cover of `video`.
 pub(crate) fn replace(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     current: &mut BlobRef,
     new: BlobRef,
 ) -> Result<(), Error> {
-    attach(at, video, &new)?;
+    attach(tx, video, &new)?;
     let old = std::mem::replace(current, new);
     let (key, tag) = (old.key.clone(), tag(&old));
-    at.db.delete(&key::UsedBlob { key });
-    at.db.put(&key::FormerFile { video, tag }, &());
-    replaced::add(at, old.key);
-    outbox::push(at, Hook::Cdn, outbox::Subject::VideoHidden(video))?;
+    tx.db.delete(&key::UsedBlob { key });
+    tx.db.put(&key::FormerFile { video, tag }, &());
+    replaced::add(tx, old.key);
+    outbox::push(tx, Hook::Cdn, outbox::Subject::VideoHidden(video))?;
     Ok(())
 }
 
 impl RecordCleaning {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self {
             video,
             cleaned,
             properties,
         } = self;
         let key = key::VideoById { video };
-        let record = at
+        let record = tx
             .db
             .read(&key)?
             .filter(|it| it.access.state != VideoState::Deleted);
@@ -174,8 +174,8 @@ impl RecordCleaning {
             author,
             video,
         };
-        let is_cover_chosen = at.db.has(&id(Task::Cover).key())?
-            || at
+        let is_cover_chosen = tx.db.has(&id(Task::Cover).key())?
+            || tx
                 .db
                 .list::<key::FormerFile>(video, None)
                 .next()
@@ -184,40 +184,40 @@ impl RecordCleaning {
 
         // The import could not decode such a file, so its cover may be a placeholder.
         if properties.need == Need::Playable && !is_cover_chosen {
-            job::enqueue(at, id(Task::Cover), None);
+            job::enqueue(tx, id(Task::Cover), None);
         }
         if properties.need != Need::Nothing {
-            job::enqueue(at, id(Task::Backfill), None);
+            job::enqueue(tx, id(Task::Backfill), None);
         }
         if let Some(cleaned) = cleaned {
             // A takedown now bars the cleaned file instead, which is what an upload would become.
             if record.access.state == VideoState::TakenDown {
                 let sha256 = record.video.sha256;
-                at.db.delete(&key::BarredFile { sha256, video });
+                tx.db.delete(&key::BarredFile { sha256, video });
             }
-            replace(at, video, &mut record.video, cleaned)?;
+            replace(tx, video, &mut record.video, cleaned)?;
         }
         record.media = Some(Media {
             original: properties,
             status: Status::Ready,
             renditions: Vec::new(),
         });
-        at.db.put(&key, &record);
-        moderation::track(at, video, &record)?;
-        at.emit(Event::VideoEdited { video });
+        tx.db.put(&key, &record);
+        moderation::track(tx, video, &record)?;
+        tx.emit(Event::VideoEdited { video });
         Ok(Reply::Done)
     }
 }
 
 impl ChooseCover {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { video, time_ms } = self;
-        let author = at.active_actor()?;
-        video::own(at, video)?;
+        let author = tx.active_actor()?;
+        video::own(tx, video)?;
 
         let task = Task::Cover;
         job::enqueue(
-            at,
+            tx,
             JobId {
                 task,
                 author,

@@ -260,62 +260,62 @@ pub(crate) fn first_with(
 }
 
 impl SendVideo {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let id = self.video;
-        let record = at.visible_video(at.active_actor()?, id, Context::Interaction)?;
+        let record = tx.visible_video(tx.active_actor()?, id, Context::Interaction)?;
         let link = Some(record.access.link).filter(|link| *link != 0);
-        self.message.send(at, Some(VideoRef { id, link }))
+        self.message.send(tx, Some(VideoRef { id, link }))
     }
 }
 
 impl SendMessage {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        self.send(at, None)
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        self.send(tx, None)
     }
 
     /// Returns the sender, if the recipient accepts this message.
-    fn sender(&self, at: &Transaction<'_, impl View>) -> Result<UserId, Error> {
-        let (from, to) = (at.active_actor()?, self.to);
+    fn sender(&self, tx: &Transaction<'_, impl View>) -> Result<UserId, Error> {
+        let (from, to) = (tx.active_actor()?, self.to);
         if from == to {
             return Err(Rejection::CannotMessageSelf.into());
         }
         let (follower, followee) = (to, from);
-        let is_accepted = match at.reachable_user(from, to)?.0.privacy.messages_from {
+        let is_accepted = match tx.reachable_user(from, to)?.0.privacy.messages_from {
             MessagesFrom::Everyone => true,
-            MessagesFrom::Following => at.db.has(&key::Follows { follower, followee })?,
+            MessagesFrom::Following => tx.db.has(&key::Follows { follower, followee })?,
             MessagesFrom::Nobody => false,
         };
         if !is_accepted {
             return Err(Rejection::MessagesRestricted.into());
         }
-        if cluster::chat_friends_only(&at.db)? && !relation::are_friends(&at.db, from, to)? {
+        if cluster::chat_friends_only(&tx.db)? && !relation::are_friends(&tx.db, from, to)? {
             return Err(Rejection::FriendsOnly.into());
         }
         Ok(from)
     }
 
-    fn send(self, at: &mut Transaction<'_, impl View>, video: Option<VideoRef>) -> RuleResult {
-        let from = self.sender(at)?;
+    fn send(self, tx: &mut Transaction<'_, impl View>, video: Option<VideoRef>) -> RuleResult {
+        let from = self.sender(tx)?;
         let Self { to, text } = self;
         let pair = UserPair::of(from, to);
-        let head = at.db.read(&pair.head())?;
+        let head = tx.db.read(&pair.head())?;
         if head.is_none() {
-            quota::spend(at, from, Daily::Conversations)?;
+            quota::spend(tx, from, Daily::Conversations)?;
         }
 
         let watermark = head.map_or(0, |head| head.last_created.0.saturating_add(1));
-        let created = Timestamp(at.stamp.0.max(watermark));
+        let created = Timestamp(tx.stamp.0.max(watermark));
         let number = head.map_or(0, |head| head.messages) + 1;
         let slot = slot::of_pair(from, to);
-        let id = MessageId(at.next_id(|totals| &mut totals.messages, slot)?);
+        let id = MessageId(tx.next_id(|totals| &mut totals.messages, slot)?);
         for (user, peer) in [(from, to), (to, from)] {
             if let Some(head) = head {
-                at.db.delete(&key::Inbox {
+                tx.db.delete(&key::Inbox {
                     user,
                     last: Newest(head.last),
                 });
             }
-            at.db.put(
+            tx.db.put(
                 &key::Inbox {
                     user,
                     last: Newest(id),
@@ -323,7 +323,7 @@ impl SendMessage {
                 &peer,
             );
         }
-        at.db.put(
+        tx.db.put(
             &pair.message(number),
             &record::Message {
                 id,
@@ -338,9 +338,9 @@ impl SendMessage {
             last: id,
             last_created: created,
         };
-        at.db.put(&pair.head(), &head);
-        conversation::count_unread(at, to, from, number)?;
-        at.emit(Event::MessagePosted {
+        tx.db.put(&pair.head(), &head);
+        conversation::count_unread(tx, to, from, number)?;
+        tx.emit(Event::MessagePosted {
             message: id,
             from,
             to,

@@ -112,15 +112,15 @@ impl Subject {
 
 /// Checks an upload of `author`, and returns the state in which it starts.
 pub(crate) fn admit(
-    at: &Transaction<'_, impl View>,
+    tx: &Transaction<'_, impl View>,
     author: UserId,
     file: &BlobRef,
 ) -> Result<VideoState, Error> {
-    let mut barred = at.db.list::<key::BarredFile>(file.sha256, None);
+    let mut barred = tx.db.list::<key::BarredFile>(file.sha256, None);
     if barred.next().transpose()?.is_some() {
         return Err(Rejection::FileBarred.into());
     }
-    Ok(match is_reviewed(at, author)? {
+    Ok(match is_reviewed(tx, author)? {
         true => VideoState::Held,
         false => VideoState::Live,
     })
@@ -128,28 +128,28 @@ pub(crate) fn admit(
 
 /// Holds a live video whose title has changed, if its author's uploads are reviewed.
 pub(crate) fn review_again(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     record: &mut record::Video,
 ) -> Result<(), Fault> {
     let mut access = record.access;
-    if access.state == VideoState::Live && is_reviewed(at, record.author)? {
+    if access.state == VideoState::Live && is_reviewed(tx, record.author)? {
         access.state = VideoState::Held;
-        video::set_access(at, video, record, access)?;
+        video::set_access(tx, video, record, access)?;
     }
     Ok(())
 }
 
-fn is_reviewed(at: &Transaction<'_, impl View>, author: UserId) -> Result<bool, Fault> {
-    if at.is_import() {
+fn is_reviewed(tx: &Transaction<'_, impl View>, author: UserId) -> Result<bool, Fault> {
+    if tx.is_import() {
         return Ok(false);
     }
-    let is_selected = match setting::applied::<String>(&at.db, &REVIEW)?.as_str() {
+    let is_selected = match setting::applied::<String>(&tx.db, &REVIEW)?.as_str() {
         "all" => true,
-        "new_accounts" => !has_live_video(&at.db, author)?,
+        "new_accounts" => !has_live_video(&tx.db, author)?,
         _ => false,
     };
-    Ok(is_selected && visibility::standing(&at.db, author)?.role == Role::User)
+    Ok(is_selected && visibility::standing(&tx.db, author)?.role == Role::User)
 }
 
 fn has_live_video(view: &impl View, author: UserId) -> Result<bool, Fault> {
@@ -166,72 +166,72 @@ fn has_live_video(view: &impl View, author: UserId) -> Result<bool, Fault> {
 /// Updates the review queue and the barred files after the state or the files of a video changed. Deleting a
 /// video does not lift its bar.
 pub(crate) fn track(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     record: &record::Video,
 ) -> Result<(), Fault> {
     let state = record.access.state;
-    set(at, &Queue::Review.key(video.0), state == VideoState::Held)?;
+    set(tx, &Queue::Review.key(video.0), state == VideoState::Held)?;
     for sha256 in record.sources().map(|file| file.sha256) {
         if state != VideoState::Deleted {
             let is_barred = state == VideoState::TakenDown;
-            set(at, &key::BarredFile { sha256, video }, is_barred)?;
+            set(tx, &key::BarredFile { sha256, video }, is_barred)?;
         }
     }
     Ok(())
 }
 
 /// Ends the suspensions that are due, and removes copied texts that are older than the erasure deadline.
-pub(crate) fn sweep(at: &mut Transaction<'_, impl View>) -> Result<(), Error> {
-    let Some(mut progress) = at.db.read(&key::Moderated {})? else {
+pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>) -> Result<(), Error> {
+    let Some(mut progress) = tx.db.read(&key::Moderated {})? else {
         return Ok(());
     };
-    let due = at.now.0.saturating_sub(erasure::deadline_ms(&at.db)?);
+    let due = tx.now.0.saturating_sub(erasure::deadline_ms(&tx.db)?);
     let after = key::CaseById {
         case: progress.expired,
     };
-    let cases = at.db.list((), Some(&after));
+    let cases = tx.db.list((), Some(&after));
     let cases = cases.take_while(|entry| entry.as_ref().map_or(true, |(key, _)| key.case <= due));
     for (key::CaseById { case }, record) in first(cases, SWEPT_CASES_MAX)? {
         let user = record.target.user;
-        if !at.db.has(&key::LegalHold { user })? {
-            at.db.delete(&key::CopiedText { user, case });
+        if !tx.db.has(&key::LegalHold { user })? {
+            tx.db.delete(&key::CopiedText { user, case });
         }
         progress.expired = case;
-        at.db.put(&key::Moderated {}, &progress);
+        tx.db.put(&key::Moderated {}, &progress);
     }
-    decide::end_due_suspensions(at)
+    decide::end_due_suspensions(tx)
 }
 
 /// Removes the text and the reporter from a report of a deleted user.
 pub(crate) fn forget_report(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     key: &key::ReportBy,
     report: u64,
 ) -> Result<(), Fault> {
-    at.db.delete(key);
+    tx.db.delete(key);
     let key = key::ReportById { report };
-    let mut report = named(&at.db, &key)?;
+    let mut report = named(&tx.db, &key)?;
     (report.reporter, report.text) = (None, String::new());
-    at.db.put(&key, &report);
+    tx.db.put(&key, &report);
     Ok(())
 }
 
 /// Removes a notice of a deleted user, and its appeal. The audit log stays.
 pub(crate) fn forget_notice(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     key: &key::Notice,
 ) -> Result<(), Fault> {
     let action = key.action.0;
-    at.db.delete(key);
-    at.db.delete(&key::AppealOf { action });
-    set(at, &Queue::Appeals.key(action), false)
+    tx.db.delete(key);
+    tx.db.delete(&key::AppealOf { action });
+    set(tx, &Queue::Appeals.key(action), false)
 }
 
-fn next_id(at: &mut Transaction<'_, impl View>) -> Result<u64, Fault> {
-    let mut progress = at.db.read(&key::Moderated {})?.unwrap_or_default();
-    progress.last = at.now.0.max(progress.last + 1);
-    at.db.put(&key::Moderated {}, &progress);
+fn next_id(tx: &mut Transaction<'_, impl View>) -> Result<u64, Fault> {
+    let mut progress = tx.db.read(&key::Moderated {})?.unwrap_or_default();
+    progress.last = tx.now.0.max(progress.last + 1);
+    tx.db.put(&key::Moderated {}, &progress);
     Ok(progress.last)
 }
 
@@ -256,13 +256,13 @@ fn first<T>(items: impl Iterator<Item = Result<T, Fault>>, limit: usize) -> Resu
 
 /// Adds a key to a set, or removes it. Writes nothing if nothing changes.
 fn set(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     key: &impl Key<Value = ()>,
     is_member: bool,
 ) -> Result<(), Fault> {
-    match (at.db.has(key)?, is_member) {
-        (false, true) => at.db.put(key, &()),
-        (true, false) => at.db.delete(key),
+    match (tx.db.has(key)?, is_member) {
+        (false, true) => tx.db.put(key, &()),
+        (true, false) => tx.db.delete(key),
         _ => {}
     }
     Ok(())

@@ -86,7 +86,7 @@ pub struct Notification {
 pub struct Summary {
     /// The number of stored notifications.
     pub count: u64,
-    /// The highest [`Notification::sequence`] that was removed to make room.
+    /// The highest [`Notification::sequence`] that was removed to make space.
     pub trimmed: u64,
     /// One bit for each [`Kind`] that the user has turned off.
     pub disabled: u64,
@@ -150,31 +150,31 @@ impl Summary {
 
 /// `user` has just liked a video of `author`. Only the first like of a user counts.
 pub(crate) fn liked(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
     video: VideoId,
     author: UserId,
 ) -> Result<(), Fault> {
-    if at.is_import() {
+    if tx.is_import() {
         return Ok(());
     }
     let topic = Kind::Like.about(Some(video), 0);
-    let group = at.db.read(&topic.key(author))?;
+    let group = tx.db.read(&topic.key(author))?;
     // If likes were removed since, the counter would not show this one.
     let is_counted = match group.as_ref().and_then(|it| it.counted_likes) {
-        Some(counted) => query::like_count(&at.db, topic)? > counted,
+        Some(counted) => query::like_count(&tx.db, topic)? > counted,
         None => false,
     };
-    if is_counted || at.db.has(&key::FavoriteEnded { video, user })? {
+    if is_counted || tx.db.has(&key::FavoriteEnded { video, user })? {
         return Ok(());
     }
     // A deleted user's video cannot be liked.
-    join(at, author, topic, Some((user, None)), group)
+    join(tx, author, topic, Some((user, None)), group)
 }
 
 /// `follower` has just followed `followee`, or requested it. Repeating that does not notify again.
 pub(crate) fn followed(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     kind: Kind,
     follower: UserId,
     followee: UserId,
@@ -184,35 +184,35 @@ pub(crate) fn followed(
         Kind::Follow => Read::has(view, &key::FollowEnded { follower, followee }),
         _ => knows(view, followee, topic, follower),
     };
-    if at.is_import() || is_repeated(&at.db)? {
+    if tx.is_import() || is_repeated(&tx.db)? {
         return Ok(());
     }
-    add(at, followee, topic, Some((follower, None)))
+    add(tx, followee, topic, Some((follower, None)))
 }
 
-/// A comment was just stored. `answered` are the authors of its thread and of the comment that it replies to.
+/// A comment was just stored. `responded` are the authors of its thread and of the comment that it replies to.
 /// Each user gets one notification at most: as one of those, as mentioned, or as the video's author.
 pub(crate) fn commented(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     (video, id): (VideoId, CommentId),
     comment: &record::Comment,
-    answered: &[UserId],
+    responded: &[UserId],
 ) -> Result<(), Fault> {
-    if at.is_import() {
+    if tx.is_import() {
         return Ok(());
     }
     let parent = comment.reply_to.map_or(0, |it| it.0);
     let about = |kind: Kind, detail| kind.about(Some(video), detail);
-    let mut all = Vec::from_iter(answered.iter().map(|&it| (it, about(Kind::Reply, parent))));
-    let named = mentioned(&at.db, video, &comment.text)?;
+    let mut all = Vec::from_iter(responded.iter().map(|&it| (it, about(Kind::Reply, parent))));
+    let named = mentioned(&tx.db, video, &comment.text)?;
     all.extend(named.into_iter().map(|it| (it, about(Kind::Mention, 1))));
-    let record = crate::video::record(&at.db, video)?;
+    let record = crate::video::record(&tx.db, video)?;
     all.extend(record.map(|it| (it.author, about(Kind::Comment, 0))));
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for (user, topic) in all {
-        if !told.contains(&user) && settings(&at.db, user)?.wants(topic.kind) {
-            told.push(user);
-            add(at, user, topic, Some((comment.author, Some(id))))?;
+        if !reported.contains(&user) && settings(&tx.db, user)?.wants(topic.kind) {
+            reported.push(user);
+            add(tx, user, topic, Some((comment.author, Some(id))))?;
         }
     }
     Ok(())
@@ -220,18 +220,18 @@ pub(crate) fn commented(
 
 /// A stored video was published, processed or approved. Notifies those whom its title mentions, once.
 pub(crate) fn shown(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     record: &record::Video,
 ) -> Result<(), Fault> {
     let status = record.media.as_ref().map(|it| &it.status);
-    if at.is_import() || status.is_some_and(|it| *it != Status::Ready) {
+    if tx.is_import() || status.is_some_and(|it| *it != Status::Ready) {
         return Ok(());
     }
     let topic = Kind::Mention.about(Some(video), 0);
-    for user in mentioned(&at.db, video, &record.title)? {
-        if !knows(&at.db, user, topic, record.author)? {
-            add(at, user, topic, Some((record.author, None)))?;
+    for user in mentioned(&tx.db, video, &record.title)? {
+        if !knows(&tx.db, user, topic, record.author)? {
+            add(tx, user, topic, Some((record.author, None)))?;
         }
     }
     Ok(())
@@ -239,45 +239,45 @@ pub(crate) fn shown(
 
 /// Records an action for `user`. `actor` is a user and that user's comment.
 pub(crate) fn add(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
     topic: Topic,
     actor: Option<(UserId, Option<CommentId>)>,
 ) -> Result<(), Fault> {
-    if at.is_import() || visibility::standing(&at.db, user)?.state == UserState::Deleted {
+    if tx.is_import() || visibility::standing(&tx.db, user)?.state == UserState::Deleted {
         return Ok(());
     }
-    let group = at.db.read(&topic.key(user))?;
-    join(at, user, topic, actor, group)
+    let group = tx.db.read(&topic.key(user))?;
+    join(tx, user, topic, actor, group)
 }
 
 /// Like [`add`], for a user who is not deleted. `group` is the unread one with this topic.
 fn join(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
     topic: Topic,
     actor: Option<(UserId, Option<CommentId>)>,
     group: Option<Notification>,
 ) -> Result<(), Fault> {
-    let mut summary = settings(&at.db, user)?;
+    let mut summary = settings(&tx.db, user)?;
     // An upload has no actor. It is stored even if it is turned off, because event streams report it.
     if let Some((actor, _)) = actor {
-        let barrier = block::between(&at.db, actor, user)?;
+        let barrier = block::between(&tx.db, actor, user)?;
         if actor == user || barrier.separates() || barrier.is_muted || !summary.wants(topic.kind) {
             return Ok(());
         }
     }
 
-    let (key, sequence, was_stored) = (topic.key(user), at.next_sequence(), group.is_some());
+    let (key, sequence, was_stored) = (topic.key(user), tx.next_sequence(), group.is_some());
     // A hidden group is replaced, so that this action is reported as new.
     let group = match group {
-        Some(it) if query::visible_actors(&at.db, user, &it, 1)?.is_some() => Some(it),
+        Some(it) if query::visible_actors(&tx.db, user, &it, 1)?.is_some() => Some(it),
         _ => None,
     };
     let mut group = group.unwrap_or(Notification {
         id: sequence,
         sequence,
-        created: at.stamp,
+        created: tx.stamp,
         topic,
         actors: Vec::new(),
         others: 0,
@@ -291,27 +291,27 @@ fn join(
         group.actors.truncate(ACTORS_MAX);
     }
     if topic.kind == Kind::Like && group.actors.len() >= LIKERS_MAX {
-        group.counted_likes = Some(query::like_count(&at.db, topic)?);
+        group.counted_likes = Some(query::like_count(&tx.db, topic)?);
     }
-    at.db.put(&key, &group);
+    tx.db.put(&key, &group);
     let (id, is_new) = (group.id, group.id == sequence);
     if !was_stored {
         up(&mut summary.count)?;
         if summary.count > STORED_MAX {
-            trim(at, user, &mut summary, KEPT)?;
+            trim(tx, user, &mut summary, KEPT)?;
         }
-        at.db.put(&key::NotificationSummary { user }, &summary);
+        tx.db.put(&key::NotificationSummary { user }, &summary);
     }
-    at.emit(Event::Notified { user, id, is_new });
+    tx.emit(Event::Notified { user, id, is_new });
     Ok(())
 }
 
 /// Removes the notifications and the settings of a deleted user.
-pub(crate) fn forget_user(at: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+pub(crate) fn forget_user(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
     let key = key::NotificationSummary { user };
-    if let Some(mut summary) = at.db.read(&key)? {
-        trim(at, user, &mut summary, 0)?;
-        at.db.delete(&key);
+    if let Some(mut summary) = tx.db.read(&key)? {
+        trim(tx, user, &mut summary, 0)?;
+        tx.db.delete(&key);
     }
     Ok(())
 }
@@ -340,12 +340,12 @@ fn mentioned(view: &impl View, video: VideoId, text: &str) -> Result<Vec<UserId>
 /// Removes all but `kept` notifications. The kinds with the most lose their oldest first, so that a flood of one kind
 /// cannot remove the others.
 fn trim(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
     summary: &mut Summary,
     kept: usize,
 ) -> Result<(), Fault> {
-    let (mut all, mut newer) = (query::stored(&at.db, user)?, BTreeMap::new());
+    let (mut all, mut newer) = (query::stored(&tx.db, user)?, BTreeMap::new());
     let mut rank = |kind: Kind| {
         *newer
             .entry(kind as u64)
@@ -360,9 +360,9 @@ fn trim(
     for (old, is_read) in all.into_iter().skip(kept) {
         if is_read {
             let id = Newest(old.id);
-            at.db.delete(&key::ReadNotification { user, id });
+            tx.db.delete(&key::ReadNotification { user, id });
         } else {
-            at.db.delete(&old.topic.key(user));
+            tx.db.delete(&old.topic.key(user));
         }
         summary.trimmed = summary.trimmed.max(old.sequence);
     }
@@ -371,35 +371,35 @@ fn trim(
 }
 
 impl ReadNotifications {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let user = at.actor()?;
-        let mut groups = query::unread(&at.db, user)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = tx.actor()?;
+        let mut groups = query::unread(&tx.db, user)?;
         groups.retain(|it| self.up_to.is_none_or(|last| it.id <= last));
 
         if !groups.is_empty() {
-            at.emit(Event::NotificationsChanged { user });
+            tx.emit(Event::NotificationsChanged { user });
         }
         for mut group in groups {
-            (group.others, group.counted_likes) = (query::others(&at.db, &group)?, None);
-            at.db.delete(&group.topic.key(user));
+            (group.others, group.counted_likes) = (query::others(&tx.db, &group)?, None);
+            tx.db.delete(&group.topic.key(user));
             let id = Newest(group.id);
-            at.db.put(&key::ReadNotification { user, id }, &group);
+            tx.db.put(&key::ReadNotification { user, id }, &group);
         }
         Ok(Reply::Done)
     }
 }
 
 impl SetNotifications {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let user = at.actor()?;
-        let mut summary = settings(&at.db, user)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = tx.actor()?;
+        let mut summary = settings(&tx.db, user)?;
 
         for (kind, is_on) in self.kinds {
             summary.disabled &= !(1 << kind as u64);
             summary.disabled |= u64::from(!is_on && kind != Kind::Moderation) << kind as u64;
         }
-        at.db.put(&key::NotificationSummary { user }, &summary);
-        at.emit(Event::NotificationsChanged { user });
+        tx.db.put(&key::NotificationSummary { user }, &summary);
+        tx.emit(Event::NotificationsChanged { user });
         Ok(Reply::Done)
     }
 }

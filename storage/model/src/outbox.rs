@@ -126,10 +126,10 @@ pub fn queued(
 }
 
 /// Queues what the running command did for the webhooks.
-pub(crate) fn follow_events(at: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
     use Hook::{Cdn, Moderation};
-    for index in 0..at.events.len() {
-        let (hook, subject) = match at.events[index] {
+    for index in 0..tx.events.len() {
+        let (hook, subject) = match tx.events[index] {
             Event::UserRegistered { user } => (Moderation, Subject::UserCreated(user)),
             Event::ProfileEdited { user } => (Moderation, Subject::UserUpdated(user)),
             Event::VideoPublished { video, .. } => (Moderation, Subject::VideoCreated(video)),
@@ -159,7 +159,7 @@ pub(crate) fn follow_events(at: &mut Transaction<'_, impl View>) -> Result<(), F
             }
             _ => continue,
         };
-        push(at, hook, subject)?;
+        push(tx, hook, subject)?;
     }
     Ok(())
 }
@@ -171,46 +171,46 @@ fn hides_media(old: &Standing, new: &Standing) -> bool {
 
 /// Appends an event if the webhook has a target.
 pub(crate) fn push(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     hook: Hook,
     subject: Subject,
 ) -> Result<(), Fault> {
-    let mut webhook = webhook(&at.db, hook)?;
+    let mut webhook = webhook(&tx.db, hook)?;
     if webhook.target.is_none() {
         return Ok(());
     }
     if webhook.next - webhook.first >= QUEUED_MAX {
-        at.db.delete(&hook.event_key(webhook.first));
+        tx.db.delete(&hook.event_key(webhook.first));
         webhook.first += 1;
         webhook.dropped += 1;
     }
-    let created = at.now;
+    let created = tx.now;
     let key = hook.event_key(webhook.next);
-    at.db.put(&key, &QueuedEvent { created, subject });
+    tx.db.put(&key, &QueuedEvent { created, subject });
     webhook.next += 1;
-    at.db.put(&hook.key(), &webhook);
+    tx.db.put(&hook.key(), &webhook);
     Ok(())
 }
 
 impl SetWebhook {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let mut webhook = webhook(&at.db, self.hook)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let mut webhook = webhook(&tx.db, self.hook)?;
         webhook.target = self.target;
-        at.db.put(&self.hook.key(), &webhook);
+        tx.db.put(&self.hook.key(), &webhook);
         Ok(Reply::Done)
     }
 }
 
 impl AckEvents {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let mut webhook = webhook(&at.db, self.hook)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let mut webhook = webhook(&tx.db, self.hook)?;
         let until = self.until.min(webhook.next).min(webhook.first + ACKED_MAX);
         if until > webhook.first {
             for number in webhook.first..until {
-                at.db.delete(&self.hook.event_key(number));
+                tx.db.delete(&self.hook.event_key(number));
             }
             webhook.first = until;
-            at.db.put(&self.hook.key(), &webhook);
+            tx.db.put(&self.hook.key(), &webhook);
         }
         Ok(Reply::Done)
     }

@@ -53,19 +53,19 @@ impl Sharing {
 }
 
 impl WithLink {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        at.link = Some(self.link);
-        self.operation.dispatch(at)
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        tx.link = Some(self.link);
+        self.operation.dispatch(tx)
     }
 }
 
 impl SetPrivacy {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         fn set<T: Copy>(setting: &mut T, value: Option<T>) {
             *setting = value.unwrap_or(*setting);
         }
-        let user = at.actor()?;
-        let mut standing = visibility::standing(&at.db, user)?;
+        let user = tx.actor()?;
+        let mut standing = visibility::standing(&tx.db, user)?;
 
         let privacy = &mut standing.privacy;
         set(&mut privacy.is_private, self.is_private);
@@ -75,7 +75,7 @@ impl SetPrivacy {
         let labels = &mut privacy.hidden_labels;
         set(&mut labels.is_sensitive, self.hides_sensitive);
         set(&mut labels.is_ai_generated, self.hides_ai_generated);
-        user::set_standing(at, user, standing)?;
+        user::set_standing(tx, user, standing)?;
         Ok(Reply::Done)
     }
 }

@@ -58,71 +58,71 @@ pub fn avatar_tag(image: &BlobRef) -> u64 {
 }
 
 impl EditProfile {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (user, old) = actor_record(at)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (user, old) = actor_record(tx)?;
         let new = record::User {
             display_name: self.display_name.unwrap_or(old.display_name),
             bio: self.bio.unwrap_or(old.bio),
             ..old
         };
 
-        at.db.put(&key::UserById { user }, &new);
-        at.emit(Event::ProfileEdited { user });
+        tx.db.put(&key::UserById { user }, &new);
+        tx.emit(Event::ProfileEdited { user });
         Ok(Reply::Done)
     }
 }
 
 impl SetAvatar {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (user, mut record) = actor_record(at)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (user, mut record) = actor_record(tx)?;
         record.avatar = self.image.as_ref().map(avatar_tag);
         // If the user still has this image, its first blob is used again and the new one is swept.
         if let Some((image, tag)) = self.image.zip(record.avatar)
-            && !at.db.has(&key::AvatarOf { user, tag })?
+            && !tx.db.has(&key::AvatarOf { user, tag })?
         {
-            bucket::check_unreferenced(&at.db, &image.key)?;
-            at.db.put(&key::AvatarOf { user, tag }, &image);
+            bucket::check_unreferenced(&tx.db, &image.key)?;
+            tx.db.put(&key::AvatarOf { user, tag }, &image);
             let used = key::UsedAvatar { key: image.key };
-            at.db.put(&used, &AvatarId { user, tag });
+            tx.db.put(&used, &AvatarId { user, tag });
         }
-        release_avatars(at, user, record.avatar)?;
-        at.db.put(&key::UserById { user }, &record);
-        at.emit(Event::ProfileEdited { user });
+        release_avatars(tx, user, record.avatar)?;
+        tx.db.put(&key::UserById { user }, &record);
+        tx.emit(Event::ProfileEdited { user });
         Ok(Reply::Done)
     }
 }
 
 /// Marks the user's avatars other than `current` as replaced.
 pub(crate) fn release_avatars(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
     current: Option<u64>,
 ) -> Result<(), Fault> {
-    let avatars = at.db.list::<key::AvatarOf>(user, None);
+    let avatars = tx.db.list::<key::AvatarOf>(user, None);
     for (key, image) in avatars.collect::<Result<Vec<_>, _>>()? {
         if Some(key.tag) != current {
-            outbox::push(at, Hook::Cdn, outbox::Subject::AvatarRemoved(user))?;
-            release_avatar(at, &key, image);
+            outbox::push(tx, Hook::Cdn, outbox::Subject::AvatarRemoved(user))?;
+            release_avatar(tx, &key, image);
         }
     }
     Ok(())
 }
 
 pub(crate) fn release_avatar(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     key: &key::AvatarOf,
     image: BlobRef,
 ) {
-    at.db.delete(key);
-    at.db.delete(&key::UsedAvatar {
+    tx.db.delete(key);
+    tx.db.delete(&key::UsedAvatar {
         key: image.key.clone(),
     });
-    replaced::add(at, image.key);
+    replaced::add(tx, image.key);
 }
 
-fn actor_record(at: &Transaction<'_, impl View>) -> Result<(UserId, record::User), Error> {
-    let user = at.active_actor()?;
-    let record = at.db.read(&key::UserById { user })?;
+fn actor_record(tx: &Transaction<'_, impl View>) -> Result<(UserId, record::User), Error> {
+    let user = tx.active_actor()?;
+    let record = tx.db.read(&key::UserById { user })?;
     let missing = || Fault(format!("user {user} has a session but no record"));
     Ok((user, record.ok_or_else(missing)?))
 }

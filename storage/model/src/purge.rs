@@ -181,26 +181,26 @@ fn first_held(
 }
 
 /// Queues a purge. An unfinished one starts again, and keeps its age.
-pub(crate) fn enqueue(at: &mut Transaction<'_, impl View>, id: PurgeId) -> Result<(), Fault> {
+pub(crate) fn enqueue(tx: &mut Transaction<'_, impl View>, id: PurgeId) -> Result<(), Fault> {
     let pending = Pending {
-        queued: at.db.read(&id.key())?.map_or(at.now, |it| it.queued),
-        comments: at.totals.comments,
+        queued: tx.db.read(&id.key())?.map_or(tx.now, |it| it.queued),
+        comments: tx.totals.comments,
         position: Position::default(),
         skipped: None,
     };
-    at.db.put(&id.key(), &pending);
+    tx.db.put(&id.key(), &pending);
     Ok(())
 }
 
 impl Purge {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let pending = at.db.read(&self.id.key())?.ok_or(Rejection::JobTaken)?;
-        if hold(&at.db, self.id, &pending)?.is_some() {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let pending = tx.db.read(&self.id.key())?.ok_or(Rejection::JobTaken)?;
+        if hold(&tx.db, self.id, &pending)?.is_some() {
             return Err(Rejection::JobTaken.into());
         }
 
         let limit = self.limit.clamp(1, PURGE_MAX) as usize;
-        stages::run(at, self.id, pending, limit)?;
+        stages::run(tx, self.id, pending, limit)?;
         Ok(Reply::Done)
     }
 }

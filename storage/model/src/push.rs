@@ -126,9 +126,9 @@ pub fn unread_message(
 }
 
 /// Queues what the running command gave subscribed users to read.
-pub(crate) fn follow_events(at: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
-    for index in 0..at.events.len() {
-        let (user, subject) = match at.events[index] {
+pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    for index in 0..tx.events.len() {
+        let (user, subject) = match tx.events[index] {
             Event::MessagePosted { message, from, to } => {
                 (to, Subject::Message { from, id: message })
             }
@@ -136,77 +136,77 @@ pub(crate) fn follow_events(at: &mut Transaction<'_, impl View>) -> Result<(), F
             Event::Notified { user, id, is_new } if is_new => (user, Subject::Notification { id }),
             _ => continue,
         };
-        if !at.db.has(&key::PushOf { user })? {
+        if !tx.db.has(&key::PushOf { user })? {
             continue;
         }
-        let PushBounds { mut first, next } = bounds(&at.db)?;
+        let PushBounds { mut first, next } = bounds(&tx.db)?;
         if next - first >= QUEUED_MAX {
-            at.db.delete(&key::QueuedPush { number: first });
+            tx.db.delete(&key::QueuedPush { number: first });
             first += 1;
         }
         let (key, next) = (key::QueuedPush { number: next }, next + 1);
-        at.db.put(&key, &PushEntry { user, subject });
-        at.db.put(&key::PushQueue {}, &PushBounds { first, next });
+        tx.db.put(&key, &PushEntry { user, subject });
+        tx.db.put(&key::PushQueue {}, &PushBounds { first, next });
     }
     Ok(())
 }
 
 /// Removes the subscriptions of `user` that `is_removed` selects.
 pub(crate) fn remove(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
     is_removed: impl Fn(TokenHash, &str) -> bool,
 ) -> Result<(), Fault> {
     let key = key::PushOf { user };
-    let Some(mut all) = at.db.read(&key)? else {
+    let Some(mut all) = tx.db.read(&key)? else {
         return Ok(());
     };
     let before = all.0.len();
     all.0.retain(|it| !is_removed(it.0, &it.1.endpoint));
     if all.0.is_empty() {
-        at.db.delete(&key);
+        tx.db.delete(&key);
     } else if all.0.len() < before {
-        at.db.put(&key, &all);
+        tx.db.put(&key, &all);
     }
     Ok(())
 }
 
 impl SubscribePush {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (session, user) = at.token()?;
-        let mut all = at.db.read(&key::PushOf { user })?.unwrap_or_default();
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (session, user) = tx.token()?;
+        let mut all = tx.db.read(&key::PushOf { user })?.unwrap_or_default();
         let new = self.subscription;
         all.0.retain(|(_, old)| old.endpoint != new.endpoint);
         if all.0.len() >= SUBSCRIPTIONS_MAX {
             all.0.remove(0);
         }
         all.0.push((session, new));
-        at.db.put(&key::PushOf { user }, &all);
+        tx.db.put(&key::PushOf { user }, &all);
         Ok(Reply::Done)
     }
 }
 
 impl UnsubscribePush {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let user = at.actor()?;
-        remove(at, user, |_, endpoint| endpoint == self.endpoint)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = tx.actor()?;
+        remove(tx, user, |_, endpoint| endpoint == self.endpoint)?;
         Ok(Reply::Done)
     }
 }
 
 impl SettlePushes {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         for (user, gone) in self.gone {
-            remove(at, user, |_, endpoint| endpoint == gone)?;
+            remove(tx, user, |_, endpoint| endpoint == gone)?;
         }
-        let mut queue = bounds(&at.db)?;
+        let mut queue = bounds(&tx.db)?;
         let until = self.until.min(queue.next).min(queue.first + SETTLED_MAX);
         if until > queue.first {
             for number in queue.first..until {
-                at.db.delete(&key::QueuedPush { number });
+                tx.db.delete(&key::QueuedPush { number });
             }
             queue.first = until;
-            at.db.put(&key::PushQueue {}, &queue);
+            tx.db.put(&key::PushQueue {}, &queue);
         }
         Ok(Reply::Done)
     }

@@ -103,76 +103,76 @@ pub(crate) fn check_storage(
 }
 
 pub(crate) fn spend_upload(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
     bytes: u64,
 ) -> Result<(), Error> {
-    if !at.is_import() {
-        check_upload(&at.db, user, bytes, at.now)?;
+    if !tx.is_import() {
+        check_upload(&tx.db, user, bytes, tx.now)?;
     }
-    spend(at, user, Daily::Uploads)
+    spend(tx, user, Daily::Uploads)
 }
 
 /// Counts a comment. Texts that differ only in ASCII case, spaces or invisible characters are identical.
 pub(crate) fn spend_comment(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
     comment: &str,
 ) -> Result<(), Error> {
-    spend(at, user, Daily::Comments)?;
-    if !at.is_import()
-        && let Some(limit) = site::limit(&at.db, &site::IDENTICAL_COMMENTS)?
+    spend(tx, user, Daily::Comments)?;
+    if !tx.is_import()
+        && let Some(limit) = site::limit(&tx.db, &site::IDENTICAL_COMMENTS)?
     {
         let plain: String = text::visible_part(comment).split_whitespace().collect();
         let hash = slot::fnv1a(plain.to_ascii_lowercase().as_bytes()) & 0xffff_ffff;
-        let mut used = today(&at.db, user, at.now)?;
-        let place = used.texts.iter().position(|(other, _)| *other == hash);
-        let count = place.map_or(0, |place| used.texts.remove(place).1);
+        let mut used = today(&tx.db, user, tx.now)?;
+        let index = used.texts.iter().position(|(other, _)| *other == hash);
+        let count = index.map_or(0, |index| used.texts.remove(index).1);
         if count >= limit {
-            let retry_ms = until_tomorrow(at.now);
+            let retry_ms = until_tomorrow(tx.now);
             return Err(Rejection::RepeatedComment { limit, retry_ms }.into());
         }
         if used.texts.len() == TEXTS_MAX {
             used.texts.remove(0);
         }
         used.texts.push((hash, count + 1));
-        at.db.put(&key::UsedToday { user }, &used);
+        tx.db.put(&key::UsedToday { user }, &used);
     }
     Ok(())
 }
 
 /// Counts one action, or rejects it if the quota is used up.
 pub(crate) fn spend(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
     quota: Daily,
 ) -> Result<(), Error> {
-    if !at.is_import()
-        && let Some(used) = use_once(&at.db, user, quota, at.now)?
+    if !tx.is_import()
+        && let Some(used) = use_once(&tx.db, user, quota, tx.now)?
     {
-        at.db.put(&key::UsedToday { user }, &used);
+        tx.db.put(&key::UsedToday { user }, &used);
     }
     Ok(())
 }
 
 /// Updates the stored bytes of the videos that the running command has published, changed or deleted.
-pub(crate) fn follow_events(at: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
-    for index in 0..at.events.len() {
+pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    for index in 0..tx.events.len() {
         if let Event::VideoPublished { video, .. }
         | Event::VideoEdited { video }
-        | Event::VideoAccessChanged { video, .. } = at.events[index]
-            && let Some(record) = video::record(&at.db, video)?
+        | Event::VideoAccessChanged { video, .. } = tx.events[index]
+            && let Some(record) = video::record(&tx.db, video)?
         {
-            count(at, video, &record)?;
+            count(tx, video, &record)?;
         }
     }
     Ok(())
 }
 
 /// Removes what is stored about a deleted user. The stored bytes end with the user's videos.
-pub(crate) fn forget_user(at: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
-    if at.db.has(&key::UsedToday { user })? {
-        at.db.delete(&key::UsedToday { user });
+pub(crate) fn forget_user(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+    if tx.db.has(&key::UsedToday { user })? {
+        tx.db.delete(&key::UsedToday { user });
     }
     Ok(())
 }
@@ -184,24 +184,24 @@ pub(crate) fn counted_size(video: &record::Video) -> Option<u64> {
 
 /// Makes the author's sum include the video's current size. Idempotent.
 fn count(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     record: &record::Video,
 ) -> Result<(), Fault> {
     let user = record.author;
     let key = key::SizeOf { user, video };
-    let (old, new) = (at.db.read(&key)?, counted_size(record));
+    let (old, new) = (tx.db.read(&key)?, counted_size(record));
     match new {
         _ if new == old => return Ok(()),
-        Some(size) => at.db.put(&key, &size),
-        None => at.db.delete(&key),
+        Some(size) => tx.db.put(&key, &size),
+        None => tx.db.delete(&key),
     }
-    let rest = stored_bytes(&at.db, user)?.checked_sub(old.unwrap_or(0));
+    let rest = stored_bytes(&tx.db, user)?.checked_sub(old.unwrap_or(0));
     let wrong =
         || Fault("a sum of stored bytes would become negative: run `yin verify`".to_owned());
     match rest.ok_or_else(wrong)?.saturating_add(new.unwrap_or(0)) {
-        0 => at.db.delete(&key::StoredBy { user }),
-        bytes => at.db.put(&key::StoredBy { user }, &bytes),
+        0 => tx.db.delete(&key::StoredBy { user }),
+        bytes => tx.db.put(&key::StoredBy { user }, &bytes),
     }
     Ok(())
 }

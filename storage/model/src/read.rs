@@ -138,5 +138,5 @@ impl Fetched {
 
 /// Decodes a record. The error names the kind of key.
 pub(crate) fn decode<K: Key>(bytes: &[u8]) -> Result<K::Value, Fault> {
-    K::Value::decode(bytes).map_err(|Fault(why)| Fault(format!("{}: {why}", K::NAME)))
+    K::Value::decode(bytes).map_err(|Fault(reason)| Fault(format!("{}: {reason}", K::NAME)))
 }

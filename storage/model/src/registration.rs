@@ -162,17 +162,17 @@ impl Register {
         }
     }
 
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let invitation = check_admission(&at.db, self.invitation, at.now)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let invitation = check_admission(&tx.db, self.invitation, tx.now)?;
         // A name that is taken gets the more specific rejection.
-        if user::named(&at.db, &self.name)?.is_none() {
-            check_name(&at.db, &self.forms)?;
+        if user::named(&tx.db, &self.name)?.is_none() {
+            check_name(&tx.db, &self.forms)?;
         }
-        let is_index_complete = indexed(&at.db)? == at.totals.users;
+        let is_index_complete = indexed(&tx.db)? == tx.totals.users;
         let is_first_admin =
-            at.totals.users == 0 && invitation.as_ref().is_some_and(|it| it.note == FIRST_ADMIN);
+            tx.totals.users == 0 && invitation.as_ref().is_some_and(|it| it.note == FIRST_ADMIN);
 
-        let user = user::create(at, self.name, self.password_hash.clone(), at.stamp)?;
+        let user = user::create(tx, self.name, self.password_hash.clone(), tx.stamp)?;
         let login = Login {
             user,
             verified_hash: self.password_hash,
@@ -180,12 +180,12 @@ impl Register {
             token: self.token,
             user_agent: self.user_agent,
         };
-        login.apply(at)?;
+        login.apply(tx)?;
         let recovery = Recovery {
             codes: self.recovery_codes,
             ..Recovery::default()
         };
-        account::store(at, user, &recovery)?;
+        account::store(tx, user, &recovery)?;
         if is_first_admin {
             let promote = Decide {
                 subject: Some(Subject::User(user)),
@@ -194,73 +194,73 @@ impl Register {
                 reason: "the first account of this site".to_owned(),
                 is_operator: true,
             };
-            promote.apply(at)?;
+            promote.apply(tx)?;
         }
         if let Some(mut invitation) = invitation {
             let key = invitation_key(invitation.code);
             invitation.uses_left -= 1;
             match invitation.uses_left {
-                0 => at.db.delete(&key),
-                _ => at.db.put(&key, &invitation),
+                0 => tx.db.delete(&key),
+                _ => tx.db.put(&key, &invitation),
             }
         }
         for form in self.forms.own {
-            at.db.put(&key::NameForm { form }, &());
+            tx.db.put(&key::NameForm { form }, &());
         }
         if is_index_complete {
-            at.db.put(&key::NamesIndexed {}, &at.totals.users);
+            tx.db.put(&key::NamesIndexed {}, &tx.totals.users);
         }
         Ok(Reply::Registered { user })
     }
 }
 
 impl IndexNames {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         for form in self.forms {
-            at.db.put(&key::NameForm { form }, &());
+            tx.db.put(&key::NameForm { form }, &());
         }
-        let last = (self.last.0 >> SLOT_BITS).min(at.totals.users);
-        at.db
-            .put(&key::NamesIndexed {}, &indexed(&at.db)?.max(last));
+        let last = (self.last.0 >> SLOT_BITS).min(tx.totals.users);
+        tx.db
+            .put(&key::NamesIndexed {}, &indexed(&tx.db)?.max(last));
         Ok(Reply::Done)
     }
 }
 
 impl CreateInvitation {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         if !self.is_operator {
-            at.actor_with(Role::Moderator)?;
+            tx.actor_with(Role::Moderator)?;
         }
-        let stored = invitations(&at.db, Timestamp(0))?;
-        let id = stored.first().map_or(0, |it| it.id + 1).max(at.now.0);
-        let (valid, expired): (Vec<_>, Vec<_>) = stored.iter().partition(|it| it.expires > at.now);
+        let stored = invitations(&tx.db, Timestamp(0))?;
+        let id = stored.first().map_or(0, |it| it.id + 1).max(tx.now.0);
+        let (valid, expired): (Vec<_>, Vec<_>) = stored.iter().partition(|it| it.expires > tx.now);
         if valid.len() >= INVITATIONS_MAX {
             return Err(Rejection::TooManyInvitations.into());
         }
 
         for invitation in expired {
-            at.db.delete(&invitation_key(invitation.code));
+            tx.db.delete(&invitation_key(invitation.code));
         }
         let invitation = Invitation {
             code: self.code,
             id,
             uses_left: self.uses.max(1),
-            expires: Timestamp(at.now.0.saturating_add(self.lifetime_ms)),
+            expires: Timestamp(tx.now.0.saturating_add(self.lifetime_ms)),
             note: self.note,
         };
-        at.db.put(&invitation_key(self.code), &invitation);
+        tx.db.put(&invitation_key(self.code), &invitation);
         Ok(Reply::Done)
     }
 }
 
 impl WithdrawInvitation {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        at.actor_with(Role::Moderator)?;
-        let mut valid = invitations(&at.db, at.now)?.into_iter();
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        tx.actor_with(Role::Moderator)?;
+        let mut valid = invitations(&tx.db, tx.now)?.into_iter();
         let found = valid.find(|it| it.id == self.id);
         let code = found.ok_or(Rejection::InvitationNotFound)?.code;
 
-        at.db.delete(&invitation_key(code));
+        tx.db.delete(&invitation_key(code));
         Ok(Reply::Done)
     }
 }

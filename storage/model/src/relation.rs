@@ -111,52 +111,52 @@ pub fn place(view: &impl View, follower: UserId, followee: UserId) -> Result<Opt
 }
 
 impl Follow {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let followee = self.user;
-        let follower = at.active_actor()?;
+        let follower = tx.active_actor()?;
         if follower == followee {
             return Err(Rejection::CannotFollowSelf.into());
         }
-        let (standing, from) = at.reachable_user(follower, followee)?;
+        let (standing, from) = tx.reachable_user(follower, followee)?;
         if from.follows {
             return Ok(Reply::Done);
         }
 
         if !standing.privacy.is_private {
-            add_follow(at, follower, followee)?;
-            notification::followed(at, Kind::Follow, follower, followee)?;
-        } else if !at.db.has(&key::Requested { follower, followee })? {
-            let now = at.now;
-            at.db.put(&key::Requested { follower, followee }, &now);
-            at.db.put(&key::FollowRequest { followee, follower }, &now);
-            at.emit(Event::FollowRequested { follower, followee });
-            notification::followed(at, Kind::FollowRequest, follower, followee)?;
+            add_follow(tx, follower, followee)?;
+            notification::followed(tx, Kind::Follow, follower, followee)?;
+        } else if !tx.db.has(&key::Requested { follower, followee })? {
+            let now = tx.now;
+            tx.db.put(&key::Requested { follower, followee }, &now);
+            tx.db.put(&key::FollowRequest { followee, follower }, &now);
+            tx.emit(Event::FollowRequested { follower, followee });
+            notification::followed(tx, Kind::FollowRequest, follower, followee)?;
         }
         Ok(Reply::Done)
     }
 }
 
 impl Unfollow {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let actor = at.actor()?;
-        detach(at, actor, actor, self.user)
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let actor = tx.actor()?;
+        detach(tx, actor, actor, self.user)
     }
 }
 
 impl RemoveFollower {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let actor = at.actor()?;
-        detach(at, actor, self.user, actor)
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let actor = tx.actor()?;
+        detach(tx, actor, self.user, actor)
     }
 }
 
 impl AcceptFollower {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (follower, followee) = (self.user, at.active_actor()?);
-        at.reachable_user(followee, follower)?;
-        if at.db.has(&key::Requested { follower, followee })? {
-            add_follow(at, follower, followee)?;
-        } else if !at.db.has(&key::Follows { follower, followee })? {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (follower, followee) = (self.user, tx.active_actor()?);
+        tx.reachable_user(followee, follower)?;
+        if tx.db.has(&key::Requested { follower, followee })? {
+            add_follow(tx, follower, followee)?;
+        } else if !tx.db.has(&key::Follows { follower, followee })? {
             return Err(Rejection::UserNotFound.into());
         }
         Ok(Reply::Done)
@@ -165,7 +165,7 @@ impl AcceptFollower {
 
 /// Ends a follow or a request for `actor`, who is one of the two users. The other one may be hidden now.
 fn detach(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     actor: UserId,
     follower: UserId,
     followee: UserId,
@@ -173,88 +173,88 @@ fn detach(
     if follower == followee {
         return Err(Rejection::CannotFollowSelf.into());
     }
-    if !end_follow(at, follower, followee)? && !end_request(at, follower, followee)? {
+    if !end_follow(tx, follower, followee)? && !end_request(tx, follower, followee)? {
         let other = if actor == follower {
             followee
         } else {
             follower
         };
-        visibility::user(&at.db, Some(actor), other)?.ok_or(Rejection::UserNotFound)?;
+        visibility::user(&tx.db, Some(actor), other)?.ok_or(Rejection::UserNotFound)?;
     }
     Ok(Reply::Done)
 }
 
 /// Adds a follow that does not exist yet, in place of its request.
 fn add_follow(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     follower: UserId,
     followee: UserId,
 ) -> Result<(), Fault> {
-    end_request(at, follower, followee)?;
-    let is_followed = at.db.has(&key::Follows {
+    end_request(tx, follower, followee)?;
+    let is_followed = tx.db.has(&key::Follows {
         follower: followee,
         followee: follower,
     })?;
-    let number = at.next_sequence();
+    let number = tx.next_sequence();
     let sequence = Newest(number);
-    at.db.put(&key::Follows { follower, followee }, &number);
+    tx.db.put(&key::Follows { follower, followee }, &number);
     let user = follower;
-    at.db.put(&key::Following { user, sequence }, &followee);
+    tx.db.put(&key::Following { user, sequence }, &followee);
     let user = followee;
-    at.db.put(&key::Follower { user, sequence }, &follower);
+    tx.db.put(&key::Follower { user, sequence }, &follower);
     if is_followed {
         for (user, friend) in [(follower, followee), (followee, follower)] {
-            at.db.put(&key::Friend { user, sequence }, &friend);
+            tx.db.put(&key::Friend { user, sequence }, &friend);
         }
     }
-    at.count_user(follower, |counts| up(&mut counts.follow_count))?;
-    at.count_user(followee, |counts| up(&mut counts.follower_count))?;
-    at.emit(Event::Followed { follower, followee });
+    tx.count_user(follower, |counts| up(&mut counts.follow_count))?;
+    tx.count_user(followee, |counts| up(&mut counts.follower_count))?;
+    tx.emit(Event::Followed { follower, followee });
     Ok(())
 }
 
 /// Ends a follow, and stores its place in `FollowEnded`. Returns whether it existed.
 pub(crate) fn end_follow(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     follower: UserId,
     followee: UserId,
 ) -> Result<bool, Fault> {
     let edge = key::Follows { follower, followee };
-    let Some(number) = at.db.read_once(&edge)? else {
+    let Some(number) = tx.db.read_once(&edge)? else {
         return Ok(false);
     };
-    let back = at.db.read(&key::Follows {
+    let back = tx.db.read(&key::Follows {
         follower: followee,
         followee: follower,
     })?;
-    at.db.delete(&edge);
+    tx.db.delete(&edge);
     let (user, sequence) = (follower, Newest(number));
-    at.db.delete(&key::Following { user, sequence });
+    tx.db.delete(&key::Following { user, sequence });
     let user = followee;
-    at.db.delete(&key::Follower { user, sequence });
-    at.db.put(&key::FollowEnded { follower, followee }, &number);
+    tx.db.delete(&key::Follower { user, sequence });
+    tx.db.put(&key::FollowEnded { follower, followee }, &number);
     if let Some(back) = back {
         let sequence = Newest(number.max(back));
         for user in [follower, followee] {
-            at.db.delete(&key::Friend { user, sequence });
+            tx.db.delete(&key::Friend { user, sequence });
         }
     }
-    at.count_user(follower, |counts| down(&mut counts.follow_count))?;
-    at.count_user(followee, |counts| down(&mut counts.follower_count))?;
-    at.emit(Event::Unfollowed { follower, followee });
+    tx.count_user(follower, |counts| down(&mut counts.follow_count))?;
+    tx.count_user(followee, |counts| down(&mut counts.follower_count))?;
+    tx.emit(Event::Unfollowed { follower, followee });
     Ok(true)
 }
 
 /// Removes a follow request. Returns whether it existed.
 pub(crate) fn end_request(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     follower: UserId,
     followee: UserId,
 ) -> Result<bool, Fault> {
-    let exists = at.db.has(&key::Requested { follower, followee })?;
+    let exists = tx.db.has(&key::Requested { follower, followee })?;
     if exists {
-        at.db.delete(&key::Requested { follower, followee });
-        at.db.delete(&key::FollowRequest { followee, follower });
+        tx.db.delete(&key::Requested { follower, followee });
+        tx.db.delete(&key::FollowRequest { followee, follower });
     }
     Ok(exists)
 }

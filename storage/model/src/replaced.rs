@@ -48,14 +48,14 @@ pub fn is_held(view: &impl View, key: &str) -> Result<bool, Fault> {
     Ok(holds(view)?.0.values().any(|oldest| *oldest <= replaced))
 }
 
-pub(crate) fn add(at: &mut Transaction<'_, impl View>, key: String) {
-    let now = at.now;
-    at.db.put(&key::ReplacedBlob { key }, &now);
+pub(crate) fn add(tx: &mut Transaction<'_, impl View>, key: String) {
+    let now = tx.now;
+    tx.db.put(&key::ReplacedBlob { key }, &now);
 }
 
 impl HoldBlobs {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let mut holds = holds(&at.db)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let mut holds = holds(&tx.db)?;
 
         if let Some(oldest) = self.oldest {
             holds.0.insert((self.location, self.node), oldest);
@@ -64,7 +64,7 @@ impl HoldBlobs {
                 .0
                 .retain(|(location, _), _| *location != self.location);
         }
-        at.db.put(&key::BlobHolds {}, &holds);
+        tx.db.put(&key::BlobHolds {}, &holds);
         Ok(Reply::Done)
     }
 }

@@ -136,6 +136,8 @@ impl SettingKind {
                 let is_line = !value.is_empty() && !value.contains(char::is_control);
                 (is_line && value.len() <= bytes_max).then(|| value.to_owned())
             }
+            // The spelling of release 0.9.0.
+            Self::Word(_) if value == "refuse" => self.check("reject"),
             Self::Word(words) => words.contains(&value).then(|| value.to_owned()),
         }
     }
@@ -247,17 +249,17 @@ pub(crate) fn applied<T: FromStr>(view: &impl View, spec: &SettingSpec) -> Resul
 
 /// Stores a changed value. The record is kept even after a reset to the default, to preserve its
 /// revision.
-fn store(at: &mut Transaction<'_, impl View>, change: record::SettingChange) {
-    at.totals.revision += 1;
-    let revision = at.totals.revision;
+fn store(tx: &mut Transaction<'_, impl View>, change: record::SettingChange) {
+    tx.totals.revision += 1;
+    let revision = tx.totals.revision;
     let name = change.name.clone();
     let value = change.new.clone();
-    at.db.put(
+    tx.db.put(
         &key::Configured { name },
         &record::Setting { value, revision },
     );
     let revision = Newest(revision);
-    at.db.put(&key::ConfiguredAt { revision }, &change);
+    tx.db.put(&key::ConfiguredAt { revision }, &change);
 }
 
 impl ChangeSettings {
@@ -272,23 +274,23 @@ impl ChangeSettings {
         }
     }
 
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         // Author and reason are stored with each edit.
         let with_each = self.author.len() + self.reason.len();
         let bytes = |edit: &SettingEdit| edit.name.len() + edit.value.len() + with_each;
         if self.edits.iter().map(bytes).sum::<usize>() > CHANGE_BYTES_MAX {
-            let why = "a change of settings is too long".to_owned();
-            return Err(Rejection::InvalidSetting(why).into());
+            let cause = "a change of settings is too long".to_owned();
+            return Err(Rejection::InvalidSetting(cause).into());
         }
 
-        let before = at.totals.revision;
+        let before = tx.totals.revision;
         for SettingEdit { name, value, seen } in self.edits {
             let new = check(&name, &value)?;
-            let stored = at.db.read(&key::Configured { name: name.clone() })?;
+            let stored = tx.db.read(&key::Configured { name: name.clone() })?;
             let latest = stored.as_ref().map_or(0, |setting| setting.revision);
             if latest != seen {
-                let why = format!("{name} was changed meanwhile");
-                return Err(Rejection::InvalidSetting(why).into());
+                let cause = format!("{name} was changed meanwhile");
+                return Err(Rejection::InvalidSetting(cause).into());
             }
             let old = stored.map(|setting| setting.value);
             let old = old.filter(|value| !value.is_empty());
@@ -299,14 +301,14 @@ impl ChangeSettings {
                 name,
                 old,
                 new,
-                changed: at.stamp,
+                changed: tx.stamp,
                 author: self.author.clone(),
                 reason: self.reason.clone(),
             };
-            store(at, change);
+            store(tx, change);
         }
-        if at.totals.revision > before {
-            at.emit(Event::SettingsChanged);
+        if tx.totals.revision > before {
+            tx.emit(Event::SettingsChanged);
         }
         Ok(Reply::Done)
     }
@@ -315,22 +317,22 @@ impl ChangeSettings {
 /// Checks an edit as far as all replicas must agree on it, and returns the canonical value. The texts of
 /// rejections are stored in replies: never change them.
 fn check(name: &str, value: &str) -> Result<String, Rejection> {
-    let refuse = |rule: &str| Rejection::InvalidSetting(format!("{name} {rule}"));
+    let reject = |rule: &str| Rejection::InvalidSetting(format!("{name} {rule}"));
     if value.len() > VALUE_BYTES_MAX {
-        return Err(refuse("is too long"));
+        return Err(reject("is too long"));
     }
     let (setting, node) = split_node(name);
     let Some(spec) = APPLIED.iter().find(|spec| spec.name == setting) else {
         return Ok(value.to_owned());
     };
     if node.is_some() {
-        return Err(refuse("cannot differ on one node: commands read it"));
+        return Err(reject("cannot differ on one node: commands read it"));
     }
     if value.is_empty() {
         return Ok(String::new());
     }
     let checked = spec.kind.check(value);
-    checked.ok_or_else(|| refuse(&format!("is {}", spec.kind.range())))
+    checked.ok_or_else(|| reject(&format!("is {}", spec.kind.range())))
 }
 
 #[cfg(test)]
@@ -367,7 +369,7 @@ mod tests {
     fn ranges_are_read_by_people() {
         assert_eq!(VOTERS.kind.range(), "1, 3 or 5");
         assert_eq!(SettingKind::Choice(&[7]).range(), "7");
-        let words = SettingKind::Word(&["pass", "mask", "refuse"]);
+        let words = SettingKind::Word(&["pass", "mask", "reject"]);
         assert_eq!(words.range(), "pass, mask or refuse");
     }
 

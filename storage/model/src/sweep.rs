@@ -37,37 +37,37 @@ pub struct RetireBlob {
 }
 
 impl RetireBlob {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let key = self.key;
-        if bucket::is_used(&at.db, &key)? || replaced::is_held(&at.db, &key)? {
+        if bucket::is_used(&tx.db, &key)? || replaced::is_held(&tx.db, &key)? {
             return Ok(Reply::Swept { removed: 0 });
         }
-        if replaced::since(&at.db, &key)?.is_some() {
-            at.db.delete(&key::ReplacedBlob { key: key.clone() });
+        if replaced::since(&tx.db, &key)?.is_some() {
+            tx.db.delete(&key::ReplacedBlob { key: key.clone() });
         }
         // A retired key gets the same reply again: the sweeper may have stopped before it deleted
         // the blob.
         let retired = key::RetiredBlob { key: key.clone() };
-        if !at.db.has(&retired)? {
-            let now = at.now;
-            at.db.put(&retired, &now);
+        if !tx.db.has(&retired)? {
+            let now = tx.now;
+            tx.db.put(&retired, &now);
         }
-        at.emit(Event::BlobRetired { key });
+        tx.emit(Event::BlobRetired { key });
         Ok(Reply::Swept { removed: 1 })
     }
 }
 
 impl Sweep {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let limit = usize::try_from(self.limit.min(SWEEP_MAX))
             .expect("ten thousand fits whatever a machine counts with");
-        crate::upload::sweep(at)?;
-        let requests = sweep_requests(at, limit)?;
-        let tokens = sweep_tokens(at, limit - requests)?;
-        let reports = traffic::sweep(at, limit - requests - tokens)?;
-        moderation::sweep(at)?;
+        crate::upload::sweep(tx)?;
+        let requests = sweep_requests(tx, limit)?;
+        let tokens = sweep_tokens(tx, limit - requests)?;
+        let reports = traffic::sweep(tx, limit - requests - tokens)?;
+        moderation::sweep(tx)?;
         let removed = requests + tokens + reports;
-        let removed = removed + crate::viewing::sweep(at, limit - removed)?;
+        let removed = removed + crate::viewing::sweep(tx, limit - removed)?;
         let removed = u64::try_from(removed).expect("at most ten thousand");
         Ok(Reply::Swept { removed })
     }
@@ -77,76 +77,76 @@ impl Sweep {
 ///
 /// It begins where the last sweep ended. Otherwise the engine would step over the tombstones of all
 /// earlier sweeps.
-fn sweep_requests(at: &mut Transaction<'_, impl View>, limit: usize) -> Result<usize, Fault> {
-    let from = key::Request::prefix(at.totals.requests_swept);
-    let due = at
+fn sweep_requests(tx: &mut Transaction<'_, impl View>, limit: usize) -> Result<usize, Fault> {
+    let from = key::Request::prefix(tx.totals.requests_swept);
+    let due = tx
         .db
         .list_from::<key::Request>((), from)
         .map(|entry| entry.map(|(key, reply)| (key, reply.used_key())))
         .take_while(|entry| {
             entry
                 .as_ref()
-                .map_or(true, |(key, _)| is_forgotten(key.issued, at.request_time))
+                .map_or(true, |(key, _)| is_forgotten(key.issued, tx.request_time))
         })
         .take(limit)
         .collect::<Result<Vec<_>, _>>()?;
     for (key, used_key) in &due {
-        at.db.delete(key);
+        tx.db.delete(key);
         if let Some(used_key) = used_key {
-            at.db.delete(used_key);
+            tx.db.delete(used_key);
         }
     }
     if let Some((last, _)) = due.last() {
-        at.totals.requests_swept = last.issued;
+        tx.totals.requests_swept = last.issued;
     }
     Ok(due.len())
 }
 
 /// Removes session tokens and join tokens that have expired.
-fn sweep_tokens(at: &mut Transaction<'_, impl View>, limit: usize) -> Result<usize, Fault> {
-    let from = key::Expiry::prefix(at.totals.expiries_swept);
-    let due = at
+fn sweep_tokens(tx: &mut Transaction<'_, impl View>, limit: usize) -> Result<usize, Fault> {
+    let from = key::Expiry::prefix(tx.totals.expiries_swept);
+    let due = tx
         .db
         .list_from::<key::Expiry>((), from)
         .take_while(|entry| {
             entry
                 .as_ref()
-                .map_or(true, |(key, _)| key.expires <= at.now)
+                .map_or(true, |(key, _)| key.expires <= tx.now)
         })
         .take(limit)
         .collect::<Result<Vec<_>, _>>()?;
     for (key, kind) in &due {
         match kind {
-            Expiring::Session => end_session(at, key)?,
+            Expiring::Session => end_session(tx, key)?,
             Expiring::Joining => {
-                at.db.delete(&key::Joining { token: key.token });
-                at.db.delete(key);
+                tx.db.delete(&key::Joining { token: key.token });
+                tx.db.delete(key);
             }
         }
     }
     if let Some((last, _)) = due.last() {
-        at.totals.expiries_swept = last.expires;
+        tx.totals.expiries_swept = last.expires;
     }
     Ok(due.len())
 }
 
-fn end_session(at: &mut Transaction<'_, impl View>, key: &key::Expiry) -> Result<(), Fault> {
+fn end_session(tx: &mut Transaction<'_, impl View>, key: &key::Expiry) -> Result<(), Fault> {
     let key::Expiry { expires, token } = *key;
-    let session: Token = at.db.read(&key::Session { token })?.ok_or_else(|| {
+    let session: Token = tx.db.read(&key::Session { token })?.ok_or_else(|| {
         Fault(format!(
             "a session that expires at {} is missing",
             expires.0
         ))
     })?;
     let account_key = key::AccountOf { user: session.user };
-    let mut account = at.db.read(&account_key)?.ok_or_else(|| {
+    let mut account = tx.db.read(&account_key)?.ok_or_else(|| {
         Fault(format!(
             "user {} has a session but no account",
             session.user
         ))
     })?;
-    token::remove(at, token, &session)?;
+    token::remove(tx, token, &session)?;
     account.tokens = account.tokens.saturating_sub(1);
-    at.db.put(&account_key, &account);
+    tx.db.put(&account_key, &account);
     Ok(())
 }

@@ -67,9 +67,13 @@ const MENTION_CHARACTERS_MAX: usize = 32;
 /// address or a URL begins none. Commands depend on this function, so its results must never change.
 #[must_use]
 pub fn mentions(text: &str) -> Vec<&str> {
-    let ends_name = |letter: char| match letter {
-        '\0'..='\x7f' => !letter.is_ascii_alphanumeric() && !matches!(letter, '_' | '.' | '-'),
-        _ => NAME_ENDS.iter().any(|it| (it.0..=it.1).contains(&letter)),
+    let ends_name = |character: char| match character {
+        '\0'..='\x7f' => {
+            !character.is_ascii_alphanumeric() && !matches!(character, '_' | '.' | '-')
+        }
+        _ => NAME_ENDS
+            .iter()
+            .any(|it| (it.0..=it.1).contains(&character)),
     };
     let (mut names, mut rest) = (Vec::new(), text);
     while let Some((before, after)) = rest.split_once(['@', '＠']) {
@@ -91,22 +95,26 @@ pub fn mentions(text: &str) -> Vec<&str> {
 /// Returns whether `text` has a character that a reader can see.
 #[must_use]
 pub fn is_visible(text: &str) -> bool {
-    text.chars()
-        .any(|letter| !letter.is_whitespace() && !letter.is_control() && !is_hidden(letter))
+    text.chars().any(|character| {
+        !character.is_whitespace() && !character.is_control() && !is_hidden(character)
+    })
 }
 
 /// Returns `text` as a reader sees it: without hidden characters, and without spaces at its ends.
 pub(crate) fn visible_part(text: &str) -> String {
-    let shown: String = text.chars().filter(|letter| !is_hidden(*letter)).collect();
+    let shown: String = text
+        .chars()
+        .filter(|character| !is_hidden(*character))
+        .collect();
     shown.trim().to_owned()
 }
 
 /// Returns whether a character is invisible, although it is neither a space nor a control
 /// character.
 #[must_use]
-pub fn is_hidden(letter: char) -> bool {
+pub fn is_hidden(character: char) -> bool {
     let mut ranges = IGNORABLE.iter().chain(&BLANK);
-    !letter.is_ascii() && ranges.any(|(first, last)| (*first..=*last).contains(&letter))
+    !character.is_ascii() && ranges.any(|(first, last)| (*first..=*last).contains(&character))
 }
 
 #[cfg(test)]
@@ -120,8 +128,8 @@ mod tests {
         }
         let hidden =
             "\n \u{a0}\u{3000}\u{ad}\u{200b}\u{202e}\u{feff}\u{1160}\u{3164}\u{2800}\u{e0041}";
-        for letter in hidden.chars() {
-            assert!(!is_visible(&letter.to_string()), "{letter:?}");
+        for character in hidden.chars() {
+            assert!(!is_visible(&character.to_string()), "{character:?}");
         }
         assert!(!is_visible(hidden) && !is_visible(""));
     }
@@ -159,10 +167,10 @@ mod tests {
     /// Stored names depend on these tables.
     #[test]
     fn the_tables_are_frozen() {
-        let hidden = ('\0'..=char::MAX).filter(|letter| is_hidden(*letter));
+        let hidden = ('\0'..=char::MAX).filter(|character| is_hidden(*character));
         assert_eq!(hidden.count(), 4_181);
         // The compiler's own table, by which names lose the spaces at their ends.
-        let spaces = ('\0'..=char::MAX).filter(|letter| letter.is_whitespace());
+        let spaces = ('\0'..=char::MAX).filter(|character| character.is_whitespace());
         assert_eq!(spaces.count(), 25);
     }
 }

@@ -84,15 +84,15 @@ pub(crate) fn next_request_time(totals: &Totals, stamp: Timestamp) -> Timestamp 
 }
 
 impl AdvanceClock {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         // The leap is counted from the last stamp, which is what the clocks said then. Log time may
         // be ahead of the clocks after an earlier wrong leap, and two such leaps must not add up.
-        let leap = self.to.0.saturating_sub(at.totals.stamped.0);
+        let leap = self.to.0.saturating_sub(tx.totals.stamped.0);
         if leap > LEAP_MS_MAX && !self.is_ordered {
             return Err(Rejection::LeapTooLong.into());
         }
 
-        at.now = at.now.max(self.to);
+        tx.now = tx.now.max(self.to);
         Ok(Reply::Done)
     }
 }

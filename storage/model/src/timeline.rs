@@ -22,7 +22,7 @@ use crate::view::View;
 const IDS_SKIPPED: u64 = 1_000_000_000;
 /// Node ids that a new timeline of the same cluster skips. Their certificates may still be valid.
 const NODE_IDS_SKIPPED: u64 = 1_000;
-/// Ids are skipped once for each timeline number that is passed, up to this many times. There is room for
+/// Ids are skipped once for each timeline number that is passed, up to this many times. There is space for
 /// about 8,800 skips.
 const SKIPS_MAX: u32 = 16;
 /// The number of ancestors that a timeline records.
@@ -98,9 +98,9 @@ pub fn current(view: &impl View) -> Result<Timeline, Fault> {
 }
 
 impl StartTimeline {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        self.start(&mut at.db, &mut at.totals)?;
-        at.totals.nodes += NODE_IDS_SKIPPED;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        self.start(&mut tx.db, &mut tx.totals)?;
+        tx.totals.nodes += NODE_IDS_SKIPPED;
         Ok(Reply::Done)
     }
 
@@ -113,7 +113,7 @@ impl StartTimeline {
         // The lost part of the history may have deleted their pieces.
         crate::upload::forget(db, ())?;
         let parent = current(db)?;
-        let cluster = db.read(&key::Founded {})?;
+        let cluster = db.read(&key::ClusterIdentity {})?;
 
         let number = self.id.number.max(parent.id.number.saturating_add(1));
         // Timelines with the numbers in between may have branched from the same parent.

@@ -75,9 +75,9 @@ pub fn sessions(
 }
 
 impl EndSession {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (_, user) = at.token()?;
-        let sessions = end_sessions(at, user, |token| self.session == token.into())?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (_, user) = tx.token()?;
+        let sessions = end_sessions(tx, user, |token| self.session == token.into())?;
         if sessions.is_empty() {
             return Err(Rejection::SessionNotFound.into());
         }
@@ -87,22 +87,22 @@ impl EndSession {
 
 /// Ends the sessions of `user` that `is_ended` selects, and returns their ids.
 pub(crate) fn end_sessions(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
     is_ended: impl Fn(TokenHash) -> bool,
 ) -> Result<Vec<SessionId>, Fault> {
-    let mut account = account::of(&at.db, user)?;
-    let all = at.db.list::<key::SessionOf>(user, None);
+    let mut account = account::of(&tx.db, user)?;
+    let all = tx.db.list::<key::SessionOf>(user, None);
     let all = all.collect::<Result<Vec<_>, _>>()?;
     let mut ended = Vec::new();
     for (key::SessionOf { expires, token, .. }, ()) in all {
         if is_ended(token) {
-            remove(at, token, &Token { user, expires })?;
+            remove(tx, token, &Token { user, expires })?;
             account.tokens = account.tokens.saturating_sub(1);
             ended.push(token.into());
         }
     }
-    at.db.put(&key::AccountOf { user }, &account);
+    tx.db.put(&key::AccountOf { user }, &account);
     Ok(ended)
 }
 
@@ -124,9 +124,9 @@ pub fn user(view: &impl View, token: TokenHash) -> Result<Option<UserId>, Fault>
         .map(|session| session.user))
 }
 
-/// Refuses a token that exists already: its secret was not random.
-pub(crate) fn check_unused(at: &Transaction<'_, impl View>, token: TokenHash) -> Result<(), Error> {
-    if at.db.has(&key::Session { token })? || at.db.has(&key::Joining { token })? {
+/// Rejects a token that exists already: its secret was not random.
+pub(crate) fn check_unused(tx: &Transaction<'_, impl View>, token: TokenHash) -> Result<(), Error> {
+    if tx.db.has(&key::Session { token })? || tx.db.has(&key::Joining { token })? {
         return Err(Rejection::InvalidToken.into());
     }
     Ok(())
@@ -134,7 +134,7 @@ pub(crate) fn check_unused(at: &Transaction<'_, impl View>, token: TokenHash) ->
 
 /// Adds a session to `user`. `count` is the number of sessions before; returns the new number.
 pub(crate) fn grant(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
     token: TokenHash,
     count: u32,
@@ -142,14 +142,14 @@ pub(crate) fn grant(
 ) -> Result<u32, Fault> {
     let mut count = count;
     if count >= SESSIONS_PER_USER_MAX {
-        let first = at
+        let first = tx
             .db
             .list::<key::SessionOf>(user, None)
             .next()
             .transpose()?;
         if let Some((session, ())) = first {
             remove(
-                at,
+                tx,
                 session.token,
                 &Token {
                     user,
@@ -159,9 +159,9 @@ pub(crate) fn grant(
             count -= 1;
         }
     }
-    let expires = Timestamp(at.now.0.saturating_add(u64::from(lifetime_days) * DAY_MS));
-    at.db.put(&key::Session { token }, &Token { user, expires });
-    at.db.put(
+    let expires = Timestamp(tx.now.0.saturating_add(u64::from(lifetime_days) * DAY_MS));
+    tx.db.put(&key::Session { token }, &Token { user, expires });
+    tx.db.put(
         &key::SessionOf {
             user,
             expires,
@@ -169,27 +169,27 @@ pub(crate) fn grant(
         },
         &(),
     );
-    at.db
+    tx.db
         .put(&key::Expiry { expires, token }, &Expiring::Session);
     Ok(count + 1)
 }
 
 /// Removes one session and its push subscriptions. The caller counts it.
 pub(crate) fn remove(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     token: TokenHash,
     session: &Token,
 ) -> Result<(), Fault> {
     let Token { user, expires } = *session;
-    at.db.delete(&key::Session { token });
-    at.db.delete(&key::SessionOf {
+    tx.db.delete(&key::Session { token });
+    tx.db.delete(&key::SessionOf {
         user,
         expires,
         token,
     });
-    at.db.delete(&key::Expiry { expires, token });
-    if at.db.read_once(&key::SessionStart { token })?.is_some() {
-        at.db.delete(&key::SessionStart { token });
+    tx.db.delete(&key::Expiry { expires, token });
+    if tx.db.read_once(&key::SessionStart { token })?.is_some() {
+        tx.db.delete(&key::SessionStart { token });
     }
-    crate::push::remove(at, user, |session, _| session == token)
+    crate::push::remove(tx, user, |session, _| session == token)
 }

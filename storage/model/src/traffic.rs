@@ -143,31 +143,31 @@ impl Traffic {
 }
 
 impl ReportTraffic {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self {
             hour,
             node,
             part,
             traffic,
         } = self;
-        if !kept_hours(at.now).contains(&hour) {
+        if !kept_hours(tx.now).contains(&hour) {
             return Err(Rejection::RequestExpired.into());
         }
 
         let key = key::FeedTraffic { hour, node, part };
-        let before = at.db.read(&key)?.map_or(0, |before| before.total);
+        let before = tx.db.read(&key)?.map_or(0, |before| before.total);
         // Totals only grow, so a smaller one comes from a delayed, earlier report.
         if traffic.total > before {
-            at.db.put(&key, &traffic.at_most(PLACES_MAX));
+            tx.db.put(&key, &traffic.at_most(PLACES_MAX));
         }
         Ok(Reply::Done)
     }
 }
 
 /// Removes at most `limit` reports that are too old, and returns how many it removed.
-pub(crate) fn sweep(at: &mut Transaction<'_, impl View>, limit: usize) -> Result<usize, Fault> {
-    let first = *kept_hours(at.now).start();
-    let due = at
+pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>, limit: usize) -> Result<usize, Fault> {
+    let first = *kept_hours(tx.now).start();
+    let due = tx
         .db
         .list::<key::FeedTraffic>((), None)
         .map(|entry| entry.map(|(key, _)| key))
@@ -175,7 +175,7 @@ pub(crate) fn sweep(at: &mut Transaction<'_, impl View>, limit: usize) -> Result
         .take(limit)
         .collect::<Result<Vec<_>, _>>()?;
     for key in &due {
-        at.db.delete(key);
+        tx.db.delete(key);
     }
     Ok(due.len())
 }

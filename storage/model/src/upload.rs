@@ -174,12 +174,12 @@ pub(crate) fn forget(
 }
 
 /// Removes expired uploads.
-pub(crate) fn sweep(at: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
-    let first = at.db.list::<key::UploadExpiry>((), None).take(SWEPT_MAX);
+pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    let first = tx.db.list::<key::UploadExpiry>((), None).take(SWEPT_MAX);
     for (key, ()) in first.collect::<Result<Vec<_>, _>>()? {
         let (user, upload) = (key.user, key.upload);
-        if key.expires <= at.now {
-            remove(&mut at.db, &key::UploadOf { user, upload }, key.expires);
+        if key.expires <= tx.now {
+            remove(&mut tx.db, &key::UploadOf { user, upload }, key.expires);
         }
     }
     Ok(())
@@ -203,76 +203,76 @@ fn remove(db: &mut Overlay<'_, impl View>, key: &key::UploadOf, expires: Timesta
 }
 
 /// Returns an unfinished upload of the actor.
-fn own(at: &Transaction<'_, impl View>, upload: u64) -> Result<(key::UploadOf, Upload), Error> {
-    let user = at.actor()?;
-    let found = get(&at.db, user, upload, at.now)?.filter(Upload::is_unfinished);
+fn own(tx: &Transaction<'_, impl View>, upload: u64) -> Result<(key::UploadOf, Upload), Error> {
+    let user = tx.actor()?;
+    let found = get(&tx.db, user, upload, tx.now)?.filter(Upload::is_unfinished);
     let found = found.ok_or(Rejection::UploadNotFound)?;
     Ok((key::UploadOf { user, upload }, found))
 }
 
 impl CreateUpload {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (user, upload) = (at.active_actor()?, self.upload);
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (user, upload) = (tx.active_actor()?, self.upload);
         let key = key::UploadOf { user, upload };
-        if at.db.has(&key)? {
+        if tx.db.has(&key)? {
             return Err(Rejection::RequestExpired.into());
         }
-        let (mut own, bytes) = (list(&at.db, user)?, self.length.unwrap_or(0));
+        let (mut own, bytes) = (list(&tx.db, user)?, self.length.unwrap_or(0));
         own.sort_by_key(|(_, it)| (it.is_unfinished(), it.expires));
-        for (place, (key, old)) in own.iter().enumerate() {
-            let fits = match quota::check_storage(&at.db, user, bytes, at.now) {
+        for (index, (key, old)) in own.iter().enumerate() {
+            let fits = match quota::check_storage(&tx.db, user, bytes, tx.now) {
                 Err(Error::Fault(fault)) => return Err(fault.into()),
                 checked => checked.is_ok(),
             };
-            if own.len() - place >= UPLOADS_MAX || (!fits && old.is_unfinished()) {
-                remove(&mut at.db, key, old.expires);
+            if own.len() - index >= UPLOADS_MAX || (!fits && old.is_unfinished()) {
+                remove(&mut tx.db, key, old.expires);
             }
         }
         // A rejection also undoes the removals.
-        quota::check_upload(&at.db, user, bytes, at.now)?;
+        quota::check_upload(&tx.db, user, bytes, tx.now)?;
 
         let record = Upload {
-            expires: Timestamp(at.now.0.saturating_add(self.lifetime_ms)),
+            expires: Timestamp(tx.now.0.saturating_add(self.lifetime_ms)),
             length: self.length,
             metadata: self.metadata,
             ..Upload::default()
         };
-        at.db.put(&key, &record);
-        at.db.put(&expiry(&key, record.expires), &());
+        tx.db.put(&key, &record);
+        tx.db.put(&expiry(&key, record.expires), &());
         Ok(Reply::Recorded { id: upload })
     }
 }
 
 impl AppendUpload {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        at.active_actor()?;
-        let (key, old) = own(at, self.upload)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        tx.active_actor()?;
+        let (key, old) = own(tx, self.upload)?;
         let new = old.after(self)?;
         if new.reserved() > old.reserved() {
-            quota::check_storage(&at.db, key.user, new.reserved() - old.reserved(), at.now)?;
+            quota::check_storage(&tx.db, key.user, new.reserved() - old.reserved(), tx.now)?;
         }
 
-        at.db.put(&key, &new);
+        tx.db.put(&key, &new);
         Ok(Reply::Done)
     }
 }
 
 impl EndUpload {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (key, upload) = own(at, self.upload)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (key, upload) = own(tx, self.upload)?;
 
-        remove(&mut at.db, &key, upload.expires);
+        remove(&mut tx.db, &key, upload.expires);
         Ok(Reply::Done)
     }
 }
 
 impl PublishUpload {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let earlier = get(&at.db, at.actor()?, self.upload, at.now)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let earlier = get(&tx.db, tx.actor()?, self.upload, tx.now)?;
         if let Some((video, published)) = earlier.and_then(|it| it.published) {
             return Ok(Reply::Published { video, published });
         }
-        let (key, upload) = own(at, self.upload)?;
+        let (key, upload) = own(tx, self.upload)?;
         let offset = upload.offset();
         if upload.length != Some(offset) {
             return Err(Rejection::UploadOffset { offset }.into());
@@ -283,12 +283,12 @@ impl PublishUpload {
             ..Upload::default()
         };
         // First, so that the upload and its video do not both count against the quota.
-        at.db.put(&key, &stub);
-        let reply = self.video.apply(at)?;
+        tx.db.put(&key, &stub);
+        let reply = self.video.apply(tx)?;
         if let Reply::Published { video, published } = reply {
             stub.published = Some((video, published));
         }
-        at.db.put(&key, &stub);
+        tx.db.put(&key, &stub);
         Ok(reply)
     }
 }

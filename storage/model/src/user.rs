@@ -219,16 +219,16 @@ pub(crate) fn list_of<T>(
 
 /// Stores the standing of an existing user.
 pub(crate) fn set_standing(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     user: UserId,
     new: Standing,
 ) -> Result<(), Error> {
     let key = key::UserById { user };
-    let mut record = at.db.read(&key)?.ok_or(Rejection::UserNotFound)?;
+    let mut record = tx.db.read(&key)?.ok_or(Rejection::UserNotFound)?;
     let old = std::mem::replace(&mut record.standing, new);
     if old != new {
-        at.db.put(&key, &record);
-        at.emit(Event::StandingChanged { user, old, new });
+        tx.db.put(&key, &record);
+        tx.emit(Event::StandingChanged { user, old, new });
     }
     Ok(())
 }
@@ -257,20 +257,20 @@ pub fn named(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
 
 /// Adds an account without a session.
 pub(crate) fn create(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     name: String,
     password_hash: String,
     registered: Timestamp,
 ) -> Result<UserId, Error> {
-    if named(&at.db, &name)?.is_some() || at.db.has(&deletion::barred_name(&name))? {
+    if named(&tx.db, &name)?.is_some() || tx.db.has(&deletion::barred_name(&name))? {
         return Err(Rejection::NameTaken.into());
     }
 
     let folded = canonical_name(&name);
     let slot = slot::of_name(&folded);
-    let user = UserId(at.next_id(|totals| &mut totals.users, slot)?);
-    at.db.put(&key::UserByName { folded }, &user);
-    at.db.put(
+    let user = UserId(tx.next_id(|totals| &mut totals.users, slot)?);
+    tx.db.put(&key::UserByName { folded }, &user);
+    tx.db.put(
         &key::UserById { user },
         &record::User::new(name, registered),
     );
@@ -278,25 +278,25 @@ pub(crate) fn create(
         password_hash,
         tokens: 0,
     };
-    at.db.put(&key::AccountOf { user }, &account);
-    at.emit(Event::UserRegistered { user });
+    tx.db.put(&key::AccountOf { user }, &account);
+    tx.emit(Event::UserRegistered { user });
     Ok(user)
 }
 
 impl Login {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let user = self.user;
         let key = key::AccountOf { user };
-        let account = at.db.read(&key)?.ok_or(Rejection::UserNotFound)?;
+        let account = tx.db.read(&key)?.ok_or(Rejection::UserNotFound)?;
         if account.password_hash != self.verified_hash {
             return Err(Rejection::PasswordChanged.into());
         }
-        token::check_unused(at, self.token)?;
-        let lifetime_days = cluster::token_lifetime_days(&at.db)?;
+        token::check_unused(tx, self.token)?;
+        let lifetime_days = cluster::token_lifetime_days(&tx.db)?;
 
-        let tokens = token::grant(at, user, self.token, account.tokens, lifetime_days)?;
+        let tokens = token::grant(tx, user, self.token, account.tokens, lifetime_days)?;
         let password_hash = self.rehashed.unwrap_or(account.password_hash);
-        at.db.put(
+        tx.db.put(
             &key,
             &record::Account {
                 password_hash,
@@ -304,18 +304,18 @@ impl Login {
             },
         );
         let origin = record::SessionOrigin {
-            created: at.stamp,
+            created: tx.stamp,
             user_agent: self.user_agent,
         };
-        at.db.put(&key::SessionStart { token: self.token }, &origin);
+        tx.db.put(&key::SessionStart { token: self.token }, &origin);
         Ok(Reply::LoggedIn { user })
     }
 }
 
 impl Logout {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (token, user) = at.token()?;
-        token::end_sessions(at, user, |other| self.everywhere || other == token)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (token, user) = tx.token()?;
+        token::end_sessions(tx, user, |other| self.everywhere || other == token)?;
         Ok(Reply::Done)
     }
 }

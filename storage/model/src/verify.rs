@@ -152,7 +152,7 @@ impl<'v, V: View> Audit<'v, V> {
             let value = bytes.map(K::Value::decode).transpose();
             then(
                 audit,
-                value.map_err(|Fault(why)| Fault(format!("{}: {why}", K::NAME)))?,
+                value.map_err(|Fault(reason)| Fault(format!("{}: {reason}", K::NAME)))?,
             )
         });
         self.lookups.push((key.encode(), then));

@@ -223,9 +223,9 @@ pub(crate) fn named_items(
 }
 
 /// Returns the record of a video of the actor.
-pub(crate) fn own(at: &Transaction<'_, impl View>, id: VideoId) -> Result<record::Video, Error> {
-    let actor = at.actor()?;
-    let record = at.visible_video(actor, id, Context::Direct)?;
+pub(crate) fn own(tx: &Transaction<'_, impl View>, id: VideoId) -> Result<record::Video, Error> {
+    let actor = tx.actor()?;
+    let record = tx.visible_video(actor, id, Context::Direct)?;
     if record.author != actor {
         return Err(Rejection::NotTheAuthor.into());
     }
@@ -235,7 +235,7 @@ pub(crate) fn own(at: &Transaction<'_, impl View>, id: VideoId) -> Result<record
 /// Changes the audience, state or labels of the stored video `record`, with its list entries and its author's
 /// `work_count`. A deleted video must not be changed again.
 pub(crate) fn set_access(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     record: &mut record::Video,
     new: Access,
@@ -245,53 +245,53 @@ pub(crate) fn set_access(
         return Ok(());
     }
     if old.is_published() != new.is_published() {
-        set_published(at, video, record, new.is_published())?;
-        let revision = at.db.read(&key::FeedRevision {})?.unwrap_or(0) + 1;
-        at.db.put(&key::FeedRevision {}, &revision);
+        set_published(tx, video, record, new.is_published())?;
+        let revision = tx.db.read(&key::FeedRevision {})?.unwrap_or(0) + 1;
+        tx.db.put(&key::FeedRevision {}, &revision);
     }
     if new.state == VideoState::Deleted {
         let (author, video) = (record.author, Newest(video));
-        at.db.delete(&key::PublishedBy { author, video });
+        tx.db.delete(&key::PublishedBy { author, video });
     }
-    at.db.put(&key::VideoById { video }, record);
-    moderation::track(at, video, record)?;
-    at.emit(Event::VideoAccessChanged { video, old, new });
+    tx.db.put(&key::VideoById { video }, record);
+    moderation::track(tx, video, record)?;
+    tx.emit(Event::VideoAccessChanged { video, old, new });
     // Not for a new audience: with edits of the title, that would be spam without a quota.
     if old.state == VideoState::Held && new.state == VideoState::Live {
-        notification::shown(at, video, record)?;
+        notification::shown(tx, video, record)?;
     }
     Ok(())
 }
 
 /// Returns the publish time for a video that enters the feed now. A held video can be given one before
 /// [`set_access`] makes it live.
-pub(crate) fn next_publish_time(at: &mut Transaction<'_, impl View>) -> Timestamp {
-    at.totals.newest = Timestamp(at.stamp.0.max(at.totals.newest.0.saturating_add(1)));
-    at.totals.newest
+pub(crate) fn next_publish_time(tx: &mut Transaction<'_, impl View>) -> Timestamp {
+    tx.totals.newest = Timestamp(tx.stamp.0.max(tx.totals.newest.0.saturating_add(1)));
+    tx.totals.newest
 }
 
 fn set_published(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     record: &record::Video,
     is_published: bool,
 ) -> Result<(), Fault> {
     let published = Newest(record.published);
     if is_published {
-        at.db.put(&key::Feed { published }, &video);
+        tx.db.put(&key::Feed { published }, &video);
     } else {
-        at.db.delete(&key::Feed { published });
+        tx.db.delete(&key::Feed { published });
     }
     let step = if is_published { up } else { down };
-    at.count_user(record.author, |counts| step(&mut counts.work_count))
+    tx.count_user(record.author, |counts| step(&mut counts.work_count))
 }
 
 impl Publish {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let author = at.actor()?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let author = tx.actor()?;
         let (status, task) = match self.properties.need {
             Need::Nothing => (Status::Ready, None),
-            Need::Playable if job::has_transcoder(&at.db, at.request_time)? => {
+            Need::Playable if job::has_transcoder(&tx.db, tx.request_time)? => {
                 (Status::Processing, Some(Task::Transcode))
             }
             Need::Playable | Need::Smaller => (Status::Ready, Some(Task::Backfill)),
@@ -302,10 +302,10 @@ impl Publish {
             renditions: Vec::new(),
         };
         let tasks = [task, self.needs_cover.then_some(Task::Cover)];
-        let (video, published) = self.insert(at, Some(media))?;
+        let (video, published) = self.insert(tx, Some(media))?;
         for task in tasks.into_iter().flatten() {
             job::enqueue(
-                at,
+                tx,
                 JobId {
                     task,
                     author,
@@ -320,33 +320,33 @@ impl Publish {
     /// Stores the video; an imported one has no `media` yet. Returns its id and publish time.
     pub(crate) fn insert(
         self,
-        at: &mut Transaction<'_, impl View>,
+        tx: &mut Transaction<'_, impl View>,
         media: Option<Media>,
     ) -> Result<(VideoId, Timestamp), Error> {
-        let author = at.active_actor()?;
+        let author = tx.active_actor()?;
         for blob in [&self.video, &self.cover] {
-            bucket::check_unreferenced(&at.db, &blob.key)?;
+            bucket::check_unreferenced(&tx.db, &blob.key)?;
         }
-        quota::spend_upload(at, author, self.video.bytes)?;
-        let standing = visibility::standing(&at.db, author)?;
+        quota::spend_upload(tx, author, self.video.bytes)?;
+        let standing = visibility::standing(&tx.db, author)?;
         let access = self.sharing.applied_to(Access {
             audience: standing.privacy.default_audience,
-            state: moderation::admit(at, author, &self.video)?,
+            state: moderation::admit(tx, author, &self.video)?,
             labels: self.labels,
             ..Access::default()
         });
 
-        let published = next_publish_time(at);
-        let video = VideoId(at.next_id(|totals| &mut totals.videos, slot::of_id(author.0))?);
+        let published = next_publish_time(tx);
+        let video = VideoId(tx.next_id(|totals| &mut totals.videos, slot::of_id(author.0))?);
         for blob in [&self.video, &self.cover] {
             let key = blob.key.clone();
-            at.db.put(&key::UsedBlob { key }, &video);
+            tx.db.put(&key::UsedBlob { key }, &video);
         }
         let listed = key::PublishedBy {
             author,
             video: Newest(video),
         };
-        at.db.put(&listed, &());
+        tx.db.put(&listed, &());
         let record = record::Video {
             author,
             title: self.title,
@@ -356,14 +356,14 @@ impl Publish {
             media,
             access,
         };
-        at.db.put(&key::VideoById { video }, &record);
-        at.emit(Event::VideoPublished { video, author });
+        tx.db.put(&key::VideoById { video }, &record);
+        tx.emit(Event::VideoPublished { video, author });
         if access.is_published() {
-            set_published(at, video, &record, true)?;
+            set_published(tx, video, &record, true)?;
         } else {
-            moderation::track(at, video, &record)?;
+            moderation::track(tx, video, &record)?;
         }
-        notification::shown(at, video, &record)?;
+        notification::shown(tx, video, &record)?;
         Ok((video, published))
     }
 }
@@ -380,29 +380,29 @@ impl EditVideo {
         }
     }
 
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self {
             video,
             title,
             sharing,
             labels,
         } = self;
-        at.active_actor()?;
-        let mut record = own(at, video)?;
+        tx.active_actor()?;
+        let mut record = own(tx, video)?;
 
         if let Some(title) = title {
             let is_changed = record.title != title;
             record.title = title;
-            at.db.put(&key::VideoById { video }, &record);
-            at.emit(Event::VideoEdited { video });
+            tx.db.put(&key::VideoById { video }, &record);
+            tx.emit(Event::VideoEdited { video });
             if is_changed {
-                moderation::review_again(at, video, &mut record)?;
+                moderation::review_again(tx, video, &mut record)?;
             }
         }
         let mut access = sharing.applied_to(record.access);
         access.labels.is_sensitive |= labels.is_sensitive;
         access.labels.is_ai_generated |= labels.is_ai_generated;
-        set_access(at, video, &mut record, access)?;
+        set_access(tx, video, &mut record, access)?;
         Ok(Reply::Done)
     }
 }

@@ -122,14 +122,14 @@ pub fn size(groups: &[Group]) -> u64 {
 }
 
 /// Deletes at most `limit` expired batches, and returns their number.
-pub(crate) fn sweep(at: &mut Transaction<'_, impl View>, limit: usize) -> Result<usize, Fault> {
-    let Some(mut progress) = at.db.read(&key::ViewProgress {})? else {
+pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>, limit: usize) -> Result<usize, Fault> {
+    let Some(mut progress) = tx.db.read(&key::ViewProgress {})? else {
         return Ok(0);
     };
-    let (retention_ms, mut due) = (retention_ms(&at.db)?, Vec::new());
-    for entry in batches(&at.db, progress.expired).take(limit) {
+    let (retention_ms, mut due) = (retention_ms(&tx.db)?, Vec::new());
+    for entry in batches(&tx.db, progress.expired).take(limit) {
         let (key, batch) = entry?;
-        if key.id.0 + retention_ms > at.request_time.0 && progress.stored <= STORED_MAX {
+        if key.id.0 + retention_ms > tx.request_time.0 && progress.stored <= STORED_MAX {
             break;
         }
         progress.stored = progress.stored.saturating_sub(size(&batch.groups));
@@ -137,24 +137,24 @@ pub(crate) fn sweep(at: &mut Transaction<'_, impl View>, limit: usize) -> Result
         due.push(key);
     }
     if !due.is_empty() {
-        due.iter().for_each(|key| at.db.delete(key));
-        store(at, progress);
+        due.iter().for_each(|key| tx.db.delete(key));
+        store(tx, progress);
     }
     Ok(due.len())
 }
 
 /// Hides the user's stored signals.
-pub(crate) fn clear(at: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
-    let mut preferences = preferences(&at.db, user)?;
+pub(crate) fn clear(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+    let mut preferences = preferences(&tx.db, user)?;
     preferences.generation = preferences.generation.wrapping_add(1);
-    at.db.put(&key::FeedOf { user }, &preferences);
-    at.emit(Event::HistoryCleared { user });
+    tx.db.put(&key::FeedOf { user }, &preferences);
+    tx.emit(Event::HistoryCleared { user });
     Ok(())
 }
 
-fn store(at: &mut Transaction<'_, impl View>, progress: Progress) {
-    at.db.put(&key::ViewProgress {}, &progress);
-    at.emit(Event::ViewsChanged);
+fn store(tx: &mut Transaction<'_, impl View>, progress: Progress) {
+    tx.db.put(&key::ViewProgress {}, &progress);
+    tx.emit(Event::ViewsChanged);
 }
 
 impl Group {
@@ -169,55 +169,55 @@ impl Group {
 }
 
 impl RecordViews {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (mut progress, created, groups) = (progress(&at.db)?, at.stamp, self.groups);
-        let id = at.request_time.max(Timestamp(progress.last.0 + 1));
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (mut progress, created, groups) = (progress(&tx.db)?, tx.stamp, self.groups);
+        let id = tx.request_time.max(Timestamp(progress.last.0 + 1));
         (progress.last, progress.stored) = (id, progress.stored + size(&groups));
-        at.db
+        tx.db
             .put(&key::ViewBatch { id }, &Batch { created, groups });
-        store(at, progress);
+        store(tx, progress);
         Ok(Reply::Done)
     }
 }
 
 impl CountViews {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (mut progress, (after, until)) = (progress(&at.db)?, self.batches);
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (mut progress, (after, until)) = (progress(&tx.db)?, self.batches);
         if after != progress.counted || !(after..=progress.last).contains(&until) {
             return Err(Rejection::JobTaken.into());
         }
 
         for (id, views) in self.views {
-            if video::record(&at.db, id)?.is_some_and(|it| it.access.state != VideoState::Deleted) {
-                at.count_video(id, |counts| {
+            if video::record(&tx.db, id)?.is_some_and(|it| it.access.state != VideoState::Deleted) {
+                tx.count_video(id, |counts| {
                     counts.view_count += views;
                     Ok(())
                 })?;
             }
         }
         progress.counted = until;
-        store(at, progress);
+        store(tx, progress);
         Ok(Reply::Done)
     }
 }
 
 impl TuneFeed {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let user = at.actor()?;
-        let mut preferences = preferences(&at.db, user)?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = tx.actor()?;
+        let mut preferences = preferences(&tx.db, user)?;
         let dismissed = &mut preferences.dismissed;
         match self {
             Self::Personalize(is_on) => preferences.is_unpersonalized = !is_on,
             Self::Dismiss(video) => {
-                at.visible_video(user, video, Context::Direct)?;
+                tx.visible_video(user, video, Context::Direct)?;
                 dismissed.retain(|it| *it != video);
                 dismissed.push(video);
                 dismissed.drain(..dismissed.len().saturating_sub(DISMISSED_MAX));
             }
             Self::Undismiss(video) => dismissed.retain(|it| *it != video),
-            Self::ClearHistory => return Ok(clear(at, user).map(|()| Reply::Done)?),
+            Self::ClearHistory => return Ok(clear(tx, user).map(|()| Reply::Done)?),
         }
-        at.db.put(&key::FeedOf { user }, &preferences);
+        tx.db.put(&key::FeedOf { user }, &preferences);
         Ok(Reply::Done)
     }
 }

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::config::{BucketConfig, BucketConfigError};
 use super::credentials;
-use super::failure::{OUTSIDE, not_missing, translate, why};
+use super::failure::{OUTSIDE, not_missing, reason, translate};
 use super::store_clock::StoreClock;
 use super::transport::Connector;
 use super::upload::BucketUpload;
@@ -55,7 +55,7 @@ struct S3BucketInner {
     config: BucketConfig,
     clock: StoreClock,
     breaker: CircuitBreaker,
-    /// Notified after each request that failed or was refused.
+    /// Notified after each request that failed or was rejected.
     failed: Notify,
 }
 
@@ -68,7 +68,9 @@ impl S3Bucket {
         config.check()?;
         let clock = StoreClock::default();
         let store = client(&config, &clock);
-        let store = store.map_err(|error| BucketConfigError::Client { why: why(&error) })?;
+        let store = store.map_err(|error| BucketConfigError::Client {
+            reason: reason(&error),
+        })?;
         let breaker = CircuitBreaker::new("bucket", config.breaker);
         Ok(Self {
             inner: Arc::new(S3BucketInner {
@@ -92,8 +94,8 @@ impl S3Bucket {
         &self.inner.breaker
     }
 
-    /// Tells the breaker that the store answered a check: the next request may try.
-    pub(super) fn answered(&self) {
+    /// Tells the breaker that the store responded to a check: the next request may try.
+    pub(super) fn on_response(&self) {
         self.breaker().is_back();
     }
 
@@ -117,7 +119,7 @@ impl S3Bucket {
         sends_bytes: u64,
         request: impl Future<Output = object_store::Result<T>>,
     ) -> Result<T, Error> {
-        let limit = self.config().answer_timeout + self.config().sending(sends_bytes);
+        let limit = self.config().response_timeout + self.config().sending(sends_bytes);
         self.send_within(operation, key, limit, request).await
     }
 
@@ -129,9 +131,9 @@ impl S3Bucket {
         request: impl Future<Output = object_store::Result<T>>,
     ) -> Result<T, Error> {
         let mut watch = self.pass(operation)?;
-        let sending = limit.saturating_sub(self.config().answer_timeout);
-        let answer = watch.until(sending, within(limit, key, request)).await;
-        watch.report(answer)
+        let sending = limit.saturating_sub(self.config().response_timeout);
+        let response = watch.until(sending, within(limit, key, request)).await;
+        watch.report(response)
     }
 
     fn pass(&self, operation: &'static str) -> Result<RequestObserver, Error> {
@@ -143,7 +145,7 @@ impl S3Bucket {
                 call,
             }),
             Err(wait) => {
-                count(operation, "not_asked");
+                count(operation, "not_sent");
                 Err(Error::unavailable(format!(
                     "the circuit breaker is open after slow or failed requests; next attempt in \
                      {} ms",
@@ -174,7 +176,7 @@ impl S3Bucket {
         let state = Some((self.clone(), key.to_owned(), stream, left));
         let pieces = stream::unfold(state, |state| async move {
             let (bucket, key, mut stream, left) = state?;
-            let limit = bucket.config().answer_timeout;
+            let limit = bucket.config().response_timeout;
             let next = async { stream.next().await.transpose() };
             match within(limit, &key, next).await {
                 Ok(None) if left == 0 => None,
@@ -189,7 +191,7 @@ impl S3Bucket {
                     None,
                 )),
                 Err(error) => {
-                    // An odd answer does not mean that the store is down.
+                    // An odd response does not mean that the store is down.
                     if matches!(error, Error::Unavailable { .. }) {
                         bucket.breaker().broke_off();
                     }
@@ -210,11 +212,11 @@ struct RequestObserver {
 }
 
 impl RequestObserver {
-    /// Waits for the answer. `sending`: the time that the request's own data may take.
-    async fn until<T>(&mut self, sending: Duration, answer: impl Future<Output = T>) -> T {
-        let more = self.bucket.config().more_patience() + sending;
+    /// Waits for the response. `sending`: the time that the request's own data may take.
+    async fn until<T>(&mut self, sending: Duration, response: impl Future<Output = T>) -> T {
+        let more = self.bucket.config().longer_timeout() + sending;
         let late = self.bucket.breaker().slow_after() + more;
-        self.call.watch(tokio::time::sleep(late), answer).await
+        self.call.watch(tokio::time::sleep(late), response).await
     }
 
     /// Tells the breaker and the metrics how the request ended, and returns its result.
@@ -225,16 +227,16 @@ impl RequestObserver {
                 self.bucket.inner.failed.notify_one();
                 "failed"
             }
-            Err(Error::Refused { why }) => {
-                self.call.answered();
-                if why != OUTSIDE {
+            Err(Error::Rejected { reason }) => {
+                self.call.on_response();
+                if reason != OUTSIDE {
                     self.bucket.inner.failed.notify_one();
                 }
                 "refused"
             }
             Ok(_) | Err(Error::NotFound { .. }) => {
-                self.call.answered();
-                "answered"
+                self.call.on_response();
+                "responded"
             }
         };
         count(self.operation, outcome);
@@ -279,7 +281,7 @@ impl Blobs for S3Bucket {
         };
         let reading = self.store().get_opts(&path, options);
         let found = match self.send(GET, key, 0, reading).await {
-            Err(Error::Refused { why }) if why == OUTSIDE => return self.outside(key).await,
+            Err(Error::Rejected { reason }) if reason == OUTSIDE => return self.outside(key).await,
             found => found?,
         };
         let (bytes, range) = (found.meta.size, found.range.clone());
@@ -316,7 +318,7 @@ impl Blobs for S3Bucket {
             .rsplit_once('/')
             .map(|(directory, _)| Path::from(directory));
         let found = self.store().list(directory.as_ref());
-        let (limit, prefix) = (self.config().answer_timeout, prefix.to_owned());
+        let (limit, prefix) = (self.config().response_timeout, prefix.to_owned());
         let listed = stream::unfold(Some((found, Some(watch))), move |state| async move {
             let (mut found, watch) = state?;
             let next = within(limit, "", async { found.try_next().await });
@@ -409,8 +411,8 @@ pub(super) fn path(key: &str) -> Result<Path, Error> {
     let path = Path::parse(key)
         .ok()
         .filter(|path| path.as_ref() == key && !key.is_empty());
-    path.ok_or_else(|| Error::Refused {
-        why: format!("{key:?} is not a valid blob key"),
+    path.ok_or_else(|| Error::Rejected {
+        reason: format!("{key:?} is not a valid blob key"),
     })
 }
 

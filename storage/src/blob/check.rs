@@ -19,7 +19,7 @@ use object_store::path::Path;
 use object_store::{GetOptions, ObjectStore, ObjectStoreExt};
 
 use super::bucket::S3Bucket;
-use super::problem::{Problem, RequestFailure, Right};
+use super::problem::{Permission, Problem, RequestFailure};
 
 /// Only these blobs have this prefix. It has no folder: file-based stores remove an empty folder,
 /// perhaps while another node writes its check into it.
@@ -51,7 +51,7 @@ impl S3Bucket {
         };
         let checked = check.run(name).await;
         match checked {
-            Err(Problem::NoAnswer { .. }) if self.is_path_style_forgotten().await => {
+            Err(Problem::NoResponse { .. }) if self.is_path_style_forgotten().await => {
                 Err(Problem::PathStyle)
             }
             Err(problem) => Err(problem),
@@ -76,7 +76,7 @@ impl S3Bucket {
 
 struct Check<'a> {
     bucket: &'a S3Bucket,
-    missing: BTreeSet<Right>,
+    missing: BTreeSet<Permission>,
 }
 
 impl Check<'_> {
@@ -107,7 +107,7 @@ impl Check<'_> {
             ..PaginatedListOptions::default()
         };
         let listed = self.bucket.store().list_paginated(Some(PREFIX), options);
-        let Some(listed) = self.request(Right::ListBucket, listed).await? else {
+        let Some(listed) = self.request(Permission::ListBucket, listed).await? else {
             return Ok(Vec::new());
         };
         let mut blobs = listed.result.objects;
@@ -122,24 +122,29 @@ impl Check<'_> {
     /// Returns whether deleting is allowed. A missing blob counts as deleted.
     async fn delete(&mut self, path: &Path) -> Result<bool, Problem> {
         let deleted = self.bucket.store().delete(path);
-        let deleted = self.request(Right::DeleteObject, found(deleted)).await?;
+        let deleted = self
+            .request(Permission::DeleteObject, found(deleted))
+            .await?;
         Ok(deleted.is_some())
     }
 
     async fn write_and_read(&mut self, path: &Path) -> Result<(), Problem> {
         let store = self.bucket.store();
         let written = store.put(path, Bytes::from_static(BODY).into());
-        let is_written = self.request(Right::PutObject, written).await?.is_some();
+        let is_written = self
+            .request(Permission::PutObject, written)
+            .await?
+            .is_some();
         let whole = async { store.get(path).await?.bytes().await };
         if !is_written {
             // Without the right to list, the store refuses to read a missing blob, as if reading were
             // not allowed.
-            if !self.missing.contains(&Right::ListBucket) {
-                self.request(Right::GetObject, found(whole)).await?;
+            if !self.missing.contains(&Permission::ListBucket) {
+                self.request(Permission::GetObject, found(whole)).await?;
             }
             return Ok(());
         }
-        let Some(whole) = self.request(Right::GetObject, whole).await? else {
+        let Some(whole) = self.request(Permission::GetObject, whole).await? else {
             return Ok(());
         };
         let options = GetOptions {
@@ -147,11 +152,11 @@ impl Check<'_> {
             ..GetOptions::default()
         };
         let part = async { store.get_opts(path, options).await?.bytes().await };
-        let part = self.request(Right::GetObject, part).await?;
+        let part = self.request(Permission::GetObject, part).await?;
         if whole != BODY || part.is_some_and(|part| part != PART) {
-            return Err(Problem::Refused {
-                right: Right::GetObject,
-                why: "the data read back differs from the data written".into(),
+            return Err(Problem::Rejected {
+                right: Permission::GetObject,
+                reason: "the data read back differs from the data written".into(),
             });
         }
         Ok(())
@@ -162,15 +167,18 @@ impl Check<'_> {
         let store = self.bucket.store();
         let body = || Bytes::from_static(BODY).into();
         let Some(id) = self
-            .request(Right::PutObject, store.create_multipart(path))
+            .request(Permission::PutObject, store.create_multipart(path))
             .await?
         else {
             // Aborting an upload that does not exist also shows whether aborting is allowed.
             let none = "none".to_owned();
             let aborted = found(store.abort_multipart(path, &none));
-            return match self.request(Right::AbortMultipartUpload, aborted).await {
+            return match self
+                .request(Permission::AbortMultipartUpload, aborted)
+                .await
+            {
                 Err(problem) if problem.is_passing() => Err(problem),
-                // Any other refusal is about the missing upload.
+                // Any other rejection is about the missing upload.
                 Ok(_) | Err(_) => Ok(()),
             };
         };
@@ -178,20 +186,23 @@ impl Check<'_> {
             let part = store.put_part(path, &id, 0, body()).await?;
             store.complete_multipart(path, &id, vec![part]).await
         };
-        let uploaded = self.request(Right::PutObject, uploaded).await;
+        let uploaded = self.request(Permission::PutObject, uploaded).await;
         let id = match &uploaded {
             Ok(Some(_)) => {
-                self.request(Right::PutObject, store.create_multipart(path))
+                self.request(Permission::PutObject, store.create_multipart(path))
                     .await?
             }
             _ => Some(id),
         };
         if let Some(id) = id {
             let aborted = found(store.abort_multipart(path, &id));
-            match self.request(Right::AbortMultipartUpload, aborted).await {
+            match self
+                .request(Permission::AbortMultipartUpload, aborted)
+                .await
+            {
                 // s3rver has no such request. Everything else works there.
-                Err(Problem::Refused { why, .. }) => tracing::warn!(
-                    why,
+                Err(Problem::Rejected { reason, .. }) => tracing::warn!(
+                    reason,
                     "this blob store retains the parts of interrupted uploads: configure it to \
                      delete old ones"
                 ),
@@ -206,25 +217,25 @@ impl Check<'_> {
     /// Runs one request. If the right is missing, it records that and returns `None`.
     async fn request<T>(
         &mut self,
-        right: Right,
+        right: Permission,
         request: impl Future<Output = object_store::Result<T>>,
     ) -> Result<Option<T>, Problem> {
-        let limit = self.bucket.config().answer_timeout;
-        let answer = match tokio::time::timeout(limit, request).await {
-            Ok(answer) => answer.map_err(RequestFailure::from),
-            Err(_) => Err(RequestFailure::NoAnswer {
-                why: format!("no response within {} ms", limit.as_millis()),
+        let limit = self.bucket.config().response_timeout;
+        let response = match tokio::time::timeout(limit, request).await {
+            Ok(response) => response.map_err(RequestFailure::from),
+            Err(_) => Err(RequestFailure::NoResponse {
+                reason: format!("no response within {} ms", limit.as_millis()),
             }),
         };
-        let problem = match answer {
+        let problem = match response {
             Ok(done) => {
-                self.bucket.answered();
+                self.bucket.on_response();
                 return Ok(Some(done));
             }
             Err(failure) => Problem::of(right, failure),
         };
         if !problem.is_passing() {
-            self.bucket.answered();
+            self.bucket.on_response();
         }
         match problem {
             Problem::Rights { missing } => {

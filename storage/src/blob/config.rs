@@ -35,7 +35,7 @@ pub struct BucketConfig {
     /// Allow an `http:` endpoint. The secret key is never sent, but the network can read all contents.
     pub allow_http: bool,
     /// The timeout of a request, including all its attempts.
-    pub answer_timeout: Duration,
+    pub response_timeout: Duration,
     /// The timeout for the start of the response to one attempt.
     pub attempt_timeout: Duration,
     pub connect_timeout: Duration,
@@ -68,7 +68,7 @@ impl BucketConfig {
             key_source: KeySource::Config,
             is_path_style: true,
             allow_http: false,
-            answer_timeout: Duration::from_secs(10),
+            response_timeout: Duration::from_secs(10),
             attempt_timeout: ATTEMPT_TIMEOUT,
             connect_timeout: Duration::from_secs(3),
             upload_bytes_per_s_min: 1 << 20,
@@ -165,11 +165,11 @@ impl BucketConfig {
         let time = Duration::from_millis(10)..=Duration::from_secs(600);
         limit(
             time.contains(&self.attempt_timeout),
-            "answer_timeout_ms",
+            "response_timeout_ms",
             "10 ms to 10 min",
         )?;
         limit(
-            time.contains(&self.answer_timeout),
+            time.contains(&self.response_timeout),
             "answer timeout",
             "10 ms to 10 min",
         )?;
@@ -197,7 +197,7 @@ impl BucketConfig {
 
     /// Returns how much longer than usual the operator lets the store think. A store that needs this time is
     /// not too slow for the circuit breaker.
-    pub(super) fn more_patience(&self) -> Duration {
+    pub(super) fn longer_timeout(&self) -> Duration {
         self.attempt_timeout.saturating_sub(ATTEMPT_TIMEOUT)
     }
 
@@ -207,13 +207,13 @@ impl BucketConfig {
     }
 }
 
-/// Refuses a missing value, and one with characters that no request can contain.
+/// Rejects a missing value, and one with characters that no request can contain.
 pub(super) fn check_word(field: &'static str, value: &str) -> Result<(), BucketConfigError> {
     if value.is_empty() {
         return Err(BucketConfigError::Empty { field });
     }
     let mut letters = value.chars();
-    if letters.any(|letter| letter.is_whitespace() || letter.is_control()) {
+    if letters.any(|character| character.is_whitespace() || character.is_control()) {
         return Err(BucketConfigError::Blank { field });
     }
     Ok(())
@@ -222,7 +222,7 @@ pub(super) fn check_word(field: &'static str, value: &str) -> Result<(), BucketC
 /// Checks the characters of a bucket or region name. Even the most liberal stores allow no others.
 fn is_name(text: &str) -> bool {
     text.chars()
-        .all(|letter| letter.is_ascii_alphanumeric() || "-._".contains(letter))
+        .all(|character| character.is_ascii_alphanumeric() || "-._".contains(character))
 }
 
 /// Returns whether the client can parse the address. It does so with two libraries, one after the
@@ -282,8 +282,8 @@ pub enum BucketConfigError {
         field: &'static str,
         range: &'static str,
     },
-    #[error("could not create the blob store client: {why}")]
-    Client { why: String },
+    #[error("could not create the blob store client: {reason}")]
+    Client { reason: String },
 }
 
 #[cfg(test)]
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_ones_say_what_to_do() {
+    fn bad_ones_report_what_to_do() {
         for endpoint in [
             "s3.example.org",
             "ftp://s3",
@@ -433,10 +433,10 @@ mod tests {
             "http://0x7f000001",
             "http://[::1]:9000",
         ] {
-            let refused = Err(BucketConfigError::PathStyle {
+            let rejected = Err(BucketConfigError::PathStyle {
                 endpoint: endpoint.into(),
             });
-            assert_eq!(config(endpoint, false).check(), refused, "{endpoint}");
+            assert_eq!(config(endpoint, false).check(), rejected, "{endpoint}");
             assert_eq!(config(endpoint, true).check(), Ok(()), "{endpoint}");
         }
         for endpoint in ["", "http://localhost:9000", "https://s3.10.example.org"] {
@@ -463,7 +463,7 @@ mod tests {
                 ..good()
             },
             BucketConfig {
-                answer_timeout: Duration::ZERO,
+                response_timeout: Duration::ZERO,
                 ..good()
             },
             BucketConfig {

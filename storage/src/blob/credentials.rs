@@ -14,7 +14,7 @@ use object_store::{BackoffConfig, ClientOptions, CredentialProvider, RetryConfig
 use parking_lot::Mutex;
 
 use super::config::{BucketConfig, check_word};
-use super::failure::why;
+use super::failure::reason;
 
 /// How often keys in files are read again.
 const READ_EVERY: Duration = Duration::from_secs(10);
@@ -30,7 +30,7 @@ pub struct Keys {
     pub session_token: Option<String>,
 }
 
-/// Reads the present keys. An error says which file cannot be read.
+/// Reads the present keys. An error reports which file cannot be read.
 pub type ReadKeys = Arc<dyn Fn() -> Result<Keys, String> + Send + Sync>;
 
 /// Where keys come from.
@@ -47,9 +47,9 @@ pub enum KeySource {
 
 /// No keys could be had, so no request was sent to the store.
 #[derive(Debug, thiserror::Error)]
-#[error("no credentials for the bucket: {why}")]
+#[error("no credentials for the bucket: {reason}")]
 pub(super) struct NoKeys {
-    pub(super) why: String,
+    pub(super) reason: String,
 }
 
 /// Returns what gives the keys for each request.
@@ -64,7 +64,7 @@ pub(super) fn provider(config: &BucketConfig) -> object_store::Result<AwsCredent
             Ok(Arc::new(KeysInFiles::new(keys, None)))
         }
         KeySource::Read(read) => {
-            let keys = read_and_check(read).map_err(|why| no_keys(NoKeys { why }))?;
+            let keys = read_and_check(read).map_err(|reason| no_keys(NoKeys { reason }))?;
             Ok(Arc::new(KeysInFiles::new(keys, Some(read.clone()))))
         }
         KeySource::Aws => Ok(Arc::new(AwsKeys(from_aws(config)?))),
@@ -115,7 +115,11 @@ impl CredentialProvider for AwsKeys {
 
     async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
         let keys = self.0.get_credential().await;
-        keys.map_err(|error| no_keys(NoKeys { why: why(&error) }))
+        keys.map_err(|error| {
+            no_keys(NoKeys {
+                reason: reason(&error),
+            })
+        })
     }
 }
 
@@ -152,8 +156,8 @@ impl KeysInFiles {
             match read_and_check(read) {
                 Ok(keys) => known.credential = Arc::new(keys.into()),
                 // Perhaps the file is just being replaced.
-                Err(why) => tracing::warn!(
-                    why,
+                Err(reason) => tracing::warn!(
+                    reason,
                     "could not reload the bucket credentials; keeping the current ones"
                 ),
             }

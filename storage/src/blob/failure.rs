@@ -6,24 +6,24 @@ use object_store::client::HttpError;
 
 use super::Error;
 use super::credentials::NoKeys;
-use super::transport::StoreRefusal;
+use super::transport::StoreRejection;
 
-/// How the refusal of a range outside of the blob begins.
+/// How the rejection of a range outside of the blob begins.
 pub(super) const OUTSIDE: &str = "InvalidRange (416)";
 
 pub(super) fn translate(key: &str, error: object_store::Error) -> Error {
     use object_store::Error as Theirs;
-    if let Some(refusal) = cause::<StoreRefusal>(&error) {
-        if refusal.is_passing() {
-            return Error::unavailable(refusal.to_string());
+    if let Some(rejection) = cause::<StoreRejection>(&error) {
+        if rejection.is_passing() {
+            return Error::unavailable(rejection.to_string());
         }
         // Some stores use another error code.
-        let why = if refusal.status == 416 {
+        let reason = if rejection.status == 416 {
             OUTSIDE.into()
         } else {
-            refusal.to_string()
+            rejection.to_string()
         };
-        return Error::Refused { why };
+        return Error::Rejected { reason };
     }
     if let Some(no_keys) = cause::<NoKeys>(&error) {
         return Error::unavailable(no_keys.to_string());
@@ -35,20 +35,22 @@ pub(super) fn translate(key: &str, error: object_store::Error) -> Error {
         | Theirs::InvalidPath { .. }
         | Theirs::NotSupported { .. }
         | Theirs::NotImplemented { .. }
-        | Theirs::UnknownConfigurationKey { .. } => Error::Refused { why: why(&error) },
-        // An answer came, so the store is neither down nor busy. It would answer the same again.
-        _ if cause::<HttpError>(&error).is_none() => Error::Refused {
-            why: format!("invalid response: {}", why(&error)),
+        | Theirs::UnknownConfigurationKey { .. } => Error::Rejected {
+            reason: reason(&error),
         },
-        _ => Error::unavailable(why(&error)),
+        // A response came, so the store is neither down nor busy. It would respond to the same again.
+        _ if cause::<HttpError>(&error).is_none() => Error::Rejected {
+            reason: format!("invalid response: {}", reason(&error)),
+        },
+        _ => Error::unavailable(reason(&error)),
     }
 }
 
 /// When a request creates something, "not found" means that the bucket is missing.
 pub(super) fn not_missing(error: Error) -> Error {
     match error {
-        Error::NotFound { key } => Error::Refused {
-            why: format!("cannot store {key}: does the bucket exist?"),
+        Error::NotFound { key } => Error::Rejected {
+            reason: format!("cannot store {key}: does the bucket exist?"),
         },
         error => error,
     }
@@ -75,7 +77,7 @@ fn causes<'a>(
 }
 
 /// Returns the error's text, with that of its last cause if it is missing there.
-pub(super) fn why(error: &(dyn StdError + 'static)) -> String {
+pub(super) fn reason(error: &(dyn StdError + 'static)) -> String {
     let (words, cause) = (error.to_string(), deepest(error));
     if words.contains(&cause) {
         words

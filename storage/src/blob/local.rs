@@ -111,8 +111,8 @@ impl LocalBlobs {
         writer.finish().await?;
         let stored = bucket.size(key).await;
         if stored != Ok(blob.bytes) && self.disk.read(key, ByteRange::Whole).await?.is_some() {
-            let why = format!("it stored {} of {} bytes", stored?, blob.bytes);
-            return Err(Error::unavailable(why));
+            let reason = format!("it stored {} of {} bytes", stored?, blob.bytes);
+            return Err(Error::unavailable(reason));
         }
         if !self.disk.delete(key).await? {
             // The blob was deleted during the copy.

@@ -30,7 +30,7 @@ struct MemoryBlobsInner {
     bytes_max: usize,
     open_uploads: usize,
     is_down: bool,
-    is_refusing: bool,
+    is_rejecting: bool,
     slowness: Duration,
     failures: usize,
 }
@@ -52,7 +52,7 @@ impl MemoryBlobs {
             bytes_max,
             open_uploads: 0,
             is_down: false,
-            is_refusing: false,
+            is_rejecting: false,
             slowness: Duration::ZERO,
             failures: 0,
         };
@@ -67,8 +67,8 @@ impl MemoryBlobs {
     }
 
     /// Makes the store reject all requests, as with wrong keys.
-    pub fn set_refusing(&self, is_refusing: bool) {
-        self.lock().is_refusing = is_refusing;
+    pub fn set_rejecting(&self, is_rejecting: bool) {
+        self.lock().is_rejecting = is_rejecting;
     }
 
     /// Makes every request wait this long.
@@ -118,9 +118,9 @@ impl MemoryBlobs {
             inner.failures -= 1;
             return Err(Error::unavailable("internal server error (500)"));
         }
-        if inner.is_refusing {
-            return Err(Error::Refused {
-                why: "AccessDenied (403): no".into(),
+        if inner.is_rejecting {
+            return Err(Error::Rejected {
+                reason: "AccessDenied (403): no".into(),
             });
         }
         Ok(())
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_full_store_says_so_and_recovers() {
+    async fn a_full_store_reports_it_and_recovers() {
         let blobs = MemoryBlobs::new(10);
         blobs
             .put("a", "x", Bytes::from_static(b"12345678"))
@@ -358,9 +358,9 @@ mod tests {
             Err(Error::Unavailable { .. })
         ));
         blobs.set_down(false);
-        blobs.set_refusing(true);
-        assert!(matches!(blobs.size("a").await, Err(Error::Refused { .. })));
-        blobs.set_refusing(false);
+        blobs.set_rejecting(true);
+        assert!(matches!(blobs.size("a").await, Err(Error::Rejected { .. })));
+        blobs.set_rejecting(false);
         blobs.set_slow(Duration::from_millis(50));
         let start = tokio::time::Instant::now();
         assert_eq!(blobs.size("a").await, Ok(1));

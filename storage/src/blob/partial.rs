@@ -15,31 +15,31 @@ use http_body::{Body, Frame};
 use object_store::client::{HttpError, HttpResponse, HttpResponseBody};
 
 use super::ByteRange;
-use super::transport::{refusal, refused};
+use super::transport::{rejected, rejection};
 
-/// Returns the answer to a request with the header `Range: {range}` as a partial one with just these bytes. An answer
-/// that does not have all of them, or does not say which it has, stays as it is.
+/// Returns the response to a request with the header `Range: {range}` as a partial one with just these bytes. A response
+/// that does not have all of them, or does not report which it has, stays as it is.
 pub(super) fn partial(
-    answer: HttpResponse,
+    response: HttpResponse,
     range: &HeaderValue,
 ) -> Result<HttpResponse, HttpError> {
-    let is_content = match answer.status() {
+    let is_content = match response.status() {
         StatusCode::OK => true,
-        StatusCode::PARTIAL_CONTENT => answer.headers().contains_key(CONTENT_RANGE),
+        StatusCode::PARTIAL_CONTENT => response.headers().contains_key(CONTENT_RANGE),
         _ => false,
     };
     let wanted = range.to_str().ok().and_then(parse).filter(|_| is_content);
-    let (Some(wanted), Some((sent, bytes))) = (wanted, sent_part(answer.headers())) else {
-        return Ok(answer);
+    let (Some(wanted), Some((sent, bytes))) = (wanted, sent_part(response.headers())) else {
+        return Ok(response);
     };
     let range = wanted.of(bytes);
     if range.is_empty() {
-        return Err(refused(refusal(416, b"")));
+        return Err(rejected(rejection(416, b"")));
     }
     if range.start < sent.start || sent.end < range.end {
-        return Ok(answer);
+        return Ok(response);
     }
-    let (mut parts, body) = answer.into_parts();
+    let (mut parts, body) = response.into_parts();
     parts.status = StatusCode::PARTIAL_CONTENT;
     if range == sent && parts.headers.contains_key(CONTENT_RANGE) {
         return Ok(HttpResponse::from_parts(parts, body));
@@ -56,7 +56,7 @@ pub(super) fn partial(
     Ok(HttpResponse::from_parts(parts, body))
 }
 
-/// The part of a body that was asked for. What comes after it is not read.
+/// The part of a body that was requested. What comes after it is not read.
 struct RangeOfBody {
     body: HttpResponseBody,
     /// Bytes that come before the part.
@@ -98,7 +98,7 @@ fn at_most(bytes: u64, limit: usize) -> usize {
     usize::try_from(bytes).map_or(limit, |bytes| bytes.min(limit))
 }
 
-/// Returns which bytes of the blob an answer has, and how many the whole blob has.
+/// Returns which bytes of the blob a response has, and how many the whole blob has.
 fn sent_part(headers: &HeaderMap) -> Option<(Range<u64>, u64)> {
     let Some(shown) = headers.get(CONTENT_RANGE) else {
         let bytes = headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()?;
@@ -128,14 +128,14 @@ fn parse(range: &str) -> Option<ByteRange> {
 mod tests {
     use super::*;
 
-    fn answer(status: u16, range: Option<&str>, body: &'static str) -> HttpResponse {
-        let mut answer = http::Response::builder()
+    fn response_with(status: u16, range: Option<&str>, body: &'static str) -> HttpResponse {
+        let mut response = http::Response::builder()
             .status(status)
             .header(CONTENT_LENGTH, body.len());
         if let Some(range) = range {
-            answer = answer.header(CONTENT_RANGE, range);
+            response = response.header(CONTENT_RANGE, range);
         }
-        answer.body(Bytes::from(body).into()).unwrap()
+        response.body(Bytes::from(body).into()).unwrap()
     }
 
     #[tokio::test]
@@ -147,15 +147,15 @@ mod tests {
             ("bytes=7-", "bytes 7-9/10", "789"),
             ("bytes=-2", "bytes 8-9/10", "89"),
         ] {
-            let whole = answer(200, None, "0123456789");
+            let whole = response_with(200, None, "0123456789");
             let part = partial(whole, &HeaderValue::from_static(range)).unwrap();
             assert_eq!(part.status(), 206);
             assert_eq!(part.headers()[CONTENT_RANGE], shown);
             assert_eq!(part.into_body().bytes().await.unwrap(), expected, "{range}");
         }
         let beyond = HeaderValue::from_static("bytes=10-12");
-        let refused = partial(answer(200, None, "0123456789"), &beyond);
-        assert!(refused.is_err(), "{refused:?}");
+        let rejected = partial(response_with(200, None, "0123456789"), &beyond);
+        assert!(rejected.is_err(), "{rejected:?}");
     }
 
     #[tokio::test]
@@ -163,11 +163,11 @@ mod tests {
         for (range, shown, expected) in [
             ("bytes=2-2", "bytes 2-2/10", "2"),
             ("bytes=3-5", "bytes 3-5/10", "345"),
-            // object_store refuses these two.
+            // object_store rejects these two.
             ("bytes=1-3", "bytes 2-6/10", "23456"),
             ("bytes=-5", "bytes 2-6/10", "23456"),
         ] {
-            let sent = answer(206, Some("bytes 2-6/10"), "23456");
+            let sent = response_with(206, Some("bytes 2-6/10"), "23456");
             let part = partial(sent, &HeaderValue::from_static(range)).unwrap();
             assert_eq!(part.headers()[CONTENT_RANGE], shown);
             assert_eq!(part.into_body().bytes().await.unwrap(), expected, "{range}");
@@ -178,7 +178,7 @@ mod tests {
     async fn a_part_that_is_called_the_whole_is_taken_as_it_is() {
         let range = HeaderValue::from_static("bytes=3-5");
         for status in [200, 206] {
-            let part = answer(status, Some("bytes 3-5/10"), "345");
+            let part = response_with(status, Some("bytes 3-5/10"), "345");
             let part = partial(part, &range).unwrap();
             assert_eq!(part.status(), 206);
             assert_eq!(part.into_body().bytes().await.unwrap(), "345");

@@ -8,11 +8,11 @@ use std::io;
 
 use super::credentials::NoKeys;
 use super::failure::{cause, deepest};
-use super::transport::StoreRefusal;
+use super::transport::StoreRejection;
 
 /// A permission that the access key needs on the bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Right {
+pub enum Permission {
     ListBucket,
     GetObject,
     /// Also covers uploads in parts.
@@ -25,31 +25,31 @@ pub enum Right {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
     /// The store did not respond.
-    NoAnswer {
-        why: String,
+    NoResponse {
+        reason: String,
     },
     /// The store reports an internal problem (5xx).
     Failing {
-        why: String,
+        reason: String,
     },
     /// The clocks of the store and of this machine differ too much for a signature.
     Clock {
-        why: String,
+        reason: String,
     },
     /// The store's certificate is not trusted, or the server does not speak TLS.
     Certificate {
-        why: String,
+        reason: String,
     },
     /// The server is not an S3 store.
     NotS3 {
-        why: String,
+        reason: String,
     },
     /// The store needs path-style URLs.
     PathStyle,
     NoBucket,
     /// The source of temporary credentials returned none, so no request was sent.
     NoKeys {
-        why: String,
+        reason: String,
     },
     /// The store does not know the access key.
     AccessKey,
@@ -61,38 +61,38 @@ pub enum Problem {
     },
     /// The keys are valid, but lack some permissions.
     Rights {
-        missing: BTreeSet<Right>,
+        missing: BTreeSet<Permission>,
     },
     /// The store rejects a request that needs this permission, for another reason.
-    Refused {
-        right: Right,
-        why: String,
+    Rejected {
+        right: Permission,
+        reason: String,
     },
 }
 
 /// How a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum RequestFailure {
-    Refused(StoreRefusal),
+    Rejected(StoreRejection),
     /// There were no keys for the request.
     NoKeys {
-        why: String,
+        reason: String,
     },
     /// The blob is missing, or the server has no such page.
     Missing,
-    NoAnswer {
-        why: String,
+    NoResponse {
+        reason: String,
     },
     Certificate {
-        why: String,
+        reason: String,
     },
-    /// The client does not understand the answer.
+    /// The client does not understand the response.
     Nonsense {
-        why: String,
+        reason: String,
     },
 }
 
-impl Right {
+impl Permission {
     pub const ALL: [Self; 5] = [
         Self::ListBucket,
         Self::GetObject,
@@ -120,109 +120,116 @@ impl Problem {
     pub fn is_passing(&self) -> bool {
         matches!(
             self,
-            Self::NoAnswer { .. } | Self::Failing { .. } | Self::Clock { .. } | Self::NoKeys { .. }
+            Self::NoResponse { .. }
+                | Self::Failing { .. }
+                | Self::Clock { .. }
+                | Self::NoKeys { .. }
         )
     }
 
     /// Explains the failure of a request that needs `right`.
-    pub(super) fn of(right: Right, failure: RequestFailure) -> Self {
+    pub(super) fn of(right: Permission, failure: RequestFailure) -> Self {
         match failure {
-            RequestFailure::Refused(refusal) => of_refusal(right, &refusal),
-            RequestFailure::NoAnswer { why } => Self::NoAnswer { why },
-            RequestFailure::NoKeys { why } => Self::NoKeys { why },
-            RequestFailure::Certificate { why } => Self::Certificate { why },
+            RequestFailure::Rejected(rejection) => of_rejection(right, &rejection),
+            RequestFailure::NoResponse { reason } => Self::NoResponse { reason },
+            RequestFailure::NoKeys { reason } => Self::NoKeys { reason },
+            RequestFailure::Certificate { reason } => Self::Certificate { reason },
             // Every S3 store can list a bucket, so this is another kind of server.
-            RequestFailure::Missing if right == Right::ListBucket => Self::NotS3 {
-                why: "not found (404)".into(),
+            RequestFailure::Missing if right == Permission::ListBucket => Self::NotS3 {
+                reason: "not found (404)".into(),
             },
-            RequestFailure::Nonsense { why } if right == Right::ListBucket => Self::NotS3 { why },
+            RequestFailure::Nonsense { reason } if right == Permission::ListBucket => {
+                Self::NotS3 { reason }
+            }
             // The store restarted, or it shows new blobs late.
             RequestFailure::Missing => Self::Failing {
-                why: "an object that was just written was not found".into(),
+                reason: "an object that was just written was not found".into(),
             },
-            RequestFailure::Nonsense { why } => Self::Refused { right, why },
+            RequestFailure::Nonsense { reason } => Self::Rejected { right, reason },
         }
     }
 }
 
-fn of_refusal(right: Right, refusal: &StoreRefusal) -> Problem {
-    let why = refusal.to_string();
-    if refusal.is_passing() {
-        return Problem::Failing { why };
+fn of_rejection(right: Permission, rejection: &StoreRejection) -> Problem {
+    let reason = rejection.to_string();
+    if rejection.is_passing() {
+        return Problem::Failing { reason };
     }
-    let Some(code) = refusal.code.as_deref() else {
-        return Problem::NotS3 { why };
+    let Some(code) = rejection.code.as_deref() else {
+        return Problem::NotS3 { reason };
     };
     match code {
         "NoSuchBucket" | "InvalidBucketName" => Problem::NoBucket,
         // `XAdminUserNotFound` comes from versitygw, `NotSignedUp` from `yin dev s3`.
         "InvalidAccessKeyId" | "XAdminUserNotFound" | "NotSignedUp" => Problem::AccessKey,
         "SignatureDoesNotMatch" => Problem::SecretKey,
-        "ExpiredToken" | "InvalidToken" => Problem::NoKeys { why },
-        "RequestTimeTooSkewed" => Problem::Clock { why },
+        "ExpiredToken" | "InvalidToken" => Problem::NoKeys { reason },
+        "RequestTimeTooSkewed" => Problem::Clock { reason },
         "PermanentRedirect" | "TemporaryRedirect" | "IllegalLocationConstraintException" => {
             Problem::Region {
-                expected: refusal.region.clone(),
+                expected: rejection.region.clone(),
             }
         }
-        "AuthorizationHeaderMalformed" if why.contains("region") => Problem::Region {
-            expected: refusal.region.clone(),
+        "AuthorizationHeaderMalformed" if reason.contains("region") => Problem::Region {
+            expected: rejection.region.clone(),
         },
         "AccessDenied" => Problem::Rights {
             missing: BTreeSet::from([right]),
         },
-        _ => Problem::Refused { right, why },
+        _ => Problem::Rejected { right, reason },
     }
 }
 
 impl From<object_store::Error> for RequestFailure {
     fn from(error: object_store::Error) -> Self {
         use object_store::client::HttpError;
-        if let Some(refusal) = cause::<StoreRefusal>(&error) {
-            return Self::Refused(refusal.clone());
+        if let Some(rejection) = cause::<StoreRejection>(&error) {
+            return Self::Rejected(rejection.clone());
         }
-        if let Some(NoKeys { why }) = cause(&error) {
-            return Self::NoKeys { why: why.clone() };
+        if let Some(NoKeys { reason }) = cause(&error) {
+            return Self::NoKeys {
+                reason: reason.clone(),
+            };
         }
-        let why = deepest(&error);
+        let reason = deepest(&error);
         if matches!(error, object_store::Error::NotFound { .. }) {
             return Self::Missing;
         }
         if cause::<HttpError>(&error).is_none() {
-            return Self::Nonsense { why };
+            return Self::Nonsense { reason };
         }
         if cause::<io::Error>(&error).is_some_and(is_of_tls) {
-            Self::Certificate { why }
+            Self::Certificate { reason }
         } else {
-            Self::NoAnswer { why }
+            Self::NoResponse { reason }
         }
     }
 }
 
 /// TLS errors are of the kind `InvalidData`, possibly inside another error.
 fn is_of_tls(error: &io::Error) -> bool {
-    let within = error.get_ref().and_then(|error| error.downcast_ref());
-    error.kind() == io::ErrorKind::InvalidData || within.is_some_and(is_of_tls)
+    let timeout = error.get_ref().and_then(|error| error.downcast_ref());
+    error.kind() == io::ErrorKind::InvalidData || timeout.is_some_and(is_of_tls)
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::super::transport::refusal;
-    use super::{Problem, RequestFailure, Right};
+    use super::super::transport::rejection;
+    use super::{Permission, Problem, RequestFailure};
 
-    fn of(right: Right, status: u16, body: &str) -> Problem {
+    fn of(right: Permission, status: u16, body: &str) -> Problem {
         Problem::of(
             right,
-            RequestFailure::Refused(refusal(status, body.as_bytes())),
+            RequestFailure::Rejected(rejection(status, body.as_bytes())),
         )
     }
 
-    /// Real answers to `GET /yin?list-type=2`, without ids. The first ones are from versitygw 1.8.0,
+    /// Real responses to `GET /yin?list-type=2`, without ids. The first ones are from versitygw 1.8.0,
     /// the others from `yin dev s3`.
     #[test]
-    fn answers_that_were_seen() {
+    fn responses_of_real_stores_are_classified() {
         for (status, body, problem) in [
             (
                 404,
@@ -263,43 +270,47 @@ mod tests {
                 403,
                 "<Error><Code>AccessDenied</Code><Message>Access Denied.</Message></Error>",
                 Problem::Rights {
-                    missing: BTreeSet::from([Right::ListBucket]),
+                    missing: BTreeSet::from([Permission::ListBucket]),
                 },
             ),
         ] {
-            assert_eq!(of(Right::ListBucket, status, body), problem, "{body}");
+            assert_eq!(of(Permission::ListBucket, status, body), problem, "{body}");
         }
     }
 
     #[test]
-    fn a_store_in_trouble_is_no_wrong_setting() {
+    fn a_failing_store_is_not_a_configuration_error() {
         let busy = "<Code>SlowDown</Code><Message>Please reduce your request rate.</Message>";
-        let busy = of(Right::PutObject, 503, busy);
-        assert!(matches!(&busy, Problem::Failing { why } if why.contains("SlowDown")));
+        let busy = of(Permission::PutObject, 503, busy);
+        assert!(matches!(&busy, Problem::Failing { reason } if reason.contains("SlowDown")));
         assert!(busy.is_passing());
         let late =
             "<Code>RequestTimeTooSkewed</Code><Message>The difference is too large.</Message>";
-        assert!(of(Right::ListBucket, 403, late).is_passing());
+        assert!(of(Permission::ListBucket, 403, late).is_passing());
         let never = "<Code>NotImplemented</Code><Message>A header is not implemented.</Message>";
-        assert!(!of(Right::PutObject, 501, never).is_passing());
+        assert!(!of(Permission::PutObject, 501, never).is_passing());
     }
 
     #[test]
-    fn a_server_that_is_no_s3_is_told_by_its_first_answer() {
+    fn a_server_that_is_no_s3_is_reported_by_its_first_response() {
         let page = "<html><h1>404 Not Found</h1></html>";
-        for answer in [
+        for response in [
             RequestFailure::Missing,
-            RequestFailure::Refused(refusal(405, page.as_bytes())),
-            RequestFailure::Nonsense { why: "why".into() },
+            RequestFailure::Rejected(rejection(405, page.as_bytes())),
+            RequestFailure::Nonsense {
+                reason: "reason".into(),
+            },
         ] {
-            let problem = Problem::of(Right::ListBucket, answer);
+            let problem = Problem::of(Permission::ListBucket, response);
             assert!(matches!(problem, Problem::NotS3 { .. }), "{problem:?}");
         }
-        // A server that can list a bucket is an S3 store, even with strange answers.
+        // A server that can list a bucket is an S3 store, even with strange responses.
         let strange = Problem::of(
-            Right::GetObject,
-            RequestFailure::Nonsense { why: "why".into() },
+            Permission::GetObject,
+            RequestFailure::Nonsense {
+                reason: "reason".into(),
+            },
         );
-        assert!(matches!(strange, Problem::Refused { .. }), "{strange:?}");
+        assert!(matches!(strange, Problem::Rejected { .. }), "{strange:?}");
     }
 }

@@ -24,10 +24,10 @@ pub(super) struct StoreClock {
 }
 
 impl StoreClock {
-    /// Updates the difference from an answer. Returns true if it changed by more than 5 minutes since
-    /// the last answer. Then the store refuses requests that were signed with the old difference.
-    pub(super) fn hear(&self, answer: &HttpResponse) -> bool {
-        let date = answer.headers().get("date");
+    /// Updates the difference from a response. Returns true if it changed by more than 5 minutes since
+    /// the last response. Then the store rejects requests that were signed with the old difference.
+    pub(super) fn hear(&self, response: &HttpResponse) -> bool {
+        let date = response.headers().get("date");
         let date = date.and_then(|date| date.to_str().ok());
         let Some(theirs) = date.and_then(|date| jiff::fmt::rfc2822::parse(date).ok()) else {
             return false;
@@ -222,13 +222,13 @@ mod tests {
     }
 
     #[test]
-    fn the_store_tells_its_time() {
+    fn the_store_reports_its_time() {
         let clock = StoreClock::default();
         assert!(!clock.is_strange());
         let theirs = Timestamp::now() + jiff::SignedDuration::from_hours(8);
         let date = theirs.strftime("%a, %d %b %Y %H:%M:%S GMT").to_string();
-        let answer = http::Response::builder().header("date", date);
-        clock.hear(&answer.body(Bytes::new().into()).unwrap());
+        let response = http::Response::builder().header("date", date);
+        clock.hear(&response.body(Bytes::new().into()).unwrap());
         assert!(clock.is_strange());
         assert!(clock.age_s(theirs.as_second() - 60).abs_diff(60) <= 2);
         assert_eq!(clock.age_s(theirs.as_second() + 60), 0);

@@ -1,7 +1,7 @@
 //! Runs one attempt of a request with its own timeout, and distinguishes rejections from failures.
 //!
 //! object_store retries failed attempts, but its final error exposes neither the HTTP status nor the S3 error
-//! code. This layer therefore converts error responses into a [`StoreRefusal`], which callers find in the
+//! code. This layer therefore converts error responses into a [`StoreRejection`], which callers find in the
 //! error's source chain. If a retry cannot succeed, the request fails immediately. Only the response for a
 //! missing blob is passed through unchanged.
 
@@ -24,15 +24,15 @@ use super::trace_context;
 
 /// How much of an error's body is read. S3's error bodies are below 1 KiB.
 const ERROR_BYTES_MAX: usize = 64 << 10;
-/// Some stores join all parts of an upload before they begin to answer.
+/// Some stores join all parts of an upload before they begin to respond.
 pub(super) const COMPLETE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// An error answer of the store.
+/// An error response of the store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{} ({status}): {message}", code.as_deref().unwrap_or("no reason given"))]
-pub(super) struct StoreRefusal {
+pub(super) struct StoreRejection {
     pub(super) status: u16,
-    /// S3's error code, such as `AccessDenied`. It is missing in answers to HEAD requests and from
+    /// S3's error code, such as `AccessDenied`. It is missing in responses to HEAD requests and from
     /// servers that are not S3.
     pub(super) code: Option<String>,
     pub(super) message: String,
@@ -40,7 +40,7 @@ pub(super) struct StoreRefusal {
     pub(super) region: Option<String>,
 }
 
-impl StoreRefusal {
+impl StoreRejection {
     /// Returns whether the same request may succeed a moment later.
     pub(super) fn is_passing(&self) -> bool {
         match self.status {
@@ -106,12 +106,12 @@ impl HttpService for AttemptService {
         trace_context::add_to(&mut request);
         let after = self.limit(&request);
         let (range, is_completion) = (request.headers().get(RANGE).cloned(), completes(&request));
-        let attempt = async { judge(self.execute(request).await?).await };
+        let attempt = async { evaluate(self.execute(request).await?).await };
         match tokio::time::timeout(after, attempt).await {
-            Ok(answer) => match range {
-                Some(range) => partial(answer?, &range),
-                None if is_completion => judge_completion(answer?).await,
-                None => answer,
+            Ok(response) => match range {
+                Some(range) => partial(response?, &range),
+                None if is_completion => evaluate_completion(response?).await,
+                None => response,
             },
             Err(_) => Err(HttpError::new(HttpErrorKind::Timeout, TimedOut { after })),
         }
@@ -125,10 +125,10 @@ impl AttemptService {
             self.sign(&mut request).await?;
         }
         let again = request.clone();
-        let answer = self.client.execute(request).await?;
-        let has_leapt = self.clock.hear(&answer);
-        if answer.status().as_u16() != 403 || !has_leapt {
-            return Ok(answer);
+        let response = self.client.execute(request).await?;
+        let has_leapt = self.clock.hear(&response);
+        if response.status().as_u16() != 403 || !has_leapt {
+            return Ok(response);
         }
         tracing::warn!(
             "the offset between this machine's clock and the blob store's changed; signing \
@@ -147,7 +147,7 @@ impl AttemptService {
         Ok(())
     }
 
-    /// Returns how long to wait until the answer begins.
+    /// Returns how long to wait until the response begins.
     fn limit(&self, request: &HttpRequest) -> Duration {
         if completes(request) {
             return COMPLETE_TIMEOUT.max(self.config.attempt_timeout);
@@ -162,65 +162,65 @@ fn completes(request: &HttpRequest) -> bool {
     request.method().as_str() == "POST" && query.contains("uploadId=")
 }
 
-/// Stores begin to answer a completion with 200 before they know its result. So an error may follow.
-async fn judge_completion(response: HttpResponse) -> Result<HttpResponse, HttpError> {
+/// Stores begin to respond to a completion with 200 before they know its result. So an error may follow.
+async fn evaluate_completion(response: HttpResponse) -> Result<HttpResponse, HttpError> {
     let (parts, body) = response.into_parts();
     let body = beginning(body).await?;
-    let mut refusal = refusal(503, &body);
-    let Some(code) = refusal.code.as_deref() else {
+    let mut rejection = rejection(503, &body);
+    let Some(code) = rejection.code.as_deref() else {
         return Ok(HttpResponse::from_parts(
             parts,
             HttpResponseBody::from(body),
         ));
     };
     if !["InternalError", "ServiceUnavailable", "SlowDown"].contains(&code) {
-        refusal.status = 400;
+        rejection.status = 400;
     }
-    Err(refused(refusal))
+    Err(rejected(rejection))
 }
 
-/// Turns an error answer into a [`StoreRefusal`], except for a missing blob.
-async fn judge(response: HttpResponse) -> Result<HttpResponse, HttpError> {
+/// Turns an error response into a [`StoreRejection`], except for a missing blob.
+async fn evaluate(response: HttpResponse) -> Result<HttpResponse, HttpError> {
     let status = response.status().as_u16();
     match status {
         // A redirect means that the bucket is in another region.
         300..=303 | 305.. => {
             let (parts, body) = response.into_parts();
             let body = beginning(body).await?;
-            let mut refusal = refusal(status, &body);
-            if refusal.region.is_none() {
+            let mut rejection = rejection(status, &body);
+            if rejection.region.is_none() {
                 let header = parts.headers.get("x-amz-bucket-region");
-                refusal.region = header.and_then(|value| Some(value.to_str().ok()?.to_owned()));
+                rejection.region = header.and_then(|value| Some(value.to_str().ok()?.to_owned()));
             }
-            if refusal.is_of_one_blob() {
+            if rejection.is_of_one_blob() {
                 return Ok(HttpResponse::from_parts(
                     parts,
                     HttpResponseBody::from(body),
                 ));
             }
-            Err(refused(refusal))
+            Err(rejected(rejection))
         }
         _ => Ok(response),
     }
 }
 
-pub(super) fn refused(refusal: StoreRefusal) -> HttpError {
-    let kind = if refusal.is_passing() {
+pub(super) fn rejected(rejection: StoreRejection) -> HttpError {
+    let kind = if rejection.is_passing() {
         // object_store repeats this kind of error for every method, as it does for 5xx.
         HttpErrorKind::Request
     } else {
         // object_store never repeats this kind.
         HttpErrorKind::Unknown
     };
-    HttpError::new(kind, refusal)
+    HttpError::new(kind, rejection)
 }
 
 async fn beginning(body: HttpResponseBody) -> Result<Vec<u8>, HttpError> {
     let (mut stream, mut beginning) = (body.bytes_stream(), Vec::new());
     while let Some(piece) = stream.next().await {
         let piece = piece?;
-        let room = ERROR_BYTES_MAX - beginning.len();
-        beginning.extend_from_slice(&piece[..piece.len().min(room)]);
+        let space = ERROR_BYTES_MAX - beginning.len();
+        beginning.extend_from_slice(&piece[..piece.len().min(space)]);
         if beginning.len() == ERROR_BYTES_MAX {
             break;
         }
@@ -228,7 +228,7 @@ async fn beginning(body: HttpResponseBody) -> Result<Vec<u8>, HttpError> {
     Ok(beginning)
 }
 
-pub(super) fn refusal(status: u16, body: &[u8]) -> StoreRefusal {
+pub(super) fn rejection(status: u16, body: &[u8]) -> StoreRejection {
     let body = String::from_utf8_lossy(body);
     let message = element(&body, "Message").unwrap_or_else(|| {
         let advice = match status {
@@ -240,7 +240,7 @@ pub(super) fn refusal(status: u16, body: &[u8]) -> StoreRefusal {
         };
         advice.to_owned()
     });
-    StoreRefusal {
+    StoreRejection {
         status,
         code: element(&body, "Code"),
         message,
@@ -271,34 +271,34 @@ fn unescaped(text: &str) -> String {
     ];
     ESCAPES
         .into_iter()
-        .fold(text.to_owned(), |text, (escape, letter)| {
-            text.replace(escape, letter)
+        .fold(text.to_owned(), |text, (escape, character)| {
+            text.replace(escape, character)
         })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::refusal;
+    use super::rejection;
 
     #[test]
-    fn words_of_a_refusal() {
+    fn words_of_a_rejection() {
         let xml =
             b"<?xml version='1.0'?><Error><Code>AccessDenied</Code><Message>No.</Message></Error>";
-        assert_eq!(refusal(403, xml).to_string(), "AccessDenied (403): No.");
-        let empty = refusal(301, b"").to_string();
+        assert_eq!(rejection(403, xml).to_string(), "AccessDenied (403): No.");
+        let empty = rejection(301, b"").to_string();
         assert!(empty.contains("301") && empty.contains("region"), "{empty}");
-        assert!(refusal(403, b"<Code>half").to_string().contains("keys"));
+        assert!(rejection(403, b"<Code>half").to_string().contains("keys"));
         let escaped = b"<Code>A</Code><Message>the region &#34;a&amp;lt;b&#34;\nis wrong</Message>";
         assert_eq!(
-            refusal(400, escaped).to_string(),
+            rejection(400, escaped).to_string(),
             "A (400): the region \"a&lt;b\" is wrong"
         );
-        let silent = refusal(404, b"<Code>NoSuchBucket</Code><Message></Message>").to_string();
+        let silent = rejection(404, b"<Code>NoSuchBucket</Code><Message></Message>").to_string();
         assert_eq!(silent, "NoSuchBucket (404): check the endpoint");
     }
 
     #[test]
-    fn only_a_busy_or_broken_store_is_asked_again() {
+    fn only_a_busy_or_broken_store_is_retried() {
         for (status, code, is_passing) in [
             (503, "SlowDown", true),
             (429, "TooManyRequests", true),
@@ -307,14 +307,14 @@ mod tests {
             (501, "NotImplemented", false),
             (403, "AccessDenied", false),
         ] {
-            let refusal = refusal(status, format!("<Code>{code}</Code>").as_bytes());
-            assert_eq!(refusal.is_passing(), is_passing, "{refusal}");
+            let rejection = rejection(status, format!("<Code>{code}</Code>").as_bytes());
+            assert_eq!(rejection.is_passing(), is_passing, "{rejection}");
         }
     }
 
     #[test]
-    fn only_a_blob_that_is_missing_is_no_refusal() {
-        let is_of_one_blob = |status, body: &[u8]| refusal(status, body).is_of_one_blob();
+    fn only_a_blob_that_is_missing_is_no_rejection() {
+        let is_of_one_blob = |status, body: &[u8]| rejection(status, body).is_of_one_blob();
         assert!(is_of_one_blob(404, b"<Code>NoSuchKey</Code>"));
         assert!(is_of_one_blob(404, b"<Code>NoSuchUpload</Code>"));
         assert!(is_of_one_blob(404, b""), "the answer to a HEAD request");

@@ -10,18 +10,20 @@ use super::{Blobs, ByteRange, Download, Error, Writer};
 /// A bucket that cannot be used, with the reason.
 #[derive(Clone, Debug)]
 pub struct UnusableBucket {
-    why: String,
+    reason: String,
 }
 
 impl UnusableBucket {
     #[must_use]
-    pub fn new(why: impl Into<String>) -> Self {
-        Self { why: why.into() }
+    pub fn new(reason: impl Into<String>) -> Self {
+        Self {
+            reason: reason.into(),
+        }
     }
 
-    fn refuse<T>(&self) -> Result<T, Error> {
-        Err(Error::Refused {
-            why: self.why.clone(),
+    fn reject<T>(&self) -> Result<T, Error> {
+        Err(Error::Rejected {
+            reason: self.reason.clone(),
         })
     }
 }
@@ -29,26 +31,26 @@ impl UnusableBucket {
 #[async_trait]
 impl Blobs for UnusableBucket {
     async fn create(&self, _key: &str, _content_type: &str) -> Result<Box<dyn Writer>, Error> {
-        self.refuse()
+        self.reject()
     }
 
     async fn put(&self, _key: &str, _content_type: &str, _body: Bytes) -> Result<(), Error> {
-        self.refuse()
+        self.reject()
     }
 
     async fn read(&self, _key: &str, _wanted: ByteRange) -> Result<Download, Error> {
-        self.refuse()
+        self.reject()
     }
 
     async fn size(&self, _key: &str) -> Result<u64, Error> {
-        self.refuse()
+        self.reject()
     }
 
     async fn delete(&self, _key: &str) -> Result<(), Error> {
-        self.refuse()
+        self.reject()
     }
 
     fn list(&self, _prefix: &str) -> BoxStream<'static, Result<(String, u64), Error>> {
-        stream::iter([self.refuse()]).boxed()
+        stream::iter([self.reject()]).boxed()
     }
 }

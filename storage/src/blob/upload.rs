@@ -63,11 +63,11 @@ impl BucketUpload {
             if let Some(parts) = &mut self.parts {
                 parts.wait_until_at_most(places - 1).await?;
             }
-            let room = part_bytes - self.filling.content_length();
+            let space = part_bytes - self.filling.content_length();
             // Copied, since a chunk may be a small piece of a large buffer and would keep that in
             // memory.
             self.filling
-                .extend_from_slice(&chunk.split_to(room.min(chunk.len())));
+                .extend_from_slice(&chunk.split_to(space.min(chunk.len())));
             if self.filling.content_length() == part_bytes {
                 self.send().await?;
             }
@@ -133,7 +133,7 @@ impl BucketUpload {
         let completed = self.bucket.send_within(
             PUT,
             &self.key,
-            COMPLETE_TIMEOUT.max(self.bucket.config().answer_timeout) + copying,
+            COMPLETE_TIMEOUT.max(self.bucket.config().response_timeout) + copying,
             parts.upload.complete(),
         );
         completed.await.map_err(not_forgotten)?;
@@ -161,7 +161,7 @@ impl PartsInFlight {
         }
     }
 
-    /// Aborts the upload in a separate task. If the store does not answer, the task tries again later. Only the
+    /// Aborts the upload in a separate task. If the store does not respond, the task tries again later. Only the
     /// end is logged: while a store is down, many uploads are given up.
     fn abandon(mut self, bucket: S3Bucket, key: String) {
         let Ok(runtime) = Handle::try_current() else {

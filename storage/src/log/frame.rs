@@ -12,7 +12,7 @@
 pub(super) const FRAME_HEADER_BYTES: usize = 24;
 /// Frames begin at multiples of this.
 pub(super) const ALIGN: usize = 8;
-/// The largest allowed payload. A damaged length cannot ask for more.
+/// The largest allowed payload. A corrupt length cannot request more.
 pub(super) const PAYLOAD_BYTES_MAX: usize = 256 << 20;
 
 const FLAG_LAST: u8 = 1;
@@ -68,7 +68,7 @@ pub(super) struct LogFrame<'a> {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Decoded<'a> {
     Frame(LogFrame<'a>),
-    /// Nothing was written here yet, or there is no room for a frame.
+    /// Nothing was written here yet, or there is no space for a frame.
     End,
     /// Bytes that are no frame of this segment at this offset.
     Bad,

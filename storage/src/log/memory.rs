@@ -86,14 +86,14 @@ impl MemoryLog {
     }
 
     /// Makes all later calls and all waiting callbacks fail, like a broken disk.
-    pub fn fail(&self, why: &str) {
+    pub fn fail(&self, reason: &str) {
         let waiting = {
             let mut inner = self.inner.lock();
-            inner.end = Some(why.to_owned());
+            inner.end = Some(reason.to_owned());
             std::mem::take(&mut inner.waiting)
         };
         for done in waiting {
-            done(Err(io::Error::other(why.to_owned())));
+            done(Err(io::Error::other(reason.to_owned())));
         }
     }
 
@@ -276,7 +276,7 @@ impl LogStore for MemoryLog {
 impl MemoryLogInner {
     fn check_end(&self) -> io::Result<()> {
         match &self.end {
-            Some(why) => Err(io::Error::other(why.clone())),
+            Some(reason) => Err(io::Error::other(reason.clone())),
             None => Ok(()),
         }
     }

@@ -31,15 +31,15 @@ pub(super) fn read_entries(
     Ok(())
 }
 
-/// Adds the name of the segment to a read error, and remembers damage. All these entries were synced,
-/// so a missing entry or a wrong checksum is damage.
+/// Adds the name of the segment to a read error, and remembers corruption. All these entries were synced,
+/// so a missing entry or a wrong checksum is corruption.
 pub(super) fn read_error(shared: &SharedLog, segment: u64, error: &io::Error) -> io::Error {
     let error = segment_file::named(&segment_file::segment_path(&shared.dir, segment), error);
-    let is_damage = matches!(
+    let is_corruption = matches!(
         error.kind(),
         io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof
     );
-    if is_damage && shared.damage.set(error.to_string()).is_ok() {
+    if is_corruption && shared.corruption.set(error.to_string()).is_ok() {
         tracing::error!(%error, "the log is corrupt; this node stops using it");
     }
     error

@@ -86,7 +86,7 @@ pub(super) fn recover(
     cache_bytes: usize,
 ) -> Result<Recovered, LogOpenError> {
     let Some(synced) = synced else {
-        return damaged("the record of the synced position is corrupt".to_owned());
+        return corrupt("the record of the synced position is corrupt".to_owned());
     };
     segment_file::remove_prepared(dir)?;
     let run = needed_run(dir, owner, synced)?;
@@ -98,14 +98,14 @@ pub(super) fn recover(
         if let Some(before) = active.replace(replay.segment(&segment)?)
             && before.end != segment.header.previous_end
         {
-            return damaged(format!(
+            return corrupt(format!(
                 "segment {} is readable up to byte {} but should end at {}",
                 before.sequence, before.end, segment.header.previous_end
             ));
         }
         let active = active.as_ref().expect("it was put there just now");
         if synced.segment == sequence && active.end < synced.offset {
-            return damaged(format!(
+            return corrupt(format!(
                 "segment {sequence} is readable up to byte {} but was synced up to {}",
                 active.end, synced.offset
             ));
@@ -127,7 +127,7 @@ fn finish(
     oldest: u64,
 ) -> Result<Recovered, LogOpenError> {
     if replay.base < oldest {
-        return damaged(format!(
+        return corrupt(format!(
             "segments {} to {} are missing",
             replay.base,
             oldest - 1
@@ -142,7 +142,7 @@ fn finish(
     if let (Some((purged, _)), Some(first)) = (&replay.index.purged, first)
         && first != purged + 1
     {
-        return damaged(format!(
+        return corrupt(format!(
             "entries {} to {} are missing",
             purged + 1,
             first - 1
@@ -183,13 +183,13 @@ fn needed_run(
         return Err(if synced.segment == 0 {
             missing(dir)
         } else {
-            LogOpenError::Damaged {
+            LogOpenError::Corrupt {
                 what: "all its segments are missing".to_owned(),
             }
         });
     };
     if last < synced.segment {
-        return damaged(format!("segment {} is missing", synced.segment));
+        return corrupt(format!("segment {} is missing", synced.segment));
     }
     let hole = present
         .windows(2)
@@ -211,7 +211,7 @@ fn was_never_in_use(
         Ok(header) => check_owner(dir, owner, &header).map(|()| false),
         // `Segment::load` reports this later.
         Err(BadHeader::Unknown) => Ok(false),
-        Err(BadHeader::Damaged) => Ok(!frame::has_frame_after(
+        Err(BadHeader::Corrupt) => Ok(!frame::has_frame_after(
             &bytes,
             0,
             sequence,
@@ -235,14 +235,14 @@ impl Segment {
         let file = file.map_err(|error| segment_file::named(&path, &error))?;
         let header = match segment_file::read_header(&bytes) {
             Ok(header) => header,
-            Err(BadHeader::Damaged) => {
-                return damaged(format!("the header of segment {sequence} is corrupt"));
+            Err(BadHeader::Corrupt) => {
+                return corrupt(format!("the header of segment {sequence} is corrupt"));
             }
             Err(BadHeader::Unknown) => return Err(unsupported_version_error(&path).into()),
         };
         check_owner(dir, owner, &header)?;
         if header.sequence != sequence {
-            return damaged(format!(
+            return corrupt(format!(
                 "the file of segment {sequence} contains segment {}",
                 header.sequence
             ));
@@ -275,7 +275,7 @@ fn cut_tail(segment: &Segment, active: &ActiveSegment) -> Result<(), LogOpenErro
     let sequence = active.sequence;
     let unfinished = active.next_batch;
     if frame::has_frame_after(&segment.bytes, unfinished, sequence, active.end) {
-        return damaged(format!(
+        return corrupt(format!(
             "segment {sequence} is not readable at byte {}, and later writes follow it",
             active.end
         ));
@@ -352,7 +352,7 @@ impl Replay {
             }
         }
         if done.next_batch == 1 {
-            return damaged(format!("the summary of segment {sequence} is corrupt"));
+            return corrupt(format!("the summary of segment {sequence} is corrupt"));
         }
         self.segments += 1;
         Ok(done)
@@ -370,7 +370,7 @@ impl Replay {
             FrameKind::Summary => return self.summary(sequence, frame.payload),
             FrameKind::Entry => {
                 if let Err(error) = self.index.check_next(index) {
-                    return damaged(format!("segment {sequence}: {error}"));
+                    return corrupt(format!("segment {sequence}: {error}"));
                 }
                 let location = Location {
                     segment: sequence,
@@ -389,7 +389,7 @@ impl Replay {
             }
             FrameKind::Purge => {
                 let Some((base, marker)) = frame.payload.split_first_chunk() else {
-                    return damaged(format!("a purge record in segment {sequence} is too short"));
+                    return corrupt(format!("a purge record in segment {sequence} is too short"));
                 };
                 self.base = u64::from_le_bytes(*base);
                 self.last_indexes.purge_to(index, sequence);
@@ -409,7 +409,7 @@ impl Replay {
             self.index.vote = summary.vote.map(Into::into);
             self.index.committed = summary.committed.map(Into::into);
         } else if summary.next != self.index.next() {
-            return damaged(format!(
+            return corrupt(format!(
                 "segment {sequence} begins after entry {:?}, but the previous segment ends at \
                  {:?}",
                 summary.next,
@@ -438,8 +438,8 @@ fn missing(dir: &Path) -> LogOpenError {
     }
 }
 
-fn damaged<T>(what: String) -> Result<T, LogOpenError> {
-    Err(LogOpenError::Damaged { what })
+fn corrupt<T>(what: String) -> Result<T, LogOpenError> {
+    Err(LogOpenError::Corrupt { what })
 }
 
 impl ActiveSegment {

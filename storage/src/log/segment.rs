@@ -85,7 +85,7 @@ impl SegmentLog {
         if let Some(synced) = SyncedFile::read(dir)?
             && synced.segment > 0
         {
-            return Err(LogOpenError::Damaged {
+            return Err(LogOpenError::Corrupt {
                 what: format!("its segments up to {} are missing", synced.segment),
             });
         }
@@ -110,7 +110,7 @@ impl SegmentLog {
     /// Opens a log and checks that it is complete.
     ///
     /// # Errors
-    /// [`LogOpenError`] says what the operator has to do. A torn last write that was never
+    /// [`LogOpenError`] reports what the operator has to do. A torn last write that was never
     /// acknowledged is not an error.
     pub fn open(
         dir: &Path,
@@ -128,7 +128,7 @@ impl SegmentLog {
         }
         let lock = DirectoryLock::take(dir)?;
         if !SyncedFile::is_in(dir)? {
-            return Err(LogOpenError::Damaged {
+            return Err(LogOpenError::Corrupt {
                 what: "the record of the synced position is missing".to_owned(),
             });
         }
@@ -247,8 +247,8 @@ impl SegmentLog {
 
 #[async_trait]
 impl LogStore for SegmentLog {
-    fn damage(&self) -> Option<String> {
-        self.inner.shared.damage.get().cloned()
+    fn corruption(&self) -> Option<String> {
+        self.inner.shared.corruption.get().cloned()
     }
 
     fn status(&self) -> LogStatus {

@@ -30,7 +30,7 @@ pub(super) const SPARE: &str = "spare";
 pub(super) const ROLLING: &str = "rolling";
 const ZEROS_BYTES: usize = 1 << 20;
 /// How long the log waits for a free file handle, and how often it tries.
-const HANDLE_WITHIN: Duration = Duration::from_secs(30);
+const HANDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const HANDLE_PAUSE: Duration = Duration::from_millis(50);
 /// Zeros are synced in steps of this size, so that a sync of the log never waits for all of them.
 const ZEROS_SYNC_BYTES: u64 = 4 << 20;
@@ -59,17 +59,17 @@ pub(super) struct LogSummary {
 #[derive(Debug)]
 pub(super) enum BadHeader {
     /// Its checksum is wrong.
-    Damaged,
+    Corrupt,
     /// Its checksum is right, but another version of this program wrote it.
     Unknown,
 }
 
 /// Decodes a header page.
 pub(super) fn read_header(bytes: &[u8]) -> Result<SegmentHeader, BadHeader> {
-    let page = bytes.get(..HEADER_BYTES).ok_or(BadHeader::Damaged)?;
+    let page = bytes.get(..HEADER_BYTES).ok_or(BadHeader::Corrupt)?;
     let (body, sum) = page.split_at(HEADER_BYTES - 4);
     if crc32c::crc32c(body).to_le_bytes() != sum || !body.starts_with(MAGIC) {
-        return Err(BadHeader::Damaged);
+        return Err(BadHeader::Corrupt);
     }
     if body[8..12] != FORMAT.to_le_bytes() {
         return Err(BadHeader::Unknown);
@@ -147,7 +147,7 @@ pub(super) fn create(path: &Path) -> io::Result<File> {
 }
 
 /// Opens a file. If this process has no free file handle, it tries again for up to 30 s. After one
-/// failure the log would refuse all further writes, and a lack of file handles usually passes.
+/// failure the log would reject all further writes, and a lack of file handles usually passes.
 fn with_handle(mut open: impl FnMut() -> io::Result<File>) -> io::Result<File> {
     let begun = Instant::now();
     loop {
@@ -157,7 +157,7 @@ fn with_handle(mut open: impl FnMut() -> io::Result<File>) -> io::Result<File> {
         };
         let errno = Errno::from_io_error(&error);
         let is_passing = matches!(errno, Some(Errno::MFILE | Errno::NFILE));
-        if !is_passing || begun.elapsed() >= HANDLE_WITHIN {
+        if !is_passing || begun.elapsed() >= HANDLE_TIMEOUT {
             return Err(error);
         }
         thread::sleep(HANDLE_PAUSE);

@@ -60,12 +60,12 @@ impl LogRecord {
 #[derive(Clone, Debug)]
 pub(super) struct ClosedReason {
     kind: io::ErrorKind,
-    why: String,
+    reason: String,
 }
 
 impl ClosedReason {
     pub(super) fn error(&self) -> io::Error {
-        io::Error::new(self.kind, self.why.clone())
+        io::Error::new(self.kind, self.reason.clone())
     }
 }
 
@@ -76,8 +76,8 @@ pub(super) struct SharedLog {
     pub(super) syncs: AtomicU64,
     /// The files of segments below this one are never reused.
     pub(super) sealed_below: AtomicU64,
-    /// The first damage that a read found.
-    pub(super) damage: OnceLock<String>,
+    /// The first corruption that a read found.
+    pub(super) corruption: OnceLock<String>,
     /// Limits the unsynced bytes. One permit is 1 KiB.
     pub(super) permits: Arc<Semaphore>,
     state: Mutex<IndexAndQueue>,
@@ -116,7 +116,7 @@ impl SharedLog {
             pool,
             syncs: AtomicU64::new(0),
             sealed_below: AtomicU64::new(0),
-            damage: OnceLock::new(),
+            corruption: OnceLock::new(),
             permits: Arc::new(Semaphore::new(permits)),
             state: Mutex::new(IndexAndQueue {
                 index,
@@ -224,7 +224,7 @@ impl SharedLog {
         tracing::error!(%error, "could not write the log; it accepts no further writes");
         let reason = ClosedReason {
             kind: error.kind(),
-            why: format!("the log cannot be written: {error}"),
+            reason: format!("the log cannot be written: {error}"),
         };
         self.finish(reason, records);
     }
@@ -239,7 +239,7 @@ impl SharedLog {
         state.is_closing = true;
         state.closed.get_or_insert_with(|| ClosedReason {
             kind: io::ErrorKind::BrokenPipe,
-            why: "the log is closed".to_owned(),
+            reason: "the log is closed".to_owned(),
         });
         drop(state);
         self.permits.close();

@@ -95,7 +95,7 @@ impl LogWriter {
         let base_bytes = size_of::<u64>();
         // A new segment may begin here, and the oldest needed segment depends on that. So this comes
         // first.
-        self.make_room(batch, base_bytes + marker.len())?;
+        self.make_space(batch, base_bytes + marker.len())?;
         let base = self.last_indexes.purge_to(index, self.active.sequence);
         let mut payload = Vec::with_capacity(base_bytes + marker.len());
         payload.extend_from_slice(&base.to_le_bytes());
@@ -114,12 +114,12 @@ impl LogWriter {
         index: u64,
         payload: &[u8],
     ) -> io::Result<u64> {
-        self.make_room(batch, payload.len())?;
+        self.make_space(batch, payload.len())?;
         Ok(batch.push(kind, index, payload))
     }
 
-    /// Begins the next segment if this one has no room for the payload.
-    fn make_room(&mut self, batch: &mut RecordBatch, payload_bytes: usize) -> io::Result<()> {
+    /// Begins the next segment if this one has no space for the payload.
+    fn make_space(&mut self, batch: &mut RecordBatch, payload_bytes: usize) -> io::Result<()> {
         let frame_bytes = frame::frame_bytes(payload_bytes) as u64;
         if batch.end() + frame_bytes <= self.active.capacity {
             return Ok(());

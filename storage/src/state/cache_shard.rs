@@ -13,7 +13,7 @@ const SHARE_OF_VALUE: usize = 8;
 /// In builds with debug assertions, one hit in this many is compared with the database.
 const CHECK_EVERY: u64 = 256;
 
-/// The answer of the cache.
+/// The response of the cache.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum CacheLookup {
     /// The cached value; `None` if the key does not exist.
@@ -204,11 +204,11 @@ impl CacheShard {
                 slots[*place].as_ref().map_or(0, |entry| entry.hash)
             });
         }
-        self.make_room();
+        self.make_space();
     }
 
     /// Drops entries until the rest fits. Recently used ones stay for now.
-    fn make_room(&mut self) {
+    fn make_space(&mut self) {
         // The hand passes each entry at most twice: first it clears `is_used`, then it drops the entry.
         for _ in 0..2 * self.slots.len() {
             if self.bytes <= self.bytes_max {
@@ -224,15 +224,15 @@ impl CacheShard {
         }
     }
 
-    fn drop_entry(&mut self, place: usize) {
-        let Some(entry) = self.slots[place].take() else {
+    fn drop_entry(&mut self, index: usize) {
+        let Some(entry) = self.slots[index].take() else {
             return;
         };
         self.bytes -= entry.bytes();
-        if let Ok(found) = self.table.find_entry(entry.hash, |other| *other == place) {
+        if let Ok(found) = self.table.find_entry(entry.hash, |other| *other == index) {
             found.remove();
         }
-        self.free.push(place);
+        self.free.push(index);
     }
 }
 

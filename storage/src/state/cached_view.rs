@@ -55,7 +55,7 @@ impl View for CachedView {
         Ok(value)
     }
 
-    /// Does not use the cache: the answer would take the place of a value that is asked for again.
+    /// Does not use the cache: the response would take the place of a value that is requested again.
     fn get_once(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         self.base.get(key)
     }
@@ -74,10 +74,10 @@ impl View for CachedView {
         };
         let mut values = Vec::with_capacity(keys.len());
         let mut missing = Vec::new();
-        for (place, key) in keys.iter().enumerate() {
+        for (index, key) in keys.iter().enumerate() {
             let known = self.known(key, version)?;
             if known.is_none() {
-                missing.push((place, key.clone()));
+                missing.push((index, key.clone()));
             }
             values.push(known.flatten());
         }
@@ -86,11 +86,11 @@ impl View for CachedView {
         }
         let (places, keys): (Vec<_>, Vec<_>) = missing.into_iter().unzip();
         let read = self.base.get_many(&keys)?;
-        for ((place, key), value) in places.into_iter().zip(keys).zip(read) {
+        for ((index, key), value) in places.into_iter().zip(keys).zip(read) {
             if key::is_models(&key) {
                 self.cache.offer(&key, value.as_deref(), version);
             }
-            values[place] = value;
+            values[index] = value;
         }
         Ok(values)
     }

@@ -6,7 +6,7 @@ use model::error::Fault;
 /// Counts commits from 1 on. It never goes back, not even when a snapshot is installed.
 pub(super) type Version = u64;
 
-/// Returns a fault that says what failed, and why.
+/// Returns a fault that reports what failed, and why.
 pub(super) fn fault(what: &str, error: &dyn Display) -> Fault {
     Fault(format!("{what}: {error}"))
 }

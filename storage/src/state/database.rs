@@ -27,19 +27,19 @@ use crate::directory_owner::DirectoryOwner;
 pub(super) const DATABASE: &str = "db";
 /// Name of the column family that holds the state.
 pub(super) const STATE: &str = "state";
-const DAMAGED: &str = "damaged";
+const CORRUPT: &str = "damaged";
 const OWNER: &[u8] = b"owner";
 const FORMAT: &[u8] = b"format";
 const FORMAT_NUMBER: u32 = 1;
 /// After a failed read, the node reports trouble for this long.
 const READ_ERROR_FOR: Duration = Duration::from_secs(60);
 
-/// The handle of RocksDB, which also remembers damage.
+/// The handle of RocksDB, which also remembers corruption.
 pub(super) struct Database {
     db: DB,
-    /// The file that records damage.
-    damaged: PathBuf,
-    damage: OnceLock<String>,
+    /// The file that records corruption.
+    corrupted: PathBuf,
+    corruption: OnceLock<String>,
     /// The last read that failed, and when.
     read_error: Mutex<Option<(Instant, String)>>,
     /// The number of background errors of RocksDB that were already checked.
@@ -86,20 +86,20 @@ impl Database {
             .map_err(|error| fault(what, &error))
     }
 
-    /// Checks that `dir` contains a database that was not found damaged before.
+    /// Checks that `dir` contains a database that was not found corrupt before.
     ///
     /// # Errors
-    /// When there is none, or when it was found damaged.
+    /// When there is none, or when it was found corrupt.
     pub(super) fn check_dir(dir: &Path) -> Result<(), StateOpenError> {
         if !is_there(&dir.join(DATABASE).join("CURRENT"))? {
             return Err(StateOpenError::Missing {
                 dir: dir.display().to_string(),
             });
         }
-        match fs::read_to_string(dir.join(DAMAGED)) {
-            Ok(what) => Err(StateOpenError::Damaged { what }),
+        match fs::read_to_string(dir.join(CORRUPT)) {
+            Ok(what) => Err(StateOpenError::Corrupt { what }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(unreadable(&dir.join(DAMAGED), &error).into()),
+            Err(error) => Err(unreadable(&dir.join(CORRUPT), &error).into()),
         }
     }
 
@@ -121,8 +121,8 @@ impl Database {
     ) -> Result<Arc<Self>, StateOpenError> {
         let db = match open(&dir.join(DATABASE), options, false)? {
             Ok(db) => Self::new(db, dir),
-            Err(error) if is_damage(&error) => {
-                return Err(StateOpenError::Damaged {
+            Err(error) if is_corruption(&error) => {
+                return Err(StateOpenError::Corrupt {
                     what: error.to_string(),
                 });
             }
@@ -134,17 +134,17 @@ impl Database {
     fn new(db: DB, dir: &Path) -> Self {
         Self {
             db,
-            damaged: dir.join(DAMAGED),
-            damage: OnceLock::new(),
+            corrupted: dir.join(CORRUPT),
+            corruption: OnceLock::new(),
             read_error: Mutex::default(),
             background_errors: AtomicU64::new(0),
         }
     }
 
-    /// Turns an error of RocksDB into a fault. Damage is remembered.
+    /// Turns an error of RocksDB into a fault. Corruption is remembered.
     pub(super) fn fault(&self, what: &str, error: &rocksdb::Error) -> Fault {
-        if is_damage(error) {
-            self.record_damage(error.to_string());
+        if is_corruption(error) {
+            self.record_corruption(error.to_string());
         }
         fault(what, error)
     }
@@ -163,32 +163,32 @@ impl Database {
         recent.map(|(_, what)| what)
     }
 
-    /// Returns `result`, or an error if damage was found meanwhile.
+    /// Returns `result`, or an error if corruption was found meanwhile.
     pub(super) fn undamaged<T, E: Into<StateOpenError>>(
         &self,
         result: Result<T, E>,
     ) -> Result<T, StateOpenError> {
-        match self.damage.get() {
-            Some(what) => Err(StateOpenError::Damaged { what: what.clone() }),
+        match self.corruption.get() {
+            Some(what) => Err(StateOpenError::Corrupt { what: what.clone() }),
             None => result.map_err(Into::into),
         }
     }
 
-    /// Checks that no damage was found.
+    /// Checks that no corruption was found.
     ///
     /// # Errors
-    /// When damage was found.
+    /// When corruption was found.
     pub(super) fn check(&self) -> Result<(), Fault> {
-        match self.damage.get() {
+        match self.corruption.get() {
             Some(what) => Err(Fault(format!("it is corrupt: {what}"))),
             None => Ok(()),
         }
     }
 
-    /// Returns what is damaged, if damage was found since the opening.
-    pub(super) fn damage(&self) -> Option<&str> {
+    /// Returns what is corrupt, if corruption was found since the opening.
+    pub(super) fn corruption(&self) -> Option<&str> {
         self.check_background_errors();
-        self.damage.get().map(String::as_str)
+        self.corruption.get().map(String::as_str)
     }
 
     /// Asks RocksDB for errors of its compaction threads. It reports them only on request.
@@ -203,25 +203,25 @@ impl Database {
         let mut at_once = WaitForCompactOptions::default();
         at_once.set_timeout(1);
         match self.db.wait_for_compact(&at_once) {
-            // Another compaction still runs, so RocksDB does not say what failed. The next call asks again.
+            // Another compaction still runs, so RocksDB does not report what failed. The next call asks again.
             Err(error) if error.kind() == ErrorKind::TimedOut => return,
-            Err(error) if is_damage(&error) => self.record_damage(error.to_string()),
+            Err(error) if is_corruption(&error) => self.record_corruption(error.to_string()),
             Ok(()) | Err(_) => {}
         }
         self.background_errors.store(errors, Ordering::Relaxed);
     }
 
-    /// Records that the state is damaged. From now on all calls fail, and so does the next opening.
-    pub(super) fn record_damage(&self, what: String) {
-        if self.damage.set(what).is_err() {
+    /// Records that the state is corrupt. From now on all calls fail, and so does the next opening.
+    pub(super) fn record_corruption(&self, what: String) {
+        if self.corruption.set(what).is_err() {
             return;
         }
-        let what = self.damage.get().map_or("", String::as_str);
+        let what = self.corruption.get().map_or("", String::as_str);
         tracing::error!(
             what,
             "the state is corrupt; this node stops serving from it"
         );
-        if let Err(error) = write_durably(&self.damaged, what.as_bytes()) {
+        if let Err(error) = write_durably(&self.corrupted, what.as_bytes()) {
             tracing::error!(%error, "could not record the corruption; the next start may not detect it");
         }
     }
@@ -235,7 +235,7 @@ impl Database {
         if format.is_none() {
             // RocksDB opens a database with a truncated MANIFEST as it was earlier, which may be empty.
             let what = "the record of its format is missing".to_owned();
-            return Err(StateOpenError::Damaged { what });
+            return Err(StateOpenError::Corrupt { what });
         }
         if format.as_deref() != Some(&FORMAT_NUMBER.to_be_bytes()) {
             let what = format!(
@@ -272,12 +272,12 @@ fn open(path: &Path, options: &Options, is_new: bool) -> Result<Result<DB, rocks
 
 /// Returns true for a wrong checksum or a missing file. RocksDB also returns "corruption" when the
 /// system refused to open a file. Only the text of the error tells them apart.
-fn is_damage(error: &rocksdb::Error) -> bool {
+fn is_corruption(error: &rocksdb::Error) -> bool {
     let words = error.as_ref();
     let is_gone = words.contains("No such file or directory");
-    let is_refused = words.contains("IO error") || words.contains("newer version");
+    let is_rejected = words.contains("IO error") || words.contains("newer version");
     match error.kind() {
-        ErrorKind::Corruption => is_gone || !is_refused,
+        ErrorKind::Corruption => is_gone || !is_rejected,
         ErrorKind::IOError => is_gone,
         _ => false,
     }

@@ -89,20 +89,20 @@ impl DurableFile {
     /// Reads the file.
     ///
     /// # Errors
-    /// [`StateOpenError::Damaged`] when the file is missing or its checksum is wrong. A fault when it cannot
+    /// [`StateOpenError::Corrupt`] when the file is missing or its checksum is wrong. A fault when it cannot
     /// be read.
     pub(super) fn open(dir: &Path) -> Result<DurableFile, StateOpenError> {
         let path = dir.join(NAME);
-        let damaged = |what: &str| StateOpenError::Damaged {
+        let corrupted = |what: &str| StateOpenError::Corrupt {
             what: format!("the record of durable commits {what}"),
         };
         let bytes = fs::read(&path).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => damaged("is missing"),
+            io::ErrorKind::NotFound => corrupted("is missing"),
             _ => unreadable(&path, &error).into(),
         })?;
         let body = match bytes.split_last_chunk::<4>() {
             Some((body, sum)) if crc32c::crc32c(body).to_le_bytes() == *sum => body,
-            _ => return Err(damaged("has a wrong checksum")),
+            _ => return Err(corrupted("has a wrong checksum")),
         };
         let counts = postcard::from_bytes(body).map_err(|error| {
             let path = path.display();

@@ -124,7 +124,7 @@ impl StateEngine {
     ///
     /// While the disk accepts no files, commits continue in memory up to a limit, since a full disk or
     /// a lack of file handles may pass.
-    pub(super) fn make_room(&self, last: &CommitRecord) -> Result<(), Fault> {
+    pub(super) fn make_space(&self, last: &CommitRecord) -> Result<(), Fault> {
         let (flusher, bytes) = (&self.flusher, self.flusher.tree.active_bytes());
         if bytes < self.options.write_buffer_bytes {
             return Ok(());
@@ -212,7 +212,7 @@ impl StateEngine {
 impl Drop for StateEngine {
     fn drop(&mut self) {
         self.flusher.close();
-        if self.db.damage().is_none()
+        if self.db.corruption().is_none()
             && let Err(error) = self.flush_all()
         {
             tracing::error!(%error, "could not flush on shutdown; the last commits will be replayed at the next start");

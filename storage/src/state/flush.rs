@@ -96,7 +96,7 @@ impl Flusher {
         failure.map_or_else(|| self.flush(), Err)
     }
 
-    /// Repeats [`Flusher::flush`] until it succeeds, the state is closed, or damage is found.
+    /// Repeats [`Flusher::flush`] until it succeeds, the state is closed, or corruption is found.
     pub(super) fn flush_with_retries(&self) -> Result<(), Fault> {
         let mut pause = PAUSE_MIN;
         loop {
@@ -106,7 +106,7 @@ impl Flusher {
             let Err(error) = &flushed else {
                 return flushed;
             };
-            if retry.is_closing || self.db.damage().is_some() {
+            if retry.is_closing || self.db.corruption().is_some() {
                 return flushed;
             }
             tracing::warn!(%error, "could not flush a memtable; keeping it in memory and retrying");

@@ -52,8 +52,8 @@ impl MemoryState {
     }
 
     /// Makes all later calls fail, like a broken disk. Existing views still work.
-    pub fn fail(&self, why: &str) {
-        self.lock().end = Some(why.to_owned());
+    pub fn fail(&self, reason: &str) {
+        self.lock().end = Some(reason.to_owned());
     }
 
     /// Returns the state as it is after a close and a new opening. The old handle fails from now on.
@@ -108,7 +108,7 @@ impl MemoryState {
     fn alive(&self) -> Result<MutexGuard<'_, MemoryStateInner>, Fault> {
         let inner = self.lock();
         match &inner.end {
-            Some(why) => Err(Fault(why.clone())),
+            Some(reason) => Err(Fault(reason.clone())),
             None => Ok(inner),
         }
     }
@@ -254,15 +254,15 @@ fn encode(marker: &[u8], pairs: &[Pair]) -> Result<Bytes, Fault> {
 }
 
 fn decode(stream: &[u8]) -> Result<(Snapshot, Vec<Pair>), Fault> {
-    let damaged = || Fault("the snapshot is corrupt".to_owned());
+    let corrupted = || Fault("the snapshot is corrupt".to_owned());
     let (hash, body) = stream
         .split_first_chunk::<HASH_BYTES>()
-        .ok_or_else(damaged)?;
+        .ok_or_else(corrupted)?;
     if Sha256::digest(body)[..] != hash[..] {
-        return Err(damaged());
+        return Err(corrupted());
     }
     let (marker, pairs): (Vec<u8>, Vec<Pair>) =
-        postcard::from_bytes(body).map_err(|_| damaged())?;
+        postcard::from_bytes(body).map_err(|_| corrupted())?;
     let snapshot = Snapshot {
         info: SnapshotInfo {
             id: key::hex(&hash[..16]),

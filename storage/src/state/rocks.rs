@@ -4,7 +4,7 @@
 //! ```text
 //! <dir>/db          RocksDB: column family "state"; in "default" the owner and the format
 //! <dir>/durable     the last commit that was made durable; verified on open
-//! <dir>/damaged     corruption that was detected while the state was open
+//! <dir>/corrupt     corruption that was detected while the state was open
 //! <dir>/snapshots   one directory each, and temporary ones
 //! ```
 use std::fs;
@@ -79,7 +79,7 @@ impl RocksState {
     /// Opens a state and checks that it contains all durable commits.
     ///
     /// # Errors
-    /// [`StateOpenError`] says what the operator has to do.
+    /// [`StateOpenError`] reports what the operator has to do.
     pub fn open(
         dir: &Path,
         owner: &DirectoryOwner,
@@ -99,7 +99,7 @@ impl RocksState {
             }
             Some(_) => {}
             None => {
-                return Err(StateOpenError::Damaged {
+                return Err(StateOpenError::Corrupt {
                     what: "it derives from a different snapshot than the last durable commit"
                         .to_owned(),
                 });
@@ -125,7 +125,7 @@ impl RocksState {
 
     /// Copies the state to the new directory `path`, for backups. [`RocksState::open`] can open it. On
     /// the same file system the copy consists of hard links. Returns a view of what was copied; commits
-    /// go on meanwhile.
+    /// continue meanwhile.
     pub fn checkpoint(&self, path: &Path) -> Result<MarkedView, Fault> {
         let what = "a checkpoint cannot be created";
         fs::create_dir(path).map_err(|error| fault(what, &error))?;
@@ -214,16 +214,16 @@ impl RocksState {
 }
 
 impl StateStore for RocksState {
-    fn damage(&self) -> Option<String> {
-        self.engine.db.damage().map(str::to_owned)
+    fn corruption(&self) -> Option<String> {
+        self.engine.db.corruption().map(str::to_owned)
     }
 
-    fn refused(&self) -> Option<String> {
+    fn rejected(&self) -> Option<String> {
         self.engine.db.recent_read_error()
     }
 
-    fn note_damage(&self, what: &str) {
-        self.engine.db.record_damage(what.to_owned());
+    fn note_corruption(&self, what: &str) {
+        self.engine.db.record_corruption(what.to_owned());
     }
 
     fn read(&self) -> Result<MarkedView, Fault> {
@@ -243,7 +243,7 @@ impl StateStore for RocksState {
         };
         engine.apply(&changes, &record.marker);
         *committed = record;
-        engine.make_room(&committed)
+        engine.make_space(&committed)
     }
 
     fn make_durable(&self) -> Result<Bytes, Fault> {

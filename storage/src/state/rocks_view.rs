@@ -170,7 +170,7 @@ impl FreezableView {
                 return found;
             }
         }
-        read(self.frozen.get().expect("it is never taken back"))
+        read(self.frozen.get().expect("it is never revoked"))
     }
 }
 

@@ -16,7 +16,7 @@ use super::rocks_view;
 use crate::directory_owner::DirectoryOwner;
 
 /// How long to wait for readers of old data.
-const READERS_WITHIN: Duration = Duration::from_secs(2);
+const READERS_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_EVERY: Duration = Duration::from_millis(20);
 const ALL: Option<&[u8]> = None;
 
@@ -64,7 +64,7 @@ pub(super) fn run(db: &Database, owner: &DirectoryOwner) -> Result<(), Fault> {
 fn wait_until(problem: &str, is_done: impl Fn() -> Result<bool, Fault>) -> Result<(), Fault> {
     let begun = Instant::now();
     while !is_done()? {
-        if begun.elapsed() >= READERS_WITHIN {
+        if begun.elapsed() >= READERS_TIMEOUT {
             return Err(Fault(problem.to_owned()));
         }
         thread::sleep(POLL_EVERY);

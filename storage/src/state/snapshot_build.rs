@@ -21,7 +21,7 @@ const READAHEAD_BYTES: usize = 2 << 20;
 const COPY_BYTES: usize = 1 << 20;
 
 /// After this many pairs (a fraction of a millisecond) the build calls `is_wanted`.
-const ASK_EVERY: usize = 256;
+const REQUEST_EVERY: usize = 256;
 
 /// Writes the contents of `view` as a new snapshot. Stops when `is_wanted` returns false.
 pub(super) fn build(
@@ -65,7 +65,7 @@ fn write_files(
     let mut writer = begin_file(&options, dir, files.len())?;
     put(&mut writer, key::RECORD, &first.encode())?;
     for (number, pair) in all_pairs(view).enumerate() {
-        if number % ASK_EVERY == 0 && !is_wanted() {
+        if number % REQUEST_EVERY == 0 && !is_wanted() {
             return Err(snapshot_cancelled());
         }
         let (key, value) = pair.map_err(|error| view.fault("the state cannot be read", &error))?;

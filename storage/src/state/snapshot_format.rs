@@ -15,7 +15,7 @@ pub(super) const MANIFEST: &str = "manifest";
 const MAGIC: &[u8; 8] = b"yinsnap1";
 /// Size of the header before the manifest.
 pub(super) const FIXED_BYTES: usize = 16;
-/// No manifest needs more. The limit also protects against a damaged length.
+/// No manifest needs more. The limit also protects against a corrupt length.
 const MANIFEST_BYTES_MAX: usize = 1 << 20;
 const FORMAT: u32 = 1;
 
@@ -38,7 +38,7 @@ pub(super) struct FileChecksum {
 /// Why a manifest cannot be used.
 pub(super) enum ManifestError {
     /// Its checksum is wrong, or it is no manifest.
-    Damaged(&'static str),
+    Corrupt(&'static str),
     /// It is undamaged, but from another version of this program.
     Unknown,
 }
@@ -46,7 +46,7 @@ pub(super) enum ManifestError {
 impl From<ManifestError> for Fault {
     fn from(error: ManifestError) -> Fault {
         Fault(match error {
-            ManifestError::Damaged(what) => what.to_owned(),
+            ManifestError::Corrupt(what) => what.to_owned(),
             ManifestError::Unknown => {
                 "the snapshot was written by a different version of yin".to_owned()
             }
@@ -95,14 +95,14 @@ impl Manifest {
         };
         let body_bytes = number(8) as usize;
         if !fixed.starts_with(MAGIC) || body_bytes > MANIFEST_BYTES_MAX {
-            return Err(ManifestError::Damaged("the data is not a snapshot"));
+            return Err(ManifestError::Corrupt("the data is not a snapshot"));
         }
         let end = FIXED_BYTES + body_bytes;
         let Some(body) = bytes.get(FIXED_BYTES..end) else {
             return Ok(None);
         };
         if crc32c::crc32c(body) != number(12) {
-            return Err(ManifestError::Damaged(
+            return Err(ManifestError::Corrupt(
                 "the manifest of the snapshot is corrupt",
             ));
         }

@@ -50,7 +50,7 @@ pub(super) fn install(engine: &StateEngine, id: &str) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Checks the files again after they were on the disk for a while. A damaged snapshot is dropped.
+/// Checks the files again after they were on the disk for a while. A corrupt snapshot is dropped.
 fn verify(engine: &StateEngine, snapshot: &StoredSnapshot) -> Result<(), Fault> {
     let dir = &snapshot.path;
     for (number, expected) in snapshot.manifest.files.iter().enumerate() {

@@ -69,7 +69,7 @@ impl SnapshotChunks {
         sent.bytes += bytes as u64;
         sent.crc32c = crc32c::crc32c_append(sent.crc32c, &chunk);
         if sent.bytes == expected.bytes {
-            // The receiver also finds the damage, but only this node can choose another snapshot to
+            // The receiver also finds the corruption, but only this node can choose another snapshot to
             // send.
             if sent != expected {
                 return Err(fault(&what(), &"it is corrupt"));

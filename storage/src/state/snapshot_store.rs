@@ -216,7 +216,7 @@ fn read_dir(dir: &Path) -> io::Result<SnapshotIndex> {
     Ok(index)
 }
 
-/// Returns `None` when the snapshot is unfinished or damaged.
+/// Returns `None` when the snapshot is unfinished or corrupt.
 ///
 /// # Errors
 /// When it cannot be read. It may be undamaged and needed.
@@ -227,7 +227,7 @@ fn read_snapshot(path: &Path) -> io::Result<Option<StoredSnapshot>> {
     };
     let (manifest, frame_bytes) = match Manifest::decode(&frame) {
         Ok(Some(decoded)) => decoded,
-        Ok(None) | Err(ManifestError::Damaged(_)) => return Ok(None),
+        Ok(None) | Err(ManifestError::Corrupt(_)) => return Ok(None),
         Err(unknown @ ManifestError::Unknown) => {
             return Err(named(&manifest, io::Error::other(Fault::from(unknown))));
         }

@@ -2,8 +2,8 @@
 use load::Scenario;
 
 use crate::Run;
-use crate::yardstick::etcd::Deed;
-use crate::yardstick::stack::client as stack;
+use crate::baseline::etcd::RequestKind;
+use crate::baseline::stack::client as stack;
 
 /// Number of connections for open loops and for all comparisons that name no other number.
 pub(crate) const USUAL: usize = 64;
@@ -19,10 +19,10 @@ pub(crate) enum Target {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum What {
+pub(crate) enum Workload {
     Http(Scenario),
-    Etcd(Deed),
-    Stack(stack::Deed),
+    Etcd(RequestKind),
+    Stack(stack::RequestKind),
 }
 
 /// How operations are started.
@@ -38,7 +38,7 @@ pub(crate) enum Speed {
 pub(crate) struct Case {
     pub(crate) name: String,
     pub(crate) target: Target,
-    pub(crate) what: What,
+    pub(crate) what: Workload,
     pub(crate) connections: usize,
     pub(crate) speed: Speed,
     /// A second load at the same time: an open loop at half of the rate that it reaches alone.
@@ -51,7 +51,7 @@ impl Case {
         Self {
             name: scenario.name().to_owned(),
             target: Target::Cluster,
-            what: What::Http(scenario),
+            what: Workload::Http(scenario),
             connections: USUAL,
             speed: Speed::Closed,
             beside: None,
@@ -99,9 +99,10 @@ const OPEN: [Open; 5] = [
 /// Returns all cases in the order of a round. Closed loops come first, since open loops need their
 /// rates.
 pub(crate) fn cases(run: &Run, has_etcd: bool, has_stack: bool) -> Vec<Case> {
-    let http = Scenario::ALL.map(|it| (Target::Cluster, What::Http(it), it.name()));
-    let etcd = Deed::ALL.map(|deed| (Target::Etcd, What::Etcd(deed), deed.name()));
-    let stack = stack::Deed::ALL.map(|deed| (Target::Stack, What::Stack(deed), deed.name()));
+    let http = Scenario::ALL.map(|it| (Target::Cluster, Workload::Http(it), it.name()));
+    let etcd = RequestKind::ALL.map(|kind| (Target::Etcd, Workload::Etcd(kind), kind.name()));
+    let stack =
+        stack::RequestKind::ALL.map(|kind| (Target::Stack, Workload::Stack(kind), kind.name()));
     let mut cases: Vec<Case> = http
         .into_iter()
         .chain(etcd.into_iter().filter(|_| has_etcd))
@@ -128,7 +129,7 @@ pub(crate) fn cases(run: &Run, has_etcd: bool, has_stack: bool) -> Vec<Case> {
             cases.push(Case {
                 name: open.name.to_owned(),
                 target: Target::Cluster,
-                what: What::Http(open.scenario),
+                what: Workload::Http(open.scenario),
                 connections: USUAL,
                 speed: Speed::PartOf(open.base, open.part),
                 beside: open.beside,
@@ -139,7 +140,7 @@ pub(crate) fn cases(run: &Run, has_etcd: bool, has_stack: bool) -> Vec<Case> {
 }
 
 /// A password hash takes tens of milliseconds of a whole processor, and an upload takes a process.
-/// With 256 connections nearly all would be refused, as they should. With many waiting polls at
+/// With 256 connections nearly all would be rejected, as they should. With many waiting polls at
 /// once, the figure would only show the sender's rate.
 fn is_sensible(name: &str, connections: usize) -> bool {
     if name == Scenario::ChatWait.name() {
@@ -158,16 +159,18 @@ fn is_wanted(run: &Run, name: &str) -> bool {
 }
 
 pub(crate) fn has_stack(run: &Run) -> bool {
-    let mut deeds = stack::Deed::ALL.iter();
-    deeds.any(|deed| is_wanted(run, deed.name()))
+    let mut kinds = stack::RequestKind::ALL.iter();
+    kinds.any(|kind| is_wanted(run, kind.name()))
 }
 
 /// Returns the names in `only` that name no case.
 pub(crate) fn unknown(only: &[String]) -> Vec<&str> {
     let known = |name: &str| {
         Scenario::parse(name).is_some()
-            || Deed::ALL.iter().any(|deed| deed.name() == name)
-            || stack::Deed::ALL.iter().any(|deed| deed.name() == name)
+            || RequestKind::ALL.iter().any(|kind| kind.name() == name)
+            || stack::RequestKind::ALL
+                .iter()
+                .any(|kind| kind.name() == name)
             || OPEN.iter().any(|open| open.name == name)
             || [LASTING, DEPTH].contains(&name)
     };

@@ -5,13 +5,13 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use harness::cluster::{KEYS, Node, S3, ask, command};
+use harness::cluster::{KEYS, Node, S3, admin, command};
 use harness::ports::free_address;
 use harness::process::{Process, run, words};
 
+use crate::baseline::ourselves;
 use crate::process::{await_port, await_that, stop};
 use crate::quick;
-use crate::yardstick::ourselves;
 
 /// The settings that differ from the defaults, as printed in the output.
 pub(crate) const RAISED: &str =
@@ -28,7 +28,7 @@ const QUICKLY: &str = "[api.password]\nmemory_kib = 8\npasses = 1\n\
 /// Allows one upload of 2 GB.
 const LARGE_UPLOADS: &str = "[api.upload]\nbytes_max = 4_294_967_296\n";
 
-/// Limits stay on, since counting costs time, but they are too high to refuse a request.
+/// Limits stay on, since counting costs time, but they are too high to reject a request.
 fn config(is_loading: bool) -> String {
     let names = [
         "register_per_address",
@@ -308,7 +308,7 @@ impl Cluster {
         let first = &mut self.members[0];
         let process = first.process.as_mut().context("node 1 runs")?;
         await_that(process, "in a cluster of enough voters", || {
-            let status = ask(&self.yin, &first.data, "status").ok()?;
+            let status = admin(&self.yin, &first.data, "status").ok()?;
             (status["voters"].as_array()?.len() == count).then_some(())
         })
     }

@@ -10,18 +10,18 @@ use anyhow::{Context, Result, ensure};
 use axum::Router;
 use axum::http::StatusCode;
 use clap::Args;
-use harness::client::{ask_admin, provide_tls};
+use harness::client::{admin_request, provide_tls};
 use load::Scenario;
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::process::log_folder;
-use crate::small::Small;
+use crate::small::SmallCluster;
 use crate::spread::Spread;
 
 const NODES: usize = 3;
 const SCRAPE_EVERY: Duration = Duration::from_secs(1);
-const SCRAPE_WITHIN: Duration = Duration::from_secs(10);
+const SCRAPE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Args)]
 pub(crate) struct Compare {
@@ -97,7 +97,7 @@ impl Compare {
             let yin = yin.canonicalize();
             let yin = yin.with_context(|| format!("locating the yin binary of `{name}`"))?;
             let (dir, logs) = (dir.join(name), logs.join(name));
-            Small::start_with(&yin, &dir, &logs, NODES, Scenario::Like, |cluster| {
+            SmallCluster::start_with(&yin, &dir, &logs, NODES, Scenario::Like, |cluster| {
                 if watch {
                     cluster.watch(&watchers.collector, self.city_data.as_deref())?;
                 }
@@ -124,7 +124,7 @@ impl Compare {
                     small.turn_to(scenario);
                     let name = format!("{} {name}", scenario.name());
                     let sample = small.sample(self.seconds, pair, &name)?;
-                    ensure!(sample.figures.done > 0, "{name}: nothing succeeded");
+                    ensure!(sample.stats.done > 0, "{name}: nothing succeeded");
                     times.push(sample.server_cpu_us);
                 }
             }
@@ -180,7 +180,7 @@ impl Watchers {
                 let mut seconds = tokio::time::interval(SCRAPE_EVERY);
                 loop {
                     seconds.tick().await;
-                    if let Err(error) = ask_admin(&data, "metrics", SCRAPE_WITHIN).await {
+                    if let Err(error) = admin_request(&data, "metrics", SCRAPE_TIMEOUT).await {
                         eprintln!("{}: {error:#}", data.display());
                     }
                 }
@@ -191,8 +191,8 @@ impl Watchers {
     /// Checks that the collector got traces. Otherwise the nodes did less than they should.
     fn check(&self, nodes: &[PathBuf]) -> Result<()> {
         for data in nodes {
-            let asked = ask_admin(data, "metrics", SCRAPE_WITHIN);
-            let (_, metrics) = self.runtime.block_on(asked)?;
+            let requested = admin_request(data, "metrics", SCRAPE_TIMEOUT);
+            let (_, metrics) = self.runtime.block_on(requested)?;
             let mut lines = metrics.lines();
             let sent = lines.find_map(|line| line.strip_prefix("yin_traces_sent_total "));
             ensure!(

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use dev_s3::{FaultInjector, InjectedFault};
-use harness::client::{Client, answered, provide_tls};
+use harness::client::{Client, expect_response, provide_tls};
 use harness::cluster::{KEYS, Node, command};
 use harness::ports::free_address;
 use harness::process::{Process, run};
@@ -142,7 +142,7 @@ impl Stage<'_> {
         for _ in 0..VIDEOS {
             let filler = vec![0xff; 500_000 + rng.index(4_500_000)];
             let clip = harness::clip::with_filler(load::CLIP, &filler);
-            answered("an upload", client.publish(&author, "video", clip).await);
+            expect_response("an upload", client.publish(&author, "video", clip).await);
             let feed = client.get_newest("/douyin/feed/", &[]).await;
             let url = feed["video_list"][0]["play_url"]
                 .as_str()
@@ -211,8 +211,8 @@ impl Stage<'_> {
                 }
                 let [yin, nginx, ratio] = samples.map(median);
                 let verdict = if ratio <= goal { "met" } else { "**missed**" };
-                let figures = format!("{yin:.2} | {nginx:.2} | {ratio:.2} | {goal:.1}: {verdict}");
-                writeln!(report, "| {name}, {kind} | {figures} |")?;
+                let stats = format!("{yin:.2} | {nginx:.2} | {ratio:.2} | {goal:.1}: {verdict}");
+                writeln!(report, "| {name}, {kind} | {stats} |")?;
             }
         }
         let fetched = self.fetched_bytes().await?;
@@ -289,7 +289,7 @@ impl Stage<'_> {
     }
 
     async fn fetched_bytes(&self) -> Result<u64> {
-        let metrics = self.node.told_operators("metrics").await;
+        let metrics = self.node.admin_output("metrics").await;
         let mut lines = metrics.lines();
         let value = lines.find_map(|line| line.strip_prefix("yin_media_fetched_bytes_total "));
         Ok(value.context("the node has no media cache")?.parse()?)

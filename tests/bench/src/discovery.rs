@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use harness::process::run;
-use load::client::{Ask, Client};
-use load::{Node, Pace, Plan, Trouble, Until, Work};
+use load::client::{ApiRequest, Client};
+use load::{LoadError, Node, Pace, Plan, Until, Work};
 
 use crate::cluster::Cluster;
 use crate::meter::Disk;
@@ -55,7 +55,7 @@ impl Discovery {
         })?;
         let (started, address) = (Instant::now(), cluster.first_http());
         let roster = Arc::new(serde_json::from_slice(&std::fs::read(dir.join("roster"))?)?);
-        let page = http::ask(address, "GET", "/v1/feeds/latest")?;
+        let page = http::send_request(address, "GET", "/v1/feeds/latest")?;
         let cursor = page.rsplit('"').nth(1).context("no cursor")?;
         let measure = |name, seconds| {
             let plan = Plan {
@@ -73,15 +73,16 @@ impl Discovery {
                 cursor.to_owned(),
             );
             let sample = sample::measure(&cluster.pids(), Disk::of(dir)?, &plan, &case)?;
-            let (figures, cpu_us) = (sample.figures, sample.server_cpu_us);
-            ensure!(figures.errors.is_empty(), "{name}: {:?}", figures.errors);
-            let (rate, p99) = (figures.per_second, figures.latency.p99_us / 1e3);
+            let (stats, cpu_us) = (sample.stats, sample.server_cpu_us);
+            ensure!(stats.errors.is_empty(), "{name}: {:?}", stats.errors);
+            let (rate, p99) = (stats.per_second, stats.latency.p99_us / 1e3);
             println!("{name:14} {cpu_us:7.1} µs of CPU time {rate:7.0}/s   p99 {p99:.1} ms");
             Ok(cpu_us)
         };
         println!("While the indexes are built:");
         measure("for-you", 1)?;
-        let has = |path, text| http::ask(address, "GET", path).is_ok_and(|it| it.contains(text));
+        let has =
+            |path, text| http::send_request(address, "GET", path).is_ok_and(|it| it.contains(text));
         while !(has("/v1/search/tags?q=", "items") && has("/v1/feeds/for-you", "trending")) {
             ensure!(started.elapsed().as_secs() < 300, "no index was built");
             std::thread::sleep(harness::wait::PAUSE);
@@ -109,25 +110,25 @@ impl Work for Case {
         self.0
     }
 
-    async fn connect(&self, index: usize, seed: u64) -> Result<Client, Trouble> {
+    async fn connect(&self, index: usize, seed: u64) -> Result<Client, LoadError> {
         Ok(Client::new(index, self.1.clone(), seed))
     }
 
-    async fn perform(&self, client: &mut Client) -> Result<(), Trouble> {
+    async fn perform(&self, client: &mut Client) -> Result<(), LoadError> {
         let (tokens, videos, queries) = &*self.2;
         let mut any = |count: usize| client.rng.index(count);
-        let mut ask = match self.0 {
-            "latest, cached" => Ask::get("/v1/feeds/latest".to_owned()),
-            "latest" => Ask::get(format!("/v1/feeds/latest?cursor={}", self.3)),
-            "for-you" => Ask::get("/v1/feeds/for-you".to_owned()),
+        let mut request = match self.0 {
+            "latest, cached" => ApiRequest::get("/v1/feeds/latest".to_owned()),
+            "latest" => ApiRequest::get(format!("/v1/feeds/latest?cursor={}", self.3)),
+            "for-you" => ApiRequest::get("/v1/feeds/for-you".to_owned()),
             "search" => {
                 let query = queries[any(queries.len())].bytes();
                 let query: String = query.map(|it| format!("%{it:02x}")).collect();
-                Ask::get(format!("/v1/search/videos?q={query}"))
+                ApiRequest::get(format!("/v1/search/videos?q={query}"))
             }
-            "like" => Ask {
+            "like" => ApiRequest {
                 method: hyper::Method::PUT,
-                ..Ask::get(format!("/v1/videos/{}/like", videos[any(videos.len())]))
+                ..ApiRequest::get(format!("/v1/videos/{}/like", videos[any(videos.len())]))
             },
             _ => {
                 let view = |_| {
@@ -137,24 +138,24 @@ impl Work for Case {
                     )
                 };
                 let views = Vec::from_iter((0..VIEWS).map(view)).join(",");
-                Ask {
+                ApiRequest {
                     body: format!(r#"{{"views":[{views}]}}"#).into(),
-                    ..Ask::post("/v1/views".to_owned())
+                    ..ApiRequest::post("/v1/views".to_owned())
                 }
             }
         };
         // A thousand users are online.
         let token = &tokens[any(tokens.len().min(1_000))];
-        ask.authorization = format!("Bearer {token}").parse().ok();
+        request.authorization = format!("Bearer {token}").parse().ok();
         // A node takes a limited number of views per second, and then asks clients to retry.
         for _ in 0..100 {
-            match client.send(ask.clone().plain()).await {
-                Err(Trouble::Http(503)) if self.0 == "views" => {
+            match client.send(request.clone().plain()).await {
+                Err(LoadError::Http(503)) if self.0 == "views" => {
                     tokio::time::sleep(Duration::from_millis(500)).await;
                 }
                 done => return done.map(drop),
             }
         }
-        Err(Trouble::Late)
+        Err(LoadError::Late)
     }
 }

@@ -4,22 +4,26 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 /// Longer than a node lets a write wait.
-const ANSWER_MAX: Duration = Duration::from_secs(15);
+const RESPONSE_MAX: Duration = Duration::from_secs(15);
 
-/// Returns whether `path` answers 200. A starting node gives another answer or none.
+/// Returns whether `path` responses 200. A starting node gives another response or none.
 pub(crate) fn is_ok(address: SocketAddr, path: &str) -> bool {
-    ask(address, "GET", path).is_ok_and(|answer| answer.starts_with("HTTP/1.1 200"))
+    send_request(address, "GET", path).is_ok_and(|response| response.starts_with("HTTP/1.1 200"))
 }
 
-/// Sends a request and returns the whole answer, headers and body.
-pub(crate) fn ask(address: SocketAddr, method: &str, path: &str) -> std::io::Result<String> {
+/// Sends a request and returns the whole response, headers and body.
+pub(crate) fn send_request(
+    address: SocketAddr,
+    method: &str,
+    path: &str,
+) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(ANSWER_MAX))?;
+    stream.set_read_timeout(Some(RESPONSE_MAX))?;
     write!(
         stream,
         "{method} {path} HTTP/1.1\r\nhost: {address}\r\ncontent-length: 0\r\nconnection: close\r\n\r\n"
     )?;
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer)?;
-    Ok(String::from_utf8_lossy(&answer).into_owned())
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response)?;
+    Ok(String::from_utf8_lossy(&response).into_owned())
 }

@@ -3,8 +3,9 @@
 //! The benchmark uses only the binary's command line and HTTP API, as does `load`. A separate program,
 //! `fill` in the package `micro`, writes states directly.
 //!
-//! See [`cluster`] for the processes, [`yardstick`] for the baselines, [`case`] for the measured
+//! See [`cluster`] for the processes, [`baseline`] for the baselines, [`case`] for the measured
 //! operations, [`rounds`] for their order, and [`depth`] for large data sets.
+mod baseline;
 mod case;
 mod cluster;
 mod compare;
@@ -22,7 +23,6 @@ mod sample;
 mod small;
 mod spread;
 mod stage;
-mod yardstick;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -124,7 +124,7 @@ fn main() -> ExitCode {
                 listen,
                 mariadb,
                 redis,
-            } => yardstick::stack::service::serve(listen, &mariadb, &redis),
+            } => baseline::stack::service::serve(listen, &mariadb, &redis),
             Serve::QuickS3 { listen, dir } => quick::serve(listen, dir),
         },
     };

@@ -43,7 +43,7 @@ pub(crate) fn await_port(process: &mut Process, address: SocketAddr) -> Result<(
 
 /// Sends SIGTERM and waits until the process has ended.
 pub(crate) fn stop(mut process: Process) -> Result<()> {
-    process.ask_to_end()?;
+    process.request_exit()?;
     let begun = Instant::now();
     while process.exit_status()?.is_none() {
         if begun.elapsed() >= STOP_MAX {
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_ends_early_is_told_with_its_last_words() {
+    fn a_process_that_ends_early_is_reported_with_its_last_words() {
         let folder = tempfile::tempdir().unwrap();
         let mut command = Command::new("/bin/sh");
         command.args(["-c", "echo no luck, backtrace=$RUST_BACKTRACE; exit 3"]);

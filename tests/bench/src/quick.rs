@@ -55,7 +55,7 @@ pub(crate) fn link(yin: &Path, name: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Replaces the program `name` by a script that repeats `yin`'s answer for [`load::CLIP`].
+/// Replaces the program `name` by a script that repeats `yin`'s response for [`load::CLIP`].
 ///
 /// All loaded videos are that clip. Each would otherwise start a process of the built binary, which
 /// takes longer than all other steps of publishing. If a node calls the script in another way, it
@@ -68,7 +68,7 @@ pub(crate) fn decode_once(yin: &Path, name: &Path) -> Result<()> {
     decoder.args(["internal", "cover"]).args([&clip, &cover]);
     let report = run(decoder).context("decoding a cover")?;
     let picture = std::fs::read(&cover).context("reading a cover")?;
-    std::fs::write(&script, answer(&report, &picture)?).context("writing a script")?;
+    std::fs::write(&script, respond(&report, &picture)?).context("writing a script")?;
     let executable = std::fs::Permissions::from_mode(0o755);
     std::fs::set_permissions(&script, executable).context("making a script executable")?;
     // The running node keeps the file from which it was started.
@@ -77,7 +77,7 @@ pub(crate) fn decode_once(yin: &Path, name: &Path) -> Result<()> {
 
 /// Returns a script that writes `picture` to its last argument and prints `report`. It starts no
 /// other program, since that would take longer than the rest.
-fn answer(report: &str, picture: &[u8]) -> Result<String> {
+fn respond(report: &str, picture: &[u8]) -> Result<String> {
     ensure!(
         !report.contains('\'') && !picture.is_empty(),
         "unexpected decoder output: {report}"
@@ -96,12 +96,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_answer_is_given_again_byte_for_byte() {
+    fn the_response_is_given_again_byte_for_byte() {
         let folder = tempfile::tempdir().unwrap();
         let (script, output) = (folder.path().join("it"), folder.path().join("out"));
         let picture: Vec<u8> = (0..=255).chain([0, 37, 92, 10]).collect();
         let report = r#"{"clip":"a %s, a \n and a $0"}"#;
-        std::fs::write(&script, answer(report, &picture).unwrap()).unwrap();
+        std::fs::write(&script, respond(report, &picture).unwrap()).unwrap();
         let mut shell = Command::new("/bin/sh");
         shell
             .arg(&script)
@@ -109,7 +109,7 @@ mod tests {
             .arg(&output);
         assert_eq!(run(shell).unwrap(), report);
         assert_eq!(std::fs::read(&output).unwrap(), picture);
-        assert!(answer("it's", &picture).is_err());
-        assert!(answer("{}", &[]).is_err());
+        assert!(respond("it's", &picture).is_err());
+        assert!(respond("{}", &[]).is_err());
     }
 }

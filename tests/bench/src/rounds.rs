@@ -6,13 +6,13 @@ use anyhow::{Context, Result, ensure};
 use load::Scenario;
 
 use crate::Run;
+use crate::baseline::disk::{self, Sync};
 use crate::case::{self, Case};
 use crate::depth::{self, Depth};
 use crate::process::log_folder;
 use crate::report::{self, Line, Results};
 use crate::sample::{self, Rates, Sample};
 use crate::stage::Stage;
-use crate::yardstick::disk::{self, Sync};
 
 /// Starts the servers, loads data, measures and reports.
 pub(crate) fn run(run: &Run) -> Result<()> {
@@ -64,7 +64,7 @@ fn measure(run: &Run, stage: Stage, dir: &Path, load_before: String) -> Result<R
         for (case, samples) in cases.iter().zip(&mut samples) {
             let sample = sample::take(&stage, case, run.seconds, round as u64, &rates)?;
             rates.learn(case, &sample);
-            say(run, round, case, &sample);
+            report(run, round, case, &sample);
             samples.push(sample);
             stage.cluster.forget_logs()?;
         }
@@ -91,19 +91,19 @@ fn lasting(run: &Run, stage: &Stage, rates: &Rates) -> Result<Line> {
         ..Case::closed(Scenario::Like)
     };
     let sample = sample::take(stage, &case, run.lasting, 1, rates)?;
-    say(run, 1, &case, &sample);
+    report(run, 1, &case, &sample);
     stage.cluster.forget_logs()?;
     Ok(Line::of((&case, vec![sample])))
 }
 
-fn say(run: &Run, round: usize, case: &Case, sample: &Sample) {
+fn report(run: &Run, round: usize, case: &Case, sample: &Sample) {
     eprintln!(
         "round {round} of {}: {} at {} connections: {:.0}/s, {:.0} µs of server CPU time, {} errors",
         run.rounds,
         case.name,
         case.connections,
-        sample.figures.per_second,
+        sample.stats.per_second,
         sample.server_cpu_us,
-        sample.figures.error_count()
+        sample.stats.error_count()
     );
 }

@@ -4,19 +4,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use load::figures::per_operation_us;
-use load::{Api, Figures, Moment, Pace, Plan, Scenario, Trouble, Until, Work, drive};
+use load::stats::per_operation_us;
+use load::{Api, LoadError, Moment, Pace, Plan, Scenario, Stats, Until, Work, drive};
 use serde::Serialize;
 
-use crate::case::{BESIDE, Case, Speed, Target, USUAL, What};
+use crate::baseline::etcd::Etcd;
+use crate::baseline::stack::client::StackClient;
+use crate::case::{BESIDE, Case, Speed, Target, USUAL, Workload};
 use crate::meter::{Disk, Usage};
 use crate::stage::Stage;
-use crate::yardstick::etcd::Etcd;
-use crate::yardstick::stack::client::Asking;
 
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Sample {
-    pub(crate) figures: Figures,
+    pub(crate) stats: Stats,
     /// CPU time of all servers together, per operation.
     pub(crate) server_cpu_us: f64,
     /// Bytes written by the whole disk, per operation.
@@ -35,7 +35,7 @@ impl Rates {
     pub(crate) fn learn(&mut self, case: &Case, sample: &Sample) {
         if case.speed == Speed::Closed && case.connections == USUAL {
             let rate = self.0.entry(case.name.clone());
-            rate.or_insert(sample.figures.per_second);
+            rate.or_insert(sample.stats.per_second);
         }
     }
 
@@ -76,7 +76,7 @@ pub(crate) fn take(
         Some(scenario) => Some(disturb(stage, scenario, &plan, rates)?),
     };
     let sample = match case.what {
-        What::Http(scenario) => {
+        Workload::Http(scenario) => {
             let api = Api {
                 nodes: stage.nodes(case.target),
                 world: Arc::clone(&stage.world),
@@ -84,22 +84,22 @@ pub(crate) fn take(
             };
             measure(&stage.pids(case.target), stage.disk, &plan, &api)
         }
-        What::Etcd(deed) => {
+        Workload::Etcd(kind) => {
             let nodes = stage.etcd_addresses();
-            let etcd = Etcd { nodes, deed };
+            let etcd = Etcd { nodes, kind };
             measure(&stage.pids(case.target), stage.disk, &plan, &etcd)
         }
-        What::Stack(deed) => {
+        Workload::Stack(kind) => {
             let stack = stage
                 .stack
                 .as_ref()
                 .context("MariaDB and Redis were started")?;
-            let asking = Asking {
+            let pending = StackClient {
                 nodes: stage.nodes(case.target),
                 rows: Arc::clone(&stack.rows),
-                deed,
+                kind,
             };
-            measure(&stage.pids(case.target), stage.disk, &plan, &asking)
+            measure(&stage.pids(case.target), stage.disk, &plan, &pending)
         }
     };
     if let Some(others) = others {
@@ -107,13 +107,18 @@ pub(crate) fn take(
         ended.context("measuring beside others")?;
     }
     let mut sample = sample.with_context(|| format!("measuring {}", case.name))?;
-    sample.figures.scenario.clone_from(&case.name);
+    sample.stats.scenario.clone_from(&case.name);
     Ok(sample)
 }
 
-type Others = std::thread::JoinHandle<Result<Figures, Trouble>>;
+type BackgroundLoad = std::thread::JoinHandle<Result<Stats, LoadError>>;
 
-fn disturb(stage: &Stage, scenario: Scenario, plan: &Plan, rates: &Rates) -> Result<Others> {
+fn disturb(
+    stage: &Stage,
+    scenario: Scenario,
+    plan: &Plan,
+    rates: &Rates,
+) -> Result<BackgroundLoad> {
     let api = Api {
         nodes: stage.nodes(Target::Cluster),
         world: Arc::clone(&stage.world),
@@ -133,7 +138,7 @@ fn disturb(stage: &Stage, scenario: Scenario, plan: &Plan, rates: &Rates) -> Res
 /// Runs the plan and reads the resources that these processes used in the window.
 pub(crate) fn measure<W: Work>(pids: &[u32], disk: Disk, plan: &Plan, work: &W) -> Result<Sample> {
     let (mut before, mut used) = (Usage::default(), Usage::default());
-    let figures = drive(plan, work, &mut |moment| {
+    let stats = drive(plan, work, &mut |moment| {
         let now = Usage::of(pids, disk);
         match moment {
             Moment::Begin => before = now,
@@ -141,9 +146,9 @@ pub(crate) fn measure<W: Work>(pids: &[u32], disk: Disk, plan: &Plan, work: &W) 
         }
     })?;
     Ok(Sample {
-        server_cpu_us: per_operation_us(used.cpu, figures.done),
-        written_bytes: used.written_bytes as f64 / figures.done.max(1) as f64,
+        server_cpu_us: per_operation_us(used.cpu, stats.done),
+        written_bytes: used.written_bytes as f64 / stats.done.max(1) as f64,
         resident_bytes: used.resident_bytes,
-        figures,
+        stats,
     })
 }

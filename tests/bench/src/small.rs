@@ -20,13 +20,13 @@ const SIZES: Sizes = Sizes {
 };
 
 /// A small cluster and its load.
-pub(crate) struct Small {
+pub(crate) struct SmallCluster {
     cluster: Cluster,
     api: Api,
     disk: Disk,
 }
 
-impl Small {
+impl SmallCluster {
     /// Does the same. `equip` may change the cluster before the nodes start with production settings.
     pub(crate) fn start_with(
         yin: &Path,
@@ -75,12 +75,12 @@ impl Small {
             seed: round as u64,
         };
         let sample = measure(&self.cluster.pids(), self.disk, &plan, &self.api)?;
-        let figures = &sample.figures;
+        let stats = &sample.stats;
         eprintln!(
             "{name}, round {round}: {:.0}/s, {:.0} µs of server CPU time, {} errors",
-            figures.per_second,
+            stats.per_second,
             sample.server_cpu_us,
-            figures.error_count()
+            stats.error_count()
         );
         self.cluster.forget_logs()?;
         Ok(sample)

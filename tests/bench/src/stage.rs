@@ -8,13 +8,13 @@ use anyhow::{Context, Result};
 use load::{Node, Sizes, World};
 
 use crate::Run;
+use crate::baseline::EtcdSite;
+use crate::baseline::etcd::{self, Etcd, RequestKind};
+use crate::baseline::stack::{PACKAGES, Programs, Stack};
 use crate::case::{self, Target};
 use crate::cluster::{Cluster, RAISED};
 use crate::meter::{Disk, resident_bytes};
 use crate::progress::Bars;
-use crate::yardstick::EtcdSite;
-use crate::yardstick::etcd::{self, Deed, Etcd};
-use crate::yardstick::stack::{PACKAGES, Programs, Stack};
 
 /// Enough for large batches in the log, and not more uploads than a node accepts at once.
 const LOAD_CONNECTIONS: usize = 64;
@@ -147,7 +147,7 @@ fn start_etcd(dir: &Path, logs: &Path) -> Result<Option<EtcdSite>> {
     };
     Etcd {
         nodes: site.addresses.clone(),
-        deed: Deed::Put,
+        kind: RequestKind::Put,
     }
     .fill()?;
     Ok(Some(site))

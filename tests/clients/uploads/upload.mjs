@@ -12,8 +12,8 @@ async function withUndici() {
   form.set('token', token)
   form.set('title', title)
   form.set('data', await openAsBlob(path), 'clip.mp4')
-  const answer = await fetch(url, { method: 'POST', body: form })
-  return answer.text()
+  const response = await fetch(url, { method: 'POST', body: form })
+  return response.text()
 }
 
 async function withAxios() {
@@ -23,8 +23,8 @@ async function withAxios() {
   form.append('token', token)
   form.append('title', title)
   form.append('data', createReadStream(path))
-  const answer = await axios.post(url, form)
-  return JSON.stringify(answer.data)
+  const response = await axios.post(url, form)
+  return JSON.stringify(response.data)
 }
 
 console.log(await { undici: withUndici, axios: withAxios }[library]())

@@ -8,7 +8,7 @@ use reqwest::multipart::{Form, Part};
 use reqwest::{Method, RequestBuilder, StatusCode};
 use serde_json::Value;
 
-use crate::wait::{PATIENCE, PAUSE};
+use crate::wait::{PAUSE, TIMEOUT};
 
 /// One client at one node.
 #[derive(Clone)]
@@ -27,8 +27,8 @@ pub struct Login {
 /// The result of a request, by the rules of the client contract.
 #[derive(Debug)]
 pub enum Outcome {
-    /// HTTP 200 with this body. Its `status_code` may be a refusal.
-    Answered(Value),
+    /// HTTP 200 with this body. Its `status_code` may be a rejection.
+    Responded(Value),
     /// Certainly not done: no connection, HTTP 429, or `X-Yin-Outcome: not_applied`.
     NotApplied(String),
     /// Perhaps done.
@@ -45,27 +45,27 @@ pub struct Exchange {
 
 /// Sends a request and sorts its result by what it says about the effect.
 pub async fn send(request: RequestBuilder) -> Exchange {
-    let without_answer = |outcome| Exchange {
+    let without_response = |outcome| Exchange {
         outcome,
         position: None,
     };
-    let answer = match request.send().await {
-        Ok(answer) => answer,
+    let response = match request.send().await {
+        Ok(response) => response,
         Err(error) if error.is_connect() => {
-            return without_answer(Outcome::NotApplied(format!("{error:?}")));
+            return without_response(Outcome::NotApplied(format!("{error:?}")));
         }
-        Err(error) => return without_answer(Outcome::Unknown(format!("{error:?}"))),
+        Err(error) => return without_response(Outcome::Unknown(format!("{error:?}"))),
     };
-    let status = answer.status();
+    let status = response.status();
     let header = |name: &str| {
-        let value = answer.headers().get(name)?.to_str().ok()?;
+        let value = response.headers().get(name)?.to_str().ok()?;
         Some(value.to_owned())
     };
     let position = header("x-yin-session");
     let is_not_applied = status == StatusCode::TOO_MANY_REQUESTS
         || header("x-yin-outcome").is_some_and(|outcome| outcome == "not_applied");
-    let outcome = match answer.json::<Value>().await {
-        Ok(body) if status.is_success() => Outcome::Answered(body),
+    let outcome = match response.json::<Value>().await {
+        Ok(body) if status.is_success() => Outcome::Responded(body),
         Ok(body) if is_not_applied => Outcome::NotApplied(format!("{status}: {body}")),
         Ok(body) => Outcome::Unknown(format!("{status}: {body}")),
         Err(error) if is_not_applied => Outcome::NotApplied(format!("{status}: {error}")),
@@ -85,18 +85,22 @@ pub fn upload(token: &str, title: &str, video: Part) -> Form {
 /// Asks the admin socket of the node with this data directory. Returns status and body.
 ///
 /// # Errors
-/// When it does not answer within the `limit`.
-pub async fn ask_admin(data: &Path, what: &str, limit: Duration) -> Result<(StatusCode, String)> {
-    // Where the directory cannot hold a socket, a file says where the socket is.
+/// When it does not respond within the `limit`.
+pub async fn admin_request(
+    data: &Path,
+    what: &str,
+    limit: Duration,
+) -> Result<(StatusCode, String)> {
+    // Where the directory cannot hold a socket, a file reports where the socket is.
     let elsewhere = std::fs::read_to_string(data.join("admin.path"));
     let socket = elsewhere.map_or_else(|_| data.join("admin.sock"), PathBuf::from);
     let client = reqwest::Client::builder().unix_socket(socket);
     let client = client.timeout(limit).build();
     let client = client.context("making a client of the admin socket")?;
-    let answer = client.get(format!("http://admin/{what}")).send().await;
-    let answer = answer.with_context(|| format!("asking for {what}"))?;
-    let status = answer.status();
-    Ok((status, answer.text().await.context("reading the answer")?))
+    let response = client.get(format!("http://admin/{what}")).send().await;
+    let response = response.with_context(|| format!("asking for {what}"))?;
+    let status = response.status();
+    Ok((status, response.text().await.context("reading the answer")?))
 }
 
 impl Client {
@@ -113,7 +117,7 @@ impl Client {
     pub fn at_address(base: String, address: Option<IpAddr>) -> Self {
         let http = reqwest::Client::builder()
             .local_address(address)
-            .timeout(PATIENCE)
+            .timeout(TIMEOUT)
             .pool_max_idle_per_host(64)
             .build()
             .expect("a client can be made");
@@ -139,11 +143,11 @@ impl Client {
         send(request).await.outcome
     }
 
-    /// Sends a GET and returns the body. While a new leader is elected, nodes answer 503. Like any app, it
+    /// Sends a GET and returns the body. While a new leader is elected, nodes respond with 503. Like any app, it
     /// then asks again for a while. On a machine that stands still for a moment, that may happen at any time.
     ///
     /// # Panics
-    /// When there is no JSON answer with HTTP 200.
+    /// When there is no JSON response with HTTP 200.
     pub async fn get(&self, path: &str, parameters: &[(&str, &str)]) -> Value {
         let request = || self.http.get(self.url(path)).query(parameters);
         self.read(path, request).await
@@ -166,13 +170,13 @@ impl Client {
         let begun = Instant::now();
         loop {
             match self.send(request()).await {
-                Outcome::NotApplied(why) | Outcome::Unknown(why)
-                    if why.starts_with("503") && begun.elapsed() < PATIENCE =>
+                Outcome::NotApplied(reason) | Outcome::Unknown(reason)
+                    if reason.starts_with("503") && begun.elapsed() < TIMEOUT =>
                 {
-                    eprintln!("retrying {path}: {why}");
+                    eprintln!("retrying {path}: {reason}");
                     tokio::time::sleep(PAUSE).await;
                 }
-                outcome => return answered(path, outcome),
+                outcome => return expect_response(path, outcome),
             }
         }
     }
@@ -180,9 +184,9 @@ impl Client {
     /// Sends a POST with the parameters in the query and returns the body.
     ///
     /// # Panics
-    /// When there is no JSON answer with HTTP 200.
+    /// When there is no JSON response with HTTP 200.
     pub async fn post(&self, path: &str, parameters: &[(&str, &str)]) -> Value {
-        answered(path, self.try_post(path, parameters).await)
+        expect_response(path, self.try_post(path, parameters).await)
     }
 
     pub async fn try_post(&self, path: &str, parameters: &[(&str, &str)]) -> Outcome {
@@ -271,18 +275,18 @@ impl Client {
     }
 }
 
-/// Returns the body of an answer.
+/// Returns the body of a response.
 ///
 /// # Panics
 /// When there is none.
-pub fn answered(what: &str, outcome: Outcome) -> Value {
+pub fn expect_response(what: &str, outcome: Outcome) -> Value {
     match outcome {
-        Outcome::Answered(body) => body,
-        Outcome::NotApplied(why) | Outcome::Unknown(why) => panic!("{what}: {why}"),
+        Outcome::Responded(body) => body,
+        Outcome::NotApplied(reason) | Outcome::Unknown(reason) => panic!("{what}: {reason}"),
     }
 }
 
-/// Returns id and token from the answer to a registration or login.
+/// Returns id and token from the response to a registration or login.
 ///
 /// # Panics
 /// When they are not there.

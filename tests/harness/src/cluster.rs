@@ -10,10 +10,10 @@ use std::process::{Command, Stdio};
 use anyhow::Result;
 use serde_json::Value;
 
-use crate::client::{Client, ask_admin};
+use crate::client::{Client, admin_request};
 use crate::ports::free_address;
 use crate::process::{Process, yin};
-use crate::wait::{self, PATIENCE};
+use crate::wait::{self, TIMEOUT};
 
 /// The keys of the bucket, in the environment of the S3 server and of the nodes.
 pub const KEYS: [(&str, &str); 2] = [
@@ -69,14 +69,14 @@ pub fn serve(data: &Path, http: SocketAddr, cluster: &str, s3: SocketAddr) -> Ve
     ]
 }
 
-/// Sends a command, such as `status`, to the node with this data directory. Returns its answer.
+/// Sends a command, such as `status`, to the node with this data directory. Returns its response.
 ///
 /// # Errors
 /// The output of the command when it failed.
-pub fn ask(yin: &Path, data: &Path, question: &str) -> Result<Value, String> {
-    let mut asking = command(yin);
-    asking.args([question, "--output", "json", "--data"]);
-    let output = asking.arg(data).stdin(Stdio::null()).output();
+pub fn admin(yin: &Path, data: &Path, request: &str) -> Result<Value, String> {
+    let mut pending = command(yin);
+    pending.args([request, "--output", "json", "--data"]);
+    let output = pending.arg(data).stdin(Stdio::null()).output();
     let output = output.map_err(|error| format!("{}: {error}", yin.display()))?;
     serde_json::from_slice(&output.stdout).map_err(|_| {
         let printed = String::from_utf8_lossy(&output.stdout);
@@ -204,10 +204,10 @@ impl Node {
     }
 
     /// Waits until its output contains `words`. A node writes its log in the background.
-    pub async fn says(&self, words: &str) {
+    pub async fn run_command(&self, words: &str) {
         wait::until(
             &format!("{} to log: {words}", self.url()),
-            PATIENCE,
+            TIMEOUT,
             || async { self.log().contains(words).then_some(()) },
         )
         .await;
@@ -217,17 +217,17 @@ impl Node {
     ///
     /// # Errors
     /// The output of the command when it failed.
-    pub fn ask(&self, question: &str) -> Result<Value, String> {
-        ask(&yin(), &self.data, question)
+    pub fn admin(&self, request: &str) -> Result<Value, String> {
+        admin(&yin(), &self.data, request)
     }
 
-    /// Returns the answer of the admin socket to `readyz` or `metrics`.
+    /// Returns the response of the admin socket to `readyz` or `metrics`.
     ///
     /// # Panics
-    /// When the node does not answer there.
-    pub async fn told_operators(&self, what: &str) -> String {
-        let answer = ask_admin(&self.data, what, PATIENCE).await;
-        let (_, text) = answer.expect("the node answers");
+    /// When the node does not respond there.
+    pub async fn admin_output(&self, what: &str) -> String {
+        let response = admin_request(&self.data, what, TIMEOUT).await;
+        let (_, text) = response.expect("the node responds");
         text
     }
 
@@ -239,12 +239,12 @@ impl Node {
     /// Returns whether the node reports that it is ready.
     pub async fn is_ready(&self) -> bool {
         let url = format!("{}/readyz", self.url());
-        matches!(reqwest::get(url).await, Ok(answer) if answer.status().is_success())
+        matches!(reqwest::get(url).await, Ok(response) if response.status().is_success())
     }
 
     /// Waits until the node reports that it is ready.
     pub async fn ready(&self) {
-        wait::until(&format!("{} to be ready", self.url()), PATIENCE, || async {
+        wait::until(&format!("{} to be ready", self.url()), TIMEOUT, || async {
             self.is_ready().await.then_some(())
         })
         .await;

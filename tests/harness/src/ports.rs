@@ -27,20 +27,20 @@ const BLOCK: usize = 32;
 /// # Errors
 /// Every port is in use.
 pub fn free_address() -> io::Result<SocketAddr> {
-    static SUPPLY: LazyLock<Mutex<Supply>> = LazyLock::new(|| {
+    static SUPPLY: LazyLock<Mutex<PortPool>> = LazyLock::new(|| {
         let ports = ports(&outgoing());
         let mut blocks: VecDeque<_> = ports.chunks(BLOCK).map(<[u16]>::to_vec).collect();
         let count = blocks.len();
         // Processes with neighbouring ids begin at other blocks.
         blocks.rotate_left(std::process::id() as usize % count);
-        Mutex::new(Supply::new(blocks))
+        Mutex::new(PortPool::new(blocks))
     });
     let mut supply = SUPPLY.lock();
     supply.next_free()
 }
 
 /// The ports that this process may still give out.
-struct Supply {
+struct PortPool {
     /// Those that were not tried yet.
     blocks: VecDeque<Vec<u16>>,
     /// What is left of the claimed block.
@@ -49,7 +49,7 @@ struct Supply {
     claims: Vec<TcpListener>,
 }
 
-impl Supply {
+impl PortPool {
     fn new(blocks: VecDeque<Vec<u16>>) -> Self {
         Self {
             blocks,
@@ -144,10 +144,10 @@ mod tests {
     }
 
     /// Returns the ports of a block that no other test gets, and a function that plays another process there.
-    fn block() -> (Vec<u16>, impl Fn() -> Supply) {
+    fn block() -> (Vec<u16>, impl Fn() -> PortPool) {
         let ports: Vec<u16> = (0..4).map(|_| free_address().unwrap().port()).collect();
         let blocks = VecDeque::from([ports.clone()]);
-        (ports, move || Supply::new(blocks.clone()))
+        (ports, move || PortPool::new(blocks.clone()))
     }
 
     #[test]

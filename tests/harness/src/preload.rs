@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 /// of the system's.
 ///
 /// # Errors
-/// When there is no C compiler, or it refuses the source.
+/// When there is no C compiler, or it rejects the source.
 pub fn build(dir: &Path, name: &str, source: &str) -> Result<PathBuf> {
     let (code, library) = (dir.join(name).with_extension("c"), dir.join(name));
     std::fs::write(&code, source).with_context(|| format!("writing {}", code.display()))?;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::wait::{PATIENCE, PAUSE};
+use crate::wait::{PAUSE, TIMEOUT};
 
 /// How long [`Process::memory`] looks. An allocator gives back unused memory after some seconds.
 const MEMORY_FOR: Duration = Duration::from_secs(12);
@@ -46,7 +46,7 @@ impl Process {
     }
 
     /// Returns the memory that belongs to this process alone, in bytes, without its program and other files. Looks
-    /// for some seconds and takes the smallest value, since answers that are under way need some, too.
+    /// for some seconds and takes the smallest value, since responses that are in progress need some, too.
     ///
     /// # Errors
     /// When the process has ended.
@@ -70,7 +70,7 @@ impl Process {
     /// Returns how the process ended, or `None` while it runs.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// When the kernel rejects.
     pub fn exit_status(&mut self) -> Result<Option<ExitStatus>> {
         let status = self.child.try_wait();
         status.with_context(|| format!("checking whether {} has exited", self.name()))
@@ -90,8 +90,8 @@ impl Process {
     /// Sends SIGTERM, unless the process has ended already.
     ///
     /// # Errors
-    /// When the kernel refuses.
-    pub fn ask_to_end(&mut self) -> Result<()> {
+    /// When the kernel rejects.
+    pub fn request_exit(&mut self) -> Result<()> {
         match self.exit_status()? {
             Some(_) => Ok(()),
             None => self.send(Signal::TERM),
@@ -109,12 +109,12 @@ impl Process {
         drop(self);
     }
 
-    /// Does [`Self::ask_to_end`] and waits for the end.
+    /// Does [`Self::request_exit`] and waits for the end.
     ///
     /// # Errors
     /// When it does not end within the `limit`. Then it is killed.
     pub async fn terminate(mut self, limit: Duration) -> Result<ExitStatus> {
-        self.ask_to_end()?;
+        self.request_exit()?;
         self.ended(limit).await
     }
 
@@ -153,7 +153,7 @@ impl Process {
     }
 
     /// Fails when waiting longer makes no sense: the process has ended before it was `ready`, or
-    /// [`PATIENCE`] is over since `begun`. The error shows the end of the log.
+    /// [`TIMEOUT`] is over since `begun`. The error shows the end of the log.
     ///
     /// # Errors
     /// In these two cases.
@@ -165,8 +165,8 @@ impl Process {
                 self.last_lines()
             );
         }
-        if begun.elapsed() >= PATIENCE {
-            let waited = PATIENCE.as_secs();
+        if begun.elapsed() >= TIMEOUT {
+            let waited = TIMEOUT.as_secs();
             bail!(
                 "{}: not {ready} after {waited} s. {}",
                 self.name(),
@@ -347,7 +347,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("log");
         let mut process = Process::start(shell("echo no luck; exit 3"), &log).unwrap();
-        let status = process.ended(PATIENCE).await.unwrap();
+        let status = process.ended(TIMEOUT).await.unwrap();
         assert_eq!(status.code(), Some(3));
         let error = process
             .check("ready", Instant::now())
@@ -366,11 +366,11 @@ mod tests {
         assert_eq!(run(shell("echo yes")).unwrap(), "yes\n");
         let error = run(shell("echo why >&2; exit 1")).unwrap_err().to_string();
         assert!(
-            error.contains("`sh -c` failed") && error.contains("why"),
+            error.contains("`sh -c` failed") && error.contains("reason"),
             "{error}"
         );
         assert_eq!(
-            run_within(PATIENCE, shell("echo yes")).await.unwrap(),
+            run_within(TIMEOUT, shell("echo yes")).await.unwrap(),
             "yes\n"
         );
         let limit = Duration::from_millis(10);

@@ -2,7 +2,7 @@
 use std::time::{Duration, Instant};
 
 /// Time limit for a start, an election or a catch-up on a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// Time between two checks.
 pub const PAUSE: Duration = Duration::from_millis(20);
 

@@ -39,7 +39,7 @@ pub const ALL: &[&str] = &[
     "level-too-early",
     "copy-believed",
     "bucket-its-own",
-    "damage-forgotten",
+    "corruption-forgotten",
     "waiter-not-woken",
     "late-not-applied",
     "session-not-revoked",

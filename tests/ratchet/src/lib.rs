@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::logins::Tally;
-use api::seam::{Random as _, SystemRandom, ThreadPool};
+use api::runtime::{Random as _, SystemRandom, ThreadPool};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::ConnectInfo;
@@ -18,7 +18,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http_body_util::BodyExt as _;
 use media::worker::CoverWorker;
 use metrics_exporter_prometheus::PrometheusBuilder;
-use model::cluster::{Found, Identity, NodeInfo};
+use model::cluster::{Bootstrap, Identity, NodeInfo};
 use model::command::{Operation, Reply, RequestId};
 use model::id::{NodeId, UserId, VideoId};
 use model::token::TokenHash;
@@ -38,8 +38,8 @@ use tower::ServiceExt as _;
 use transport::memory::{Hub, address_of};
 use transport::network::{Network as _, PeerId};
 
-const WITHIN: Duration = Duration::from_secs(60);
-/// Before a session is asked for again.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Before a session is requested again.
 const PAUSE: Duration = Duration::from_millis(20);
 const EPOCH: u32 = 1;
 const POSITION_KEY: [u8; 32] = [7; 32];
@@ -146,7 +146,7 @@ impl Served {
             .enable_all()
             .build()
             .expect("a runtime starts");
-        let dir = tempfile::tempdir().expect("there is room for a directory");
+        let dir = tempfile::tempdir().expect("there is space for a directory");
         let (replica, router) = runtime.block_on(start(dir.path(), value_cache_bytes));
         let mut served = Self {
             replica,
@@ -164,25 +164,25 @@ impl Served {
         served
     }
 
-    /// Sends one request and returns the length of the answer's body. `round` selects the user.
+    /// Sends one request and returns the length of the response's body. `round` selects the user.
     /// Never inlined, so that a profiler can measure it alone.
     ///
     /// # Panics
-    /// When the answer is not a success.
+    /// When the response is not a success.
     #[inline(never)]
-    pub fn ask(&self, kind: Kind, round: usize) -> usize {
+    pub fn send_request(&self, kind: Kind, round: usize) -> usize {
         let request = self.request(kind, round);
         let is_v1 = request.uri().path().starts_with("/v1/");
-        let answered = self.runtime.block_on(answer(&self.router, request));
+        let responded = self.runtime.block_on(respond(&self.router, request));
         let is_success = if is_v1 {
-            answered.starts_with(br#"{"items":[{"#)
-                || answered.starts_with(br#"{"id":"#)
-                || answered.starts_with(br#"{"user":"#)
+            responded.starts_with(br#"{"items":[{"#)
+                || responded.starts_with(br#"{"id":"#)
+                || responded.starts_with(br#"{"user":"#)
         } else {
-            answered.starts_with(br#"{"status_code":0,"#)
+            responded.starts_with(br#"{"status_code":0,"#)
         };
-        assert!(is_success, "{kind:?}: {answered:?}");
-        answered.len()
+        assert!(is_success, "{kind:?}: {responded:?}");
+        responded.len()
     }
 
     /// Returns the token and the operation for this like.
@@ -290,13 +290,13 @@ impl Served {
         let holding = async {
             for (_, token) in &self.users {
                 while self.is_missing(*token) {
-                    let read = self.replica.read(Consistency::Token(*token), WITHIN);
+                    let read = self.replica.read(Consistency::Token(*token), TIMEOUT);
                     read.await.expect("one node alone can read");
                     tokio::time::sleep(PAUSE).await;
                 }
             }
         };
-        let held = async { tokio::time::timeout(WITHIN, holding).await };
+        let held = async { tokio::time::timeout(TIMEOUT, holding).await };
         let held = self.runtime.block_on(held);
         held.expect("a node alone gets all sessions");
     }
@@ -315,14 +315,14 @@ impl Served {
             actor,
             operation,
         };
-        let written = self.runtime.block_on(self.replica.write(proposal, WITHIN));
+        let written = self.runtime.block_on(self.replica.write(proposal, TIMEOUT));
         let written = written.expect("one node alone can write");
         self.position = written.position.encode(&POSITION_KEY);
         written.reply
     }
 }
 
-async fn answer(router: &Router, request: Request<Body>) -> axum::body::Bytes {
+async fn respond(router: &Router, request: Request<Body>) -> axum::body::Bytes {
     let response = router.clone().oneshot(request).await;
     let response = response.unwrap_or_else(|never| match never {});
     let body = response.into_body().collect().await;
@@ -346,15 +346,15 @@ async fn start(dir: &std::path::Path, value_cache_bytes: usize) -> (Replica, Rou
         log: Arc::new(MemoryLog::new(Syncing::AtOnce)),
         state: Arc::new(state),
         clock: Arc::new(SystemClock),
-        room: None,
+        space: None,
         metadata: Arc::new(MemoryMetadata::default()),
         start: 1,
     };
     let options = raft::options::Options::new(NodeId(1));
     let (replica, handlers) = Replica::start(options, parts).await.expect("it starts");
     network.serve(handlers);
-    let founded = replica.bootstrap(address_of(PeerId(1))).await;
-    founded.expect("one node alone elects itself");
+    let bootstrapped = replica.bootstrap(address_of(PeerId(1))).await;
+    bootstrapped.expect("one node alone elects itself");
     let router = router(&replica, dir);
     (replica, router)
 }
@@ -403,7 +403,7 @@ fn publish(number: usize) -> Operation {
 }
 
 fn found() -> Operation {
-    Operation::Found(Found {
+    Operation::Bootstrap(Bootstrap {
         identity: Identity {
             cluster_id: "0123456789abcdef0123456789abcdef".to_owned(),
             epoch: EPOCH,

@@ -40,10 +40,12 @@ fn main() {
         if flags.kind.as_ref().is_some_and(|name| name != kind.name()) {
             continue;
         }
-        let bytes = (0..flags.users).map(|round| served.ask(kind, round)).max();
+        let bytes = (0..flags.users)
+            .map(|round| served.send_request(kind, round))
+            .max();
         let begun = thread_nanos();
         for round in 0..flags.requests {
-            served.ask(kind, round);
+            served.send_request(kind, round);
         }
         let micros = (thread_nanos() - begun) / 1_000.0 / flags.requests as f64;
         println!(
@@ -56,11 +58,8 @@ fn main() {
 
 /// CPU time of this thread in nanoseconds.
 fn thread_nanos() -> f64 {
-    let figures = std::fs::read_to_string("/proc/thread-self/schedstat");
-    let figures = figures.expect("Linux counts the time of threads");
-    let nanos = figures
-        .split(' ')
-        .next()
-        .and_then(|first| first.parse().ok());
+    let stats = std::fs::read_to_string("/proc/thread-self/schedstat");
+    let stats = stats.expect("Linux counts the time of threads");
+    let nanos = stats.split(' ').next().and_then(|first| first.parse().ok());
     nanos.expect("its first figure is the time on a processor")
 }

@@ -38,11 +38,11 @@ fn hot_paths_allocate_no_more_than_they_did() {
         .iter()
         .map(|kind| {
             let mut round = 0;
-            let ask = || {
-                served.ask(*kind, round);
+            let send = || {
+                served.send_request(*kind, round);
                 round += 1;
             };
-            (kind.name().to_owned(), lowest(ask))
+            (kind.name().to_owned(), lowest(send))
         })
         .collect();
     counts.insert("apply_like".to_owned(), like(&served));
@@ -53,12 +53,12 @@ fn hot_paths_allocate_no_more_than_they_did() {
     }
     let allowed = parse(&std::fs::read_to_string(&path).unwrap());
     println!("{}", write(&counts));
-    let trouble = exceeded(&counts, &allowed);
-    assert!(trouble.is_empty(), "{trouble:#?}");
+    let error = exceeded(&counts, &allowed);
+    assert!(error.is_empty(), "{error:#?}");
 }
 
 #[test]
-fn a_twentieth_more_is_too_much_and_so_is_what_is_not_known() {
+fn five_percent_growth_and_unknown_counts_fail() {
     let allowed = parse("feed 100\nuser 40\n");
     let counts = |text| exceeded(&parse(text), &allowed);
     assert!(counts("feed 105\nuser 12").is_empty());
@@ -106,20 +106,20 @@ fn like(served: &Served) -> u64 {
 }
 
 fn exceeded(counts: &Counts, allowed: &Counts) -> Vec<String> {
-    let mut trouble = Vec::new();
+    let mut error = Vec::new();
     for (name, count) in counts {
         match allowed.get(name) {
             Some(allowed) if count * 20 <= allowed * 21 => {}
-            Some(allowed) => trouble.push(format!(
+            Some(allowed) => error.push(format!(
                 "{name}: {count} allocations, {allowed} are allowed: find out which are new; if \
                  they have to be, run this with YIN_RATCHET=set and say why in the commit"
             )),
-            None => trouble.push(format!("{name}: {count} allocations, none are known yet")),
+            None => error.push(format!("{name}: {count} allocations, none are known yet")),
         }
     }
     let gone = allowed.keys().filter(|name| !counts.contains_key(*name));
-    trouble.extend(gone.map(|name| format!("{name} is not measured any more")));
-    trouble
+    error.extend(gone.map(|name| format!("{name} is not measured any more")));
+    error
 }
 
 fn parse(text: &str) -> Counts {

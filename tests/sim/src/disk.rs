@@ -15,14 +15,14 @@ use storage::state::memory::MemoryState;
 
 pub(crate) use self::log::SimLog;
 pub(crate) use self::state::SimState;
-use super::invariants::Watch;
+use super::invariants::Monitor;
 use super::trace::Trace;
 use super::wire::{self, LogId};
 use harness::rng::Rng;
 
 /// How a disk behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Manner {
+pub(crate) struct DiskProfile {
     /// Shortest and longest duration of a sync.
     pub(crate) sync_ms: (u64, u64),
     /// `stalls` in a thousand syncs take up to this much longer.
@@ -32,17 +32,17 @@ pub(crate) struct Manner {
 
 /// Shared by the log and the state of one process.
 #[derive(Clone)]
-pub(crate) struct Platter {
+pub(crate) struct DiskState {
     pub(crate) node: u64,
-    pub(crate) watch: Watch,
+    pub(crate) watch: Monitor,
     /// Why no process may start on this disk any more.
-    pub(crate) damage: Arc<OnceLock<String>>,
+    pub(crate) corruption: Arc<OnceLock<String>>,
     inner: Arc<Mutex<Inner>>,
 }
 
 struct Inner {
     rng: Rng,
-    manner: Manner,
+    disk_profile: DiskProfile,
     /// Number of writes until the power is cut, in the middle of whatever is going on.
     fuse: Option<u64>,
     is_blown: bool,
@@ -55,10 +55,10 @@ pub(crate) struct Disk {
     pub(crate) log: SimLog,
     pub(crate) state: SimState,
     pub(crate) metadata: MemoryMetadata,
-    pub(crate) platter: Platter,
+    pub(crate) disk_state: DiskState,
 }
 
-impl Platter {
+impl DiskState {
     fn lock(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock()
     }
@@ -78,11 +78,11 @@ impl Platter {
 
     pub(crate) fn sync_ms(&self) -> u64 {
         let mut inner = self.lock();
-        let Manner {
+        let DiskProfile {
             sync_ms: (low, high),
             stall_ms,
             stalls,
-        } = inner.manner;
+        } = inner.disk_profile;
         let usual = inner.rng.between(low, high);
         if inner.rng.in_thousand(stalls) {
             return usual + inner.rng.below(stall_ms + 1);
@@ -126,7 +126,7 @@ impl Platter {
     }
 
     /// Cancels a planned power cut and a planned sync error.
-    pub(crate) fn calm_down(&self) {
+    pub(crate) fn clear_faults(&self) {
         let mut inner = self.lock();
         inner.fuse = None;
         inner.fails_next_sync = false;
@@ -143,10 +143,10 @@ impl Platter {
         Self {
             node: self.node,
             watch: self.watch.clone(),
-            damage: Arc::clone(&self.damage),
+            corruption: Arc::clone(&self.corruption),
             inner: Arc::new(Mutex::new(Inner {
                 rng: inner.rng.clone(),
-                manner: inner.manner,
+                disk_profile: inner.disk_profile,
                 fuse: None,
                 is_blown: false,
                 fails_next_sync: false,
@@ -156,21 +156,21 @@ impl Platter {
 }
 
 impl Disk {
-    pub(crate) fn new(node: u64, watch: Watch, rng: Rng, manner: Manner) -> Self {
-        let platter = Platter {
+    pub(crate) fn new(node: u64, watch: Monitor, rng: Rng, disk_profile: DiskProfile) -> Self {
+        let disk_state = DiskState {
             node,
             watch,
-            damage: Arc::default(),
+            corruption: Arc::default(),
             inner: Arc::new(Mutex::new(Inner {
                 rng,
-                manner,
+                disk_profile,
                 fuse: None,
                 is_blown: false,
                 fails_next_sync: false,
             })),
         };
         Self::with(
-            platter,
+            disk_state,
             MemoryLog::new(Syncing::ByHand),
             MemoryState::new(),
             MemoryMetadata::default(),
@@ -179,47 +179,59 @@ impl Disk {
     }
 
     fn with(
-        platter: Platter,
+        disk_state: DiskState,
         log: MemoryLog,
         state: MemoryState,
         metadata: MemoryMetadata,
         hash: u64,
     ) -> Self {
         Self {
-            log: SimLog::new(log, platter.clone()),
-            state: SimState::new(state, platter.clone(), hash),
+            log: SimLog::new(log, disk_state.clone()),
+            state: SimState::new(state, disk_state.clone(), hash),
             metadata,
-            platter,
+            disk_state,
         }
     }
 
     /// Returns the disk that the next process finds. The old process's handles fail from now on.
     pub(crate) fn reborn(&self, is_power_cut: bool) -> Result<Self, String> {
-        let left = is_power_cut.then(|| self.platter.writes_left_by_power_cut());
+        let left = is_power_cut.then(|| self.disk_state.writes_left_by_power_cut());
         let log = match left {
             Some(writes) => self.log.memory().power_cut_leaving(writes),
             None => self.log.memory().kill(),
         };
-        let commits = self.platter.commits_left();
+        let commits = self.disk_state.commits_left();
         let state = self.state.memory().crash_leaving(commits);
         let (at, hash) = look(&state)?;
-        let node = self.platter.node;
-        self.platter.watch.reborn(node, left, at, hash);
-        let platter = self.platter.next_life();
-        Ok(Self::with(platter, log, state, self.metadata.clone(), hash))
+        let node = self.disk_state.node;
+        self.disk_state.watch.reborn(node, left, at, hash);
+        let disk_state = self.disk_state.next_life();
+        Ok(Self::with(
+            disk_state,
+            log,
+            state,
+            self.metadata.clone(),
+            hash,
+        ))
     }
 
-    /// Copies a dead process's disk. The copy gets its own `Watch`, because nodes on old copies
+    /// Copies a dead process's disk. The copy gets its own `Monitor`, because nodes on old copies
     /// break the other invariants.
     pub(crate) fn copy(&self) -> Result<Self, String> {
         let (log, state) = (self.log.memory().kill(), self.state.memory().crash());
         let (_, hash) = look(&state)?;
-        let platter = Platter {
-            watch: Watch::new(Trace::default()),
-            damage: Arc::default(),
-            ..self.platter.next_life()
+        let disk_state = DiskState {
+            watch: Monitor::new(Trace::default()),
+            corruption: Arc::default(),
+            ..self.disk_state.next_life()
         };
-        Ok(Self::with(platter, log, state, self.metadata.copy(), hash))
+        Ok(Self::with(
+            disk_state,
+            log,
+            state,
+            self.metadata.copy(),
+            hash,
+        ))
     }
 }
 

@@ -2,13 +2,13 @@
 use harness::rng::Rng;
 
 use super::network::{Cut, Link};
-use super::shape::Profile;
+use super::run_config::Profile;
 
 /// An action that the driver takes at its planned time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Deed {
+pub(crate) enum FaultAction {
     /// Causes the next fault.
-    Strike,
+    Inject,
     Start(u64),
     Resume(u64),
     Heal,
@@ -145,11 +145,11 @@ fn both(left: &[u64], right: &[u64]) -> Vec<(u64, u64)> {
 }
 
 /// Chooses how links are cut. All links of one fault are cut in the same way.
-pub(crate) fn manner_of_cut(rng: &mut Rng) -> Cut {
+pub(crate) fn cut_mode(rng: &mut Rng) -> Cut {
     match rng.below(3) {
         0 => Cut::Silent,
         1 => Cut::Holding,
-        _ => Cut::Refusing,
+        _ => Cut::Rejecting,
     }
 }
 

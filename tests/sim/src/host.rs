@@ -33,37 +33,37 @@ use transport::network::{Network, PeerId};
 
 use super::clock::{self, WallClock};
 use super::disk::Disk;
-use super::network::{Net, Plug};
+use super::network::{Net, SimTransport};
 use super::processor::FakeProcessor;
-use super::seams::{InPlace, Seeded};
-use super::shape::Shape;
+use super::run_config::RunConfig;
+use super::runtime::{InPlace, Seeded};
 
 pub(crate) const CLUSTER: &str = "0123456789abcdef0123456789abcdef";
 
-/// An HTTP answer.
+/// An HTTP response.
 #[derive(Clone, Debug)]
-pub(crate) struct Answer {
+pub(crate) struct HttpResponse {
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
 }
 
-pub(crate) type Asked = Pin<Box<dyn Future<Output = Result<Answer, String>> + Send>>;
+pub(crate) type QueuedRequest = Pin<Box<dyn Future<Output = Result<HttpResponse, String>> + Send>>;
 /// A node's HTTP router as a function.
-pub(crate) type Front = Arc<dyn Fn(Request<Full<Bytes>>) -> Asked + Send + Sync>;
+pub(crate) type HttpService = Arc<dyn Fn(Request<Full<Bytes>>) -> QueuedRequest + Send + Sync>;
 
 /// A node that has booted.
 #[derive(Clone)]
 pub(crate) struct Running {
     pub(crate) replica: Replica,
-    pub(crate) front: Front,
+    pub(crate) front: HttpService,
 }
 
 /// The result of a start, once there is one.
 type Booted = Arc<Mutex<Option<Result<Running, String>>>>;
 
 /// One process of a node.
-struct Life {
+struct Incarnation {
     runtime: Runtime,
     /// When it started, by its runtime's clock and by simulated time.
     base: Instant,
@@ -76,8 +76,8 @@ struct Life {
 
 /// Shared by all nodes.
 #[derive(Clone)]
-pub(crate) struct Ground {
-    pub(crate) shape: Arc<Shape>,
+pub(crate) struct Environment {
+    pub(crate) run_config: Arc<RunConfig>,
     pub(crate) net: Net,
     pub(crate) blobs: MemoryBlobs,
     pub(crate) spool: PathBuf,
@@ -90,21 +90,21 @@ pub(crate) struct Host {
     pub(crate) address: SocketAddr,
     pub(crate) disk: Disk,
     pub(crate) clock: Arc<WallClock>,
-    ground: Ground,
-    life: Option<Life>,
+    environment: Environment,
+    life: Option<Incarnation>,
     lives: u64,
     /// A copy of its disk from its first kill, and when that was.
     copy: Option<(Disk, u64)>,
 }
 
 impl Host {
-    pub(crate) fn new(id: u64, address: SocketAddr, disk: Disk, ground: Ground) -> Self {
+    pub(crate) fn new(id: u64, address: SocketAddr, disk: Disk, environment: Environment) -> Self {
         Self {
             id,
             address,
             disk,
             clock: Arc::default(),
-            ground,
+            environment,
             life: None,
             lives: 0,
             copy: None,
@@ -113,7 +113,7 @@ impl Host {
 
     /// The highest feature level that its present build knows.
     pub(crate) fn level(&self) -> u32 {
-        self.ground.shape.level(self.id, self.lives)
+        self.environment.run_config.level(self.id, self.lives)
     }
 
     /// Returns whether it has booted and is not paused.
@@ -168,15 +168,18 @@ impl Host {
             .start_paused(true)
             .build()?;
         let handle = runtime.handle().clone();
-        let plug = self.ground.net.plug(self.id, self.address, handle);
+        let sim_transport = self
+            .environment
+            .net
+            .sim_transport(self.id, self.address, handle);
         let booted = Booted::default();
         let boot = Boot {
             id: self.id,
             life: self.lives,
             disk: self.disk.clone(),
             clock: Arc::clone(&self.clock),
-            ground: self.ground.clone(),
-            plug,
+            environment: self.environment.clone(),
+            sim_transport,
         };
         let slot = Arc::clone(&booted);
         runtime.spawn(async move {
@@ -187,7 +190,7 @@ impl Host {
             let _inside = runtime.enter();
             Instant::now()
         };
-        self.life = Some(Life {
+        self.life = Some(Incarnation {
             runtime,
             base,
             began_ms: clock::now_ms(),
@@ -238,7 +241,7 @@ impl Host {
 
     /// Ends the process at once. Only its disk remains.
     pub(crate) fn kill(&mut self, is_power_cut: bool) -> Result<(), String> {
-        self.ground.net.unplug(self.id);
+        self.environment.net.unplug(self.id);
         // Done first, so that the last actions of the tasks have no effect.
         let left = self.disk.reborn(is_power_cut)?;
         let dead = std::mem::replace(&mut self.disk, left);
@@ -259,33 +262,33 @@ struct Boot {
     life: u64,
     disk: Disk,
     clock: Arc<WallClock>,
-    ground: Ground,
-    plug: Arc<Plug>,
+    environment: Environment,
+    sim_transport: Arc<SimTransport>,
 }
 
 impl Boot {
     async fn run(self) -> Result<Running, String> {
-        if let Some(damage) = self.disk.platter.damage.get() {
-            return Err(damage.clone());
+        if let Some(corruption) = self.disk.disk_state.corruption.get() {
+            return Err(corruption.clone());
         }
         for other in 1..=16 {
-            self.plug
+            self.sim_transport
                 .set_address(PeerId(other), address_of(PeerId(other)));
         }
         let parts = Parts {
-            network: Arc::clone(&self.plug) as Arc<dyn Network>,
+            network: Arc::clone(&self.sim_transport) as Arc<dyn Network>,
             log: Arc::new(self.disk.log.clone()),
             state: Arc::new(self.disk.state.clone()),
             clock: Arc::clone(&self.clock) as Arc<dyn raft::clock::Clock>,
-            room: None,
+            space: None,
             metadata: Arc::new(self.disk.metadata.clone()),
             start: self.life,
         };
-        let options = self.ground.shape.replica(self.id, self.life);
+        let options = self.environment.run_config.replica(self.id, self.life);
         let (replica, handlers) = Replica::start(options, parts)
             .await
             .map_err(|error| error.to_string())?;
-        self.plug.serve(handlers);
+        self.sim_transport.serve(handlers);
         let (front, tuner) = self.front(&replica)?;
         self.spawn_jobs(&replica, &tuner);
         Ok(Running { replica, front })
@@ -294,12 +297,12 @@ impl Boot {
     /// Starts the production sweeps, purges and media jobs, with short intervals. They end with the runtime.
     fn spawn_jobs(&self, replica: &Replica, tuner: &api::Tuner) {
         let purpose = format!("jobs {} {}", self.id, self.life);
-        let random = Arc::new(Seeded::new(self.ground.seed, &purpose));
+        let random = Arc::new(Seeded::new(self.environment.seed, &purpose));
         let media = MediaJobs {
             node: NodeId(self.id),
             replica: replica.clone(),
             processor: Arc::new(FakeProcessor {
-                blobs: self.ground.blobs.clone(),
+                blobs: self.environment.blobs.clone(),
                 random: random.clone(),
             }),
             random: random.clone(),
@@ -319,7 +322,7 @@ impl Boot {
                 sweeper: Sweeper {
                     cluster: CLUSTER.to_owned(),
                     replica: replica.clone(),
-                    blobs: Arc::new(self.ground.blobs.clone()),
+                    blobs: Arc::new(self.environment.blobs.clone()),
                     random,
                     // No grace period, so that sweeps race with `Publish` commands.
                     age_min: Duration::ZERO,
@@ -340,25 +343,25 @@ impl Boot {
         runner.spawn(jobs, &TaskTracker::new(), &CancellationToken::new());
     }
 
-    fn front(&self, replica: &Replica) -> Result<(Front, api::Tuner), String> {
-        let ground = &self.ground;
+    fn front(&self, replica: &Replica) -> Result<(HttpService, api::Tuner), String> {
+        let environment = &self.environment;
         let purpose = format!("random {} {}", self.id, self.life);
         let (router, tuner) = api::tunable_router(
-            ground.shape.api(),
+            environment.run_config.api(),
             api::NodeParts {
                 cache: None,
                 mailer: None,
                 node: NodeId(self.id),
                 cluster: CLUSTER.to_owned(),
                 replica: replica.clone(),
-                blobs: Arc::new(ground.blobs.clone()),
+                blobs: Arc::new(environment.blobs.clone()),
                 clock: Arc::clone(&self.clock) as Arc<dyn raft::clock::Clock>,
-                random: Arc::new(Seeded::new(ground.seed, &purpose)),
+                random: Arc::new(Seeded::new(environment.seed, &purpose)),
                 blocking: Arc::new(InPlace),
                 hashing: Arc::new(InPlace),
                 logins: Arc::new(Tally::default()),
                 cover_worker: CoverWorker::new("/nonexistent", None::<&str>),
-                spool: ground.spool.clone(),
+                spool: environment.spool.clone(),
                 space: Arc::new(|| api::UploadSpace::UNLIMITED),
                 on_bad_blob: Arc::new(|_| {}),
                 is_bucket_usable: Arc::new(|| true),
@@ -371,13 +374,13 @@ impl Boot {
             },
         )
         .map_err(|invalid| invalid.to_string())?;
-        let front: Front = Arc::new(move |request| {
+        let front: HttpService = Arc::new(move |request| {
             let router = router.clone();
             Box::pin(async move {
                 let Ok(response) = router.oneshot(request).await;
                 let (head, body) = response.into_parts();
                 let body = body.collect().await.map_err(|error| error.to_string())?;
-                Ok(Answer {
+                Ok(HttpResponse {
                     status: head.status,
                     headers: head.headers,
                     body: body.to_bytes(),

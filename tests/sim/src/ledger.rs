@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_power_cut_takes_what_was_not_synced_and_a_kill_does_not() {
+    fn a_power_cut_loses_what_was_not_synced_and_a_kill_does_not() {
         let mut ledger = Ledger::default();
         ledger.append(1, held(1));
         ledger.sync();

@@ -7,7 +7,7 @@
 //!
 //! Example: what `sim --seed 7` does, with illustrative numbers.
 //!
-//! 1. [`shape`] chooses the parameters: 3 nodes, a heartbeat every 62 ms, a snapshot after 45 entries. Each
+//! 1. [`run_config`] chooses the parameters: 3 nodes, a heartbeat every 62 ms, a snapshot after 45 entries. Each
 //!    purpose has its own random generator, such as `Rng::for_purpose(7, "faults")`.
 //! 2. [`world`] bootstraps the cluster and starts the clients. It then advances time in 1 ms steps: it
 //!    injects due faults, delivers packets, and runs each node and then the [`clients`].
@@ -24,7 +24,7 @@
 mod clients;
 pub mod clock;
 mod disk;
-mod doors;
+mod endpoints;
 mod faults;
 mod host;
 pub mod invariants;
@@ -33,8 +33,8 @@ mod network;
 pub mod panics;
 mod processor;
 mod record;
-mod seams;
-pub mod shape;
+pub mod run_config;
+mod runtime;
 pub mod trace;
 mod wire;
 pub mod world;

@@ -5,7 +5,7 @@
 //! transfer stay in order, and a dead node has no open connections. The driver delivers packets only
 //! between node steps.
 mod link;
-mod plug;
+mod sim_transport;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -19,9 +19,9 @@ use tokio::sync::{mpsc, oneshot};
 use transport::network::{Error, HandlerError, Network as _, PeerId, Service, TrafficClass};
 
 pub(crate) use self::link::{Cut, Link};
-pub(crate) use self::plug::Plug;
+pub(crate) use self::sim_transport::SimTransport;
 use super::clock;
-use super::invariants::Watch;
+use super::invariants::Monitor;
 use super::trace::{Trace, note, stamp};
 use super::wire;
 use harness::rng::Rng;
@@ -34,16 +34,16 @@ type Outcome = Result<Result<Bytes, HandlerError>, &'static str>;
 
 /// The content of a packet.
 enum Load {
-    Ask {
+    Request {
         call: u64,
         service: Service,
         body: Bytes,
         left: Duration,
     },
-    Answer {
+    HttpResponse {
         call: u64,
         outcome: Outcome,
-        /// The vote that was asked for, if the request asked for one.
+        /// The vote that was requested, if the request requested one.
         vote: Option<wire::Vote>,
     },
     Head {
@@ -74,14 +74,14 @@ struct Socket {
     life: u64,
     address: SocketAddr,
     handle: Handle,
-    plug: Arc<Plug>,
+    sim_transport: Arc<SimTransport>,
 }
 
 /// The network. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Net {
     trace: Trace,
-    watch: Watch,
+    watch: Monitor,
     inner: Arc<Mutex<Inner>>,
 }
 
@@ -106,7 +106,7 @@ struct Inner {
 }
 
 impl Net {
-    pub(crate) fn new(trace: Trace, watch: Watch, rng: Rng, usual: Link) -> Self {
+    pub(crate) fn new(trace: Trace, watch: Monitor, rng: Rng, usual: Link) -> Self {
         Self {
             trace,
             watch,
@@ -132,19 +132,24 @@ impl Net {
     }
 
     /// Connects a node at `address`. Its tasks run on `handle`.
-    pub(crate) fn plug(&self, node: u64, address: SocketAddr, handle: Handle) -> Arc<Plug> {
+    pub(crate) fn sim_transport(
+        &self,
+        node: u64,
+        address: SocketAddr,
+        handle: Handle,
+    ) -> Arc<SimTransport> {
         let mut inner = self.lock();
         inner.lives += 1;
         let life = inner.lives;
-        let plug = Arc::new(Plug::new(self.clone(), node, address, life));
+        let sim_transport = Arc::new(SimTransport::new(self.clone(), node, address, life));
         let socket = Socket {
             life,
             address,
             handle,
-            plug: Arc::clone(&plug),
+            sim_transport: Arc::clone(&sim_transport),
         };
         inner.sockets.insert(node, socket);
-        plug
+        sim_transport
     }
 
     /// Disconnects a node that died. Packets that it sent are still on their way.
@@ -169,7 +174,9 @@ impl Net {
         if let (Some(socket), Some(listener)) =
             (inner.sockets.get(&node), inner.sockets.get(&listener))
         {
-            listener.plug.hear_of(node, socket.life, socket.address);
+            listener
+                .sim_transport
+                .hear_of(node, socket.life, socket.address);
         }
     }
 
@@ -179,7 +186,9 @@ impl Net {
         if let (Some(socket), Some(listener)) =
             (inner.sockets.get(&node), inner.sockets.get(&listener))
         {
-            listener.plug.set_address(PeerId(node), socket.address);
+            listener
+                .sim_transport
+                .set_address(PeerId(node), socket.address);
         }
     }
 
@@ -218,7 +227,7 @@ impl Net {
     fn arrive(&self, packet: Packet) {
         let (from, to) = (packet.from, packet.to);
         let what = packet.load.describe();
-        let (handle, plug) = {
+        let (handle, sim_transport) = {
             let mut inner = self.lock();
             match inner.link(from, to).cut {
                 Cut::No => {}
@@ -227,7 +236,7 @@ impl Net {
                     inner.held.push(packet);
                     return;
                 }
-                Cut::Silent | Cut::Refusing => {
+                Cut::Silent | Cut::Rejecting => {
                     note!(self.trace, "drop {from}>{to} {what}");
                     inner.break_stream(&packet.load);
                     return;
@@ -235,7 +244,7 @@ impl Net {
             }
             match inner.sockets.get(&to) {
                 Some(socket) if socket.life == packet.life => {
-                    (socket.handle.clone(), Arc::clone(&socket.plug))
+                    (socket.handle.clone(), Arc::clone(&socket.sim_transport))
                 }
                 _ => {
                     note!(self.trace, "late {from}>{to} {what}");
@@ -244,21 +253,21 @@ impl Net {
             }
         };
         note!(self.trace, "come {from}>{to} {what}");
-        self.hand_over(packet, &handle, plug);
+        self.hand_over(packet, &handle, sim_transport);
     }
 
-    fn hand_over(&self, packet: Packet, handle: &Handle, plug: Arc<Plug>) {
+    fn hand_over(&self, packet: Packet, handle: &Handle, sim_transport: Arc<SimTransport>) {
         let from = packet.from;
         match packet.load {
-            Load::Ask {
+            Load::Request {
                 call,
                 service,
                 body,
                 left,
             } => {
-                handle.spawn(plug.answer(from, call, service, body, left));
+                handle.spawn(sim_transport.respond(from, call, service, body, left));
             }
-            Load::Answer {
+            Load::HttpResponse {
                 call,
                 outcome,
                 vote,
@@ -269,7 +278,7 @@ impl Net {
                     self.watch.granted(from, vote);
                 }
                 if let Some((_, waiter)) = self.lock().waiting.remove(&call) {
-                    // A caller that gave up does not need the answer.
+                    // A caller that gave up does not need the response.
                     drop(waiter.send(outcome));
                 }
             }
@@ -292,7 +301,7 @@ impl Net {
                     });
                 }
                 drop(inner);
-                handle.spawn(plug.receive(from, call, service, head, received));
+                handle.spawn(sim_transport.receive(from, call, service, head, received));
             }
             Load::Chunk { call, chunk } => self.chunk(call, chunk),
             Load::Abort { .. } => self.lock().break_stream(&packet.load),
@@ -317,22 +326,22 @@ impl Net {
     /// Sends a request, or the head of a transfer. Returns `None` if the peer cannot be reached.
     fn call(
         &self,
-        plug: &Plug,
+        sim_transport: &SimTransport,
         to: u64,
         load: impl FnOnce(u64) -> Load,
     ) -> Option<(u64, oneshot::Receiver<Outcome>)> {
         let mut inner = self.lock();
-        let from = plug.node();
-        if inner.socket_life(from) != Some(plug.life()) {
+        let from = sim_transport.node();
+        if inner.socket_life(from) != Some(sim_transport.life()) {
             return None;
         }
         let socket = inner.sockets.get(&to)?;
         let (life, is_there) = (
             socket.life,
-            plug.address(PeerId(to)) == Some(socket.address),
+            sim_transport.address(PeerId(to)) == Some(socket.address),
         );
         let link = inner.link(from, to);
-        if link.cut == Cut::Refusing || !is_there {
+        if link.cut == Cut::Rejecting || !is_there {
             return None;
         }
         inner.calls += 1;
@@ -340,10 +349,10 @@ impl Net {
         let (sender, outcome) = oneshot::channel();
         inner.waiting.insert(call, (from, sender));
         if inner.rng.in_thousand(link.breaks) {
-            // The connection breaks. The request may still arrive, but its answer does not.
+            // The connection breaks. The request may still arrive, but its response does not.
             let is_through = inner.rng.below(2) == 0;
             let own = inner.socket_life(from).unwrap_or_default();
-            let load_back = Load::Answer {
+            let load_back = Load::HttpResponse {
                 call,
                 outcome: Err("the connection was lost"),
                 vote: None,
@@ -369,10 +378,10 @@ impl Net {
         Some((call, outcome))
     }
 
-    fn send(&self, plug: &Plug, to: u64, load: Load) {
+    fn send(&self, sim_transport: &SimTransport, to: u64, load: Load) {
         let mut inner = self.lock();
-        let from = plug.node();
-        if inner.socket_life(from) != Some(plug.life()) {
+        let from = sim_transport.node();
+        if inner.socket_life(from) != Some(sim_transport.life()) {
             return;
         }
         let Some(life) = inner.socket_life(to) else {
@@ -391,7 +400,7 @@ impl Net {
         self.lock().waiting.remove(&call);
     }
 
-    /// Returns how long it takes to find out that a peer does not answer.
+    /// Returns how long it takes to find out that a peer does not respond.
     fn dial_ms(&self) -> u64 {
         let mut inner = self.lock();
         if inner.rng.below(2) == 0 {
@@ -435,7 +444,7 @@ impl Inner {
         }
     }
 
-    /// Sends all other nodes the news that a transfer broke off. Its receiver acts on it.
+    /// Sends all other nodes the news that a transfer was interrupted. Its receiver acts on it.
     fn abort(&mut self, call: u64, from: u64) {
         let receivers: Vec<(u64, u64)> = self
             .sockets
@@ -457,24 +466,24 @@ impl Inner {
 impl Load {
     fn is_ordered(&self) -> bool {
         match self {
-            Load::Ask { service, .. } => service.class == TrafficClass::Log,
-            Load::Answer { .. } => false,
+            Load::Request { service, .. } => service.class == TrafficClass::Log,
+            Load::HttpResponse { .. } => false,
             Load::Head { .. } | Load::Chunk { .. } | Load::Abort { .. } => true,
         }
     }
 
     fn describe(&self) -> String {
         match self {
-            Load::Ask {
+            Load::Request {
                 call,
                 service,
                 body,
                 ..
             } => format!("#{call} {} {:08x}", service.name, stamp(body) >> 32),
-            Load::Answer { call, outcome, .. } => match outcome {
+            Load::HttpResponse { call, outcome, .. } => match outcome {
                 Ok(Ok(body)) => format!("#{call} answer {:08x}", stamp(body) >> 32),
-                Ok(Err(HandlerError(why))) => format!("#{call} refused {why}"),
-                Err(why) => format!("#{call} nothing {why}"),
+                Ok(Err(HandlerError(reason))) => format!("#{call} refused {reason}"),
+                Err(reason) => format!("#{call} nothing {reason}"),
             },
             Load::Head { call, service, .. } => format!("#{call} {} begins", service.name),
             Load::Chunk { call, chunk } => {
@@ -485,9 +494,9 @@ impl Load {
     }
 }
 
-fn lost(peer: PeerId, why: &str) -> Error {
-    Error::NoAnswer {
+fn lost(peer: PeerId, reason: &str) -> Error {
+    Error::NoResponse {
         peer,
-        why: why.to_owned(),
+        reason: reason.to_owned(),
     }
 }

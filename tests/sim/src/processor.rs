@@ -4,7 +4,7 @@ use std::sync::atomic::AtomicU8;
 use std::time::Duration;
 
 use api::processing::{ProcessError, Processor};
-use api::seam::Random;
+use api::runtime::Random;
 use async_trait::async_trait;
 use model::media::{Need, Properties, Rendition};
 use model::record::Video;

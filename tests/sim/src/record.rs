@@ -1,19 +1,19 @@
 //! Records the history of a run for the checkers. Every operation gets its own process number,
-//! because no process may go on after an operation with an *unknown* result.
+//! because no process may continue after an operation with an *unknown* result.
 use std::sync::Arc;
 
 use checkers::history::{Action, Event, Kind};
 use parking_lot::Mutex;
 
 use super::clock;
-use super::invariants::Watch;
+use super::invariants::Monitor;
 use super::trace::{Trace, note};
 
 /// Clones share it.
 #[derive(Clone)]
 pub(crate) struct Record {
     trace: Trace,
-    watch: Watch,
+    watch: Monitor,
     inner: Arc<Mutex<Inner>>,
 }
 
@@ -23,15 +23,15 @@ struct Inner {
     processes: u64,
 }
 
-/// An operation under way.
-pub(crate) struct Begun {
+/// An operation in progress.
+pub(crate) struct Invocation {
     process: u64,
     action: Action,
     node: u64,
 }
 
 impl Record {
-    pub(crate) fn new(trace: Trace, watch: Watch) -> Self {
+    pub(crate) fn new(trace: Trace, watch: Monitor) -> Self {
         Self {
             trace,
             watch,
@@ -54,36 +54,36 @@ impl Record {
         });
     }
 
-    pub(crate) fn begin(&self, node: u64, action: Action) -> Begun {
+    pub(crate) fn begin(&self, node: u64, action: Action) -> Invocation {
         let process = {
             let mut inner = self.inner.lock();
             inner.processes += 1;
             inner.processes
         };
         self.push(process, Kind::Invoke, action.clone(), node);
-        Begun {
+        Invocation {
             process,
             action,
             node,
         }
     }
 
-    pub(crate) fn ok(&self, begun: Begun) {
+    pub(crate) fn ok(&self, begun: Invocation) {
         let action = begun.action.clone();
         self.ok_with(begun, action);
     }
 
-    pub(crate) fn ok_with(&self, begun: Begun, action: Action) {
+    pub(crate) fn ok_with(&self, begun: Invocation, action: Action) {
         self.watch.count(|it| it.ok_operations += 1);
         self.push(begun.process, Kind::Ok, action, begun.node);
     }
 
-    pub(crate) fn fail(&self, begun: Begun) {
+    pub(crate) fn fail(&self, begun: Invocation) {
         self.watch.count(|it| it.failed_operations += 1);
         self.push(begun.process, Kind::Fail, begun.action, begun.node);
     }
 
-    pub(crate) fn unknown(&self, begun: Begun) {
+    pub(crate) fn unknown(&self, begun: Invocation) {
         self.watch.count(|it| it.unknown_operations += 1);
         self.push(begun.process, Kind::Info, begun.action, begun.node);
     }

@@ -56,7 +56,7 @@ struct WireEntry<'a> {
 }
 
 #[derive(Deserialize)]
-struct AskVote {
+struct RequestVote {
     vote: Vote,
     _last: Option<LogId>,
     _is_transfer: bool,
@@ -122,9 +122,9 @@ pub(crate) fn applied(marker: &Bytes) -> Result<Option<LogId>, String> {
     decode::<Marker>(marker).map(|marker| marker.applied)
 }
 
-/// Returns the vote that a request asks for.
-pub(crate) fn asked_vote(bytes: &[u8]) -> Result<Vote, String> {
-    decode::<AskVote>(bytes).map(|ask| ask.vote)
+/// Returns the vote that a request requests.
+pub(crate) fn requested_vote(bytes: &[u8]) -> Result<Vote, String> {
+    decode::<RequestVote>(bytes).map(|request| request.vote)
 }
 
 /// Returns whether the vote was granted.

@@ -1,8 +1,8 @@
 //! Drives a run: advances time, steps every node, injects the faults that the seed chose, and checks the
 //! invariants.
-mod judge;
+mod evaluate;
+mod inject;
 mod machines;
-mod strike;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -21,22 +21,22 @@ use transport::memory::address_of;
 use transport::network::PeerId;
 
 use self::machines::Machines;
-use super::clients::stage::Stage;
-use super::clients::{Client, Lobby};
+use super::clients::stage::Setup;
+use super::clients::{Client, ClientContext};
 use super::clock;
 use super::disk::Disk;
-use super::doors::Doors;
-use super::faults::Deed;
-use super::host::{Ground, Host};
-use super::invariants::{Coverage, Violation, Watch, levels};
+use super::endpoints::Endpoints;
+use super::faults::FaultAction;
+use super::host::{Environment, Host};
+use super::invariants::{Coverage, Monitor, Violation, levels};
 use super::network::Net;
 use super::panics;
 use super::record::Record;
-use super::shape::{Profile, Shape};
+use super::run_config::{Profile, RunConfig};
 use super::trace::{Trace, note};
 
 /// Time limit for the preparation, and for the clients' last requests.
-const STAGE_WITHIN_MS: u64 = 60_000;
+const STAGE_TIMEOUT_MS: u64 = 60_000;
 /// How much longer faults may continue in a run whose coverage is insufficient.
 const EXTRA_FAULTS_MAX_MS: u64 = 60_000;
 /// How often one random node's counters are recounted.
@@ -52,7 +52,7 @@ pub struct Options {
     pub seconds: u64,
     pub profile: Profile,
     pub trace: Trace,
-    /// Damages the history before the check. The checkers must find that.
+    /// Corrupts the history before the check. The checkers must find that.
     pub is_canary: bool,
     /// A writable directory for this run only.
     pub spool: std::path::PathBuf,
@@ -84,9 +84,9 @@ pub struct Outcome {
 
 /// Why a run stops in the middle.
 pub(crate) enum Stop {
-    /// An invariant was broken. `Watch` holds the violation.
+    /// An invariant was broken. `Monitor` holds the violation.
     Violated,
-    /// The simulator itself cannot go on.
+    /// The simulator itself cannot continue.
     Broken(String),
 }
 
@@ -96,28 +96,28 @@ impl From<std::io::Error> for Stop {
     }
 }
 
-pub(crate) type Go<T = ()> = Result<T, Stop>;
+pub(crate) type StepResult<T = ()> = Result<T, Stop>;
 
 pub(crate) struct World {
     options: Options,
-    shape: Arc<Shape>,
+    run_config: Arc<RunConfig>,
     trace: Trace,
-    watch: Watch,
+    watch: Monitor,
     net: Net,
     blobs: MemoryBlobs,
-    ground: Ground,
+    environment: Environment,
     hosts: BTreeMap<u64, Host>,
-    lobby: Lobby,
+    context: ClientContext,
     /// The first users and videos, once they exist.
-    stage: Option<Arc<Stage>>,
+    stage: Option<Arc<Setup>>,
     /// The runtime of all clients.
     outside: Runtime,
     base: Instant,
     /// Draws the order in which the nodes run.
     turns: Rng,
     faults: Rng,
-    deeds: BTreeMap<(u64, u64), Deed>,
-    deed_count: u64,
+    actions: BTreeMap<(u64, u64), FaultAction>,
+    action_count: u64,
     has_faults: bool,
     /// Nodes that lost their disks.
     gone: BTreeSet<u64>,
@@ -125,7 +125,7 @@ pub(crate) struct World {
     copy: Option<u64>,
     /// Nodes that were just removed from the membership.
     removed: Arc<Mutex<Vec<u64>>>,
-    /// Clients that go on using such nodes.
+    /// Clients that continue using such nodes.
     lingering: Vec<JoinHandle<()>>,
     /// For runs with the membership plan.
     machines: Machines,
@@ -146,7 +146,7 @@ pub fn run(options: Options) -> Result<Outcome, String> {
     let verdict = match (world.watch.violation(), went) {
         (Some(violation), _) => Verdict::Violated(violation),
         (None, Ok(())) => world.enough(),
-        (None, Err(Stop::Broken(why))) => return Err(why),
+        (None, Err(Stop::Broken(reason))) => return Err(reason),
         (None, Err(Stop::Violated)) => return Err("an unidentified violation".to_owned()),
     };
     Ok(Outcome {
@@ -155,7 +155,7 @@ pub fn run(options: Options) -> Result<Outcome, String> {
         ended_ms: clock::now_ms(),
         digest: world.trace.digest(),
         last: world.trace.last(),
-        nodes: world.shape.nodes,
+        nodes: world.run_config.nodes,
     })
 }
 
@@ -163,16 +163,16 @@ impl World {
     fn new(options: Options) -> std::io::Result<Self> {
         clock::set_ms(0);
         let seed = options.seed;
-        let shape = match options.profile {
-            Profile::Machines => Shape::of(seed).planned(),
-            _ => Shape::of(seed),
+        let run_config = match options.profile {
+            Profile::Machines => RunConfig::of(seed).planned(),
+            _ => RunConfig::of(seed),
         };
-        let shape = Arc::new(shape);
+        let run_config = Arc::new(run_config);
         let trace = options.trace.clone();
-        note!(trace, "seed {seed} {:?} {shape:?}", options.profile);
-        let watch = Watch::new(trace.clone());
+        note!(trace, "seed {seed} {:?} {run_config:?}", options.profile);
+        let watch = Monitor::new(trace.clone());
         let rng = Rng::for_purpose(seed, "network");
-        let net = Net::new(trace.clone(), watch.clone(), rng, shape.usual);
+        let net = Net::new(trace.clone(), watch.clone(), rng, run_config.usual);
         let blobs = MemoryBlobs::new(1 << 24);
         let outside = Builder::new_current_thread()
             .enable_time()
@@ -182,38 +182,38 @@ impl World {
             let _inside = outside.enter();
             Instant::now()
         };
-        let lobby = Lobby {
-            doors: Doors::new(Rng::for_purpose(seed, "doors")),
+        let context = ClientContext {
+            endpoints: Endpoints::new(Rng::for_purpose(seed, "endpoints")),
             record: Record::new(trace.clone(), watch.clone()),
             watch: watch.clone(),
-            shape: Arc::clone(&shape),
+            run_config: Arc::clone(&run_config),
             is_over: Arc::default(),
             subjects: Arc::default(),
             blobs: blobs.clone(),
         };
-        let ground = Ground {
-            shape: Arc::clone(&shape),
+        let environment = Environment {
+            run_config: Arc::clone(&run_config),
             net: net.clone(),
             blobs: blobs.clone(),
             spool: options.spool.clone(),
             seed,
         };
         Ok(Self {
-            shape,
+            run_config,
             trace,
             watch,
             net,
             blobs,
-            ground,
+            environment,
             hosts: BTreeMap::new(),
-            lobby,
+            context,
             stage: None,
             outside,
             base,
             turns: Rng::for_purpose(seed, "turns"),
             faults: Rng::for_purpose(seed, "faults"),
-            deeds: BTreeMap::new(),
-            deed_count: 0,
+            actions: BTreeMap::new(),
+            action_count: 0,
             has_faults: false,
             gone: BTreeSet::new(),
             copy: None,
@@ -224,15 +224,15 @@ impl World {
         })
     }
 
-    fn play(&mut self) -> Go {
-        for id in 1..=self.shape.nodes {
+    fn play(&mut self) -> StepResult {
+        for id in 1..=self.run_config.nodes {
             self.add_host(id)?;
         }
         let stage = Arc::new(self.set_stage()?);
         self.stage = Some(Arc::clone(&stage));
         let clients = self.let_in(&stage);
         self.has_faults = true;
-        self.later(self.options.seconds.min(1) * 200, Deed::Strike);
+        self.later(self.options.seconds.min(1) * 200, FaultAction::Inject);
         let until = clock::now_ms() + self.options.seconds * 1_000;
         while clock::now_ms() < until {
             self.tick()?;
@@ -245,44 +245,44 @@ impl World {
         }
         self.mend()?;
         self.converge()?;
-        self.lobby.is_over.store(true, Ordering::Relaxed);
-        self.wait_for(clients, STAGE_WITHIN_MS, "the clients' last requests")?;
+        self.context.is_over.store(true, Ordering::Relaxed);
+        self.wait_for(clients, STAGE_TIMEOUT_MS, "the clients' last requests")?;
         for visit in std::mem::take(&mut self.lingering) {
-            self.wait_for(visit, STAGE_WITHIN_MS, "the last visits")?;
+            self.wait_for(visit, STAGE_TIMEOUT_MS, "the last visits")?;
         }
         self.last_writes(&stage)?;
         self.last_reads(&stage)?;
-        self.judge_all()
+        self.evaluate_all()
     }
 
-    fn add_host(&mut self, id: u64) -> Go {
+    fn add_host(&mut self, id: u64) -> StepResult {
         self.add_host_at(id, address_of(PeerId(id)))
     }
 
-    fn add_host_at(&mut self, id: u64, address: SocketAddr) -> Go {
+    fn add_host_at(&mut self, id: u64, address: SocketAddr) -> StepResult {
         let rng = Rng::for_purpose(self.options.seed, &format!("disk {id}"));
-        let disk = Disk::new(id, self.watch.clone(), rng, self.shape.manner);
-        let mut host = Host::new(id, address, disk, self.ground.clone());
+        let disk = Disk::new(id, self.watch.clone(), rng, self.run_config.disk_profile);
+        let mut host = Host::new(id, address, disk, self.environment.clone());
         host.start()?;
         self.hosts.insert(id, host);
         Ok(())
     }
 
-    fn set_stage(&mut self) -> Go<Stage> {
-        let lobby = self.lobby.clone();
+    fn set_stage(&mut self) -> StepResult<Setup> {
+        let context = self.context.clone();
         let rng = Rng::for_purpose(self.options.seed, "stage");
         let setting = self
             .outside
-            .spawn(async move { lobby.set_stage(rng).await });
-        self.wait_for(setting, STAGE_WITHIN_MS, "preparing test data")?
+            .spawn(async move { context.set_stage(rng).await });
+        self.wait_for(setting, STAGE_TIMEOUT_MS, "preparing test data")?
             .map_err(Stop::Broken)
     }
 
-    fn let_in(&self, stage: &Arc<Stage>) -> JoinHandle<()> {
+    fn let_in(&self, stage: &Arc<Setup>) -> JoinHandle<()> {
         let mut clients = tokio::task::JoinSet::new();
-        for number in 0..self.shape.clients {
+        for number in 0..self.run_config.clients {
             let rng = Rng::for_purpose(self.options.seed, &format!("client {number}"));
-            let client = Client::new(self.lobby.clone(), Arc::clone(stage), number, rng);
+            let client = Client::new(self.context.clone(), Arc::clone(stage), number, rng);
             clients.spawn_on(client.run(), self.outside.handle());
         }
         self.outside.spawn(async move {
@@ -299,9 +299,9 @@ impl World {
         for id in removed.drain(..) {
             let visit = self.lingering.len();
             let mut rng = Rng::for_purpose(self.options.seed, &format!("visit {visit}"));
-            let number = usize::try_from(rng.below(self.shape.clients as u64));
+            let number = usize::try_from(rng.below(self.run_config.clients as u64));
             let number = number.expect("a handful");
-            let client = Client::new(self.lobby.clone(), Arc::clone(stage), number, rng);
+            let client = Client::new(self.context.clone(), Arc::clone(stage), number, rng);
             let visiting = self.outside.spawn(client.linger(id, visit));
             self.lingering.push(visiting);
         }
@@ -313,7 +313,7 @@ impl World {
         task: JoinHandle<T>,
         within_ms: u64,
         what: &str,
-    ) -> Go<T> {
+    ) -> StepResult<T> {
         let until = clock::now_ms() + within_ms;
         while !task.is_finished() {
             if clock::now_ms() > until {
@@ -327,10 +327,10 @@ impl World {
     }
 
     /// Moves the time forward by one millisecond.
-    fn tick(&mut self) -> Go {
+    fn tick(&mut self) -> StepResult {
         let now = clock::now_ms() + 1;
         clock::set_ms(now);
-        self.do_deeds()?;
+        self.perform_due()?;
         self.net.deliver();
         let mut order: Vec<u64> = self.hosts.keys().copied().collect();
         self.turns.shuffle(&mut order);
@@ -350,11 +350,11 @@ impl World {
     }
 
     /// Handles power cuts, panics and stopped replicas; sometimes recounts a state.
-    fn look_after(&mut self, now: u64) -> Go {
+    fn look_after(&mut self, now: u64) -> StepResult {
         let blown: Vec<u64> = self
             .hosts
             .values()
-            .filter(|host| host.is_up() && host.disk.platter.is_blown())
+            .filter(|host| host.is_up() && host.disk.disk_state.is_blown())
             .map(|host| host.id)
             .collect();
         for id in blown {
@@ -362,13 +362,13 @@ impl World {
         }
         for panic in panics::take() {
             note!(self.trace, "panic: {panic}");
-            self.watch.judge("nothing panics", Err(panic));
+            self.watch.evaluate("nothing panics", Err(panic));
         }
         if now.is_multiple_of(LOOK_EVERY_MS) {
             self.look_at_replicas()?;
             self.let_linger();
         }
-        if self.shape.is_planned
+        if self.run_config.is_planned
             && self.stage.is_some()
             && now.is_multiple_of(machines::LOOK_EVERY_MS)
         {
@@ -383,29 +383,29 @@ impl World {
         Ok(())
     }
 
-    fn look_at_replicas(&mut self) -> Go {
+    fn look_at_replicas(&mut self) -> StepResult {
         let mut stopped = Vec::new();
         for host in self.hosts.values() {
-            self.lobby.doors.look(host);
-            let why = match host.running() {
+            self.context.endpoints.look(host);
+            let reason = match host.running() {
                 Some(running) => running.replica.status().stopped,
                 None => host.boot_error(),
             };
-            if let Some(why) = why {
-                stopped.push((host.id, why));
+            if let Some(reason) = reason {
+                stopped.push((host.id, reason));
             }
         }
-        for (id, why) in stopped {
-            note!(self.trace, "n{id} stopped by itself: {why}");
-            if self.copy == Some(id) && why.contains("older copy") {
+        for (id, reason) in stopped {
+            note!(self.trace, "n{id} stopped by itself: {reason}");
+            if self.copy == Some(id) && reason.contains("older copy") {
                 self.copy = None;
                 self.lose(id)?;
                 continue;
             }
-            if !self.may_stop(&why) {
-                let judged = Err(format!("node {id}: {why}"));
+            if !self.may_stop(&reason) {
+                let evaluated = Err(format!("node {id}: {reason}"));
                 self.watch
-                    .judge("a replica stops only after a disk failure", judged);
+                    .evaluate("a replica stops only after a disk failure", evaluated);
             }
             // The process ends with its replica, and unsynced writes are lost.
             self.kill(id, true)?;
@@ -414,10 +414,10 @@ impl World {
     }
 
     /// May a replica stop for this reason? Only for its disk.
-    fn may_stop(&self, why: &str) -> bool {
+    fn may_stop(&self, reason: &str) -> bool {
         ["EIO", "simulated power failure"]
             .iter()
-            .any(|disk| why.contains(disk))
+            .any(|disk| reason.contains(disk))
     }
 
     fn recount(&self, id: u64) {
@@ -428,16 +428,16 @@ impl World {
         if let Ok(reading) = host.disk.state.read() {
             self.watch.recount(id, &reading.view);
             let level = model::level::of(&reading.view).unwrap_or(u32::MAX);
-            let judged = levels::check(id, host.level(), level);
-            self.watch.judge(
+            let evaluated = levels::check(id, host.level(), level);
+            self.watch.evaluate(
                 "a feature level is activated only when all members support it",
-                judged,
+                evaluated,
             );
         }
     }
 
     /// Ends a node's process and plans its next start.
-    pub(crate) fn kill(&mut self, id: u64, is_power_cut: bool) -> Go {
+    pub(crate) fn kill(&mut self, id: u64, is_power_cut: bool) -> StepResult {
         let Some(host) = self.hosts.get_mut(&id) else {
             return Ok(());
         };
@@ -445,7 +445,7 @@ impl World {
             return Ok(());
         }
         host.kill(is_power_cut).map_err(Stop::Broken)?;
-        self.lobby.doors.look(host);
+        self.context.endpoints.look(host);
         self.watch.count(|it| {
             if is_power_cut {
                 it.power_cuts += 1;
@@ -454,18 +454,18 @@ impl World {
             }
         });
         let lasts = self.lasts();
-        self.later(lasts, Deed::Start(id));
+        self.later(lasts, FaultAction::Start(id));
         Ok(())
     }
 
     fn lasts(&mut self) -> u64 {
-        let (low, high) = self.shape.fault_lasts_ms;
+        let (low, high) = self.run_config.fault_lasts_ms;
         self.faults.between(low, high)
     }
 
-    fn later(&mut self, after_ms: u64, deed: Deed) {
-        self.deed_count += 1;
+    fn later(&mut self, after_ms: u64, action: FaultAction) {
+        self.action_count += 1;
         let at = clock::now_ms() + after_ms.max(1);
-        self.deeds.insert((at, self.deed_count), deed);
+        self.actions.insert((at, self.action_count), action);
     }
 }

@@ -30,17 +30,17 @@ fn sim(arguments: &[&str]) -> Output {
 /// Returns the output of a run that passed.
 #[track_caller]
 fn passed(output: &Output) -> String {
-    let told = String::from_utf8_lossy(&output.stdout).into_owned();
+    let reported = String::from_utf8_lossy(&output.stdout).into_owned();
     let errors = String::from_utf8_lossy(&output.stderr);
     // Omit the seeds that passed, so that a truncated CI log still shows the cause.
-    let failures = told.lines().filter(|line| !line.contains(" pass: "));
+    let failures = reported.lines().filter(|line| !line.contains(" pass: "));
     assert!(
         output.status.success(),
         "{}\n{}\n{errors}",
         output.status,
         failures.collect::<Vec<_>>().join("\n")
     );
-    told
+    reported
 }
 
 fn traced(seed: u64, file: &Path) -> Vec<u8> {
@@ -51,9 +51,9 @@ fn traced(seed: u64, file: &Path) -> Vec<u8> {
 }
 
 /// Returns the sum of a count of `Coverage` over all runs.
-fn total(told: &str, name: &str) -> u64 {
+fn total(reported: &str, name: &str) -> u64 {
     let label = format!(" {name}: ");
-    let counts = told.split(&label).skip(1);
+    let counts = reported.split(&label).skip(1);
     let counts = counts.filter_map(|rest| rest.split([',', ' ']).next()?.parse::<u64>().ok());
     counts.sum()
 }
@@ -80,22 +80,28 @@ fn a_seed_repeats_bit_for_bit() {
 #[test]
 fn fixed_seeds_pass() {
     let (first, count) = FIXED;
-    let told = passed(&sim(&[
+    let reported = passed(&sim(&[
         "--seed",
         &first.to_string(),
         "--count",
         &count.to_string(),
     ]));
-    println!("{told}");
+    println!("{reported}");
     // Registrations read a setting, so nodes that applied one by different settings would differ.
-    assert!(total(&told, "settings") > count, "settings hardly changed");
     assert!(
-        total(&told, "transcodes") > count,
+        total(&reported, "settings") > count,
+        "settings hardly changed"
+    );
+    assert!(
+        total(&reported, "transcodes") > count,
         "hardly any job finished"
     );
-    assert!(total(&told, "deletions") > count, "hardly any deletions");
-    assert!(total(&told, "views") > count, "hardly any views");
-    assert!(total(&told, "uploads") > count, "hardly any uploads");
+    assert!(
+        total(&reported, "deletions") > count,
+        "hardly any deletions"
+    );
+    assert!(total(&reported, "views") > count, "hardly any views");
+    assert!(total(&reported, "uploads") > count, "hardly any uploads");
     let machines = passed(&sim(&[
         "--seed",
         "1",
@@ -116,9 +122,9 @@ fn fixed_seeds_pass() {
 fn new_seeds_pass() {
     let first = (tier::seed() * 1_000).to_string();
     let count = if tier::is_long() { NEW_LONG } else { NEW };
-    let told = passed(&sim(&["--seed", &first, "--count", &count.to_string()]));
-    println!("{told}");
-    let runs = told.lines().filter(|line| line.starts_with("seed "));
+    let reported = passed(&sim(&["--seed", &first, "--count", &count.to_string()]));
+    println!("{reported}");
+    let runs = reported.lines().filter(|line| line.starts_with("seed "));
     assert_eq!(runs.count(), count);
 }
 
@@ -128,11 +134,11 @@ fn faults_continue_until_coverage_is_sufficient() {
     passed(&sim(&["--seed", "1", "--count", "6", "--seconds", "0"]));
 }
 
-/// A check that cannot fail proves nothing, so the history is damaged first.
+/// A check that cannot fail proves nothing, so the history is corrupt first.
 #[test]
-fn the_canary_sings() {
+fn checker_detects_corrupted_history() {
     let output = sim(&["--seed", "7", "--seconds", "5", "--canary"]);
-    let told = String::from_utf8_lossy(&output.stdout);
-    assert_eq!(output.status.code(), Some(1), "{told}");
-    assert!(told.contains("reproduce: sim --seed 7"), "{told}");
+    let reported = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{reported}");
+    assert!(reported.contains("reproduce: sim --seed 7"), "{reported}");
 }

@@ -7,9 +7,9 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use clap::Parser;
-use tests::disk_runs::{Figures, Trouble, install, run_seed, state};
+use tests::disk_runs::{Failure, Stats, install, run_seed, state};
 
-/// Damages, cuts and kills the log and the state, and checks what is left.
+/// Corrupts, cuts and kills the log and the state, and checks what is left.
 #[derive(Parser)]
 struct Flags {
     /// Number of seeds.
@@ -38,22 +38,22 @@ fn main() -> ExitCode {
         println!("the harness failed: it cannot find its own executable");
         return ExitCode::from(3);
     };
-    let mut figures = Figures::default();
+    let mut stats = Stats::default();
     for seed in (flags.from..).take(usize::try_from(flags.seeds).unwrap_or(usize::MAX)) {
         match run_seed(seed, &flags.scratch, &me) {
-            Ok(more) => figures += more,
-            Err(trouble) => {
-                println!("seed {seed}: {trouble}");
+            Ok(more) => stats += more,
+            Err(error) => {
+                println!("seed {seed}: {error}");
                 println!("reproduce: disk --from {seed} --seeds 1");
-                let is_violation = matches!(trouble, Trouble::Violation(..));
+                let is_violation = matches!(error, Failure::Violation(..));
                 return ExitCode::from(if is_violation { 1 } else { 3 });
             }
         }
     }
     let seconds = begun.elapsed().as_secs_f64();
-    println!("{figures}");
+    println!("{stats}");
     println!("no violation in {} seeds, {seconds:.1} s", flags.seeds);
-    if figures.is_telling() {
+    if stats.is_reporting() {
         return ExitCode::SUCCESS;
     }
     println!("unknown: too little happened");
@@ -62,7 +62,7 @@ fn main() -> ExitCode {
 
 /// Does the work of a child process that the parent will kill. Returns `None` if this process is no
 /// such child.
-fn be_child(arguments: &[String]) -> Option<Result<(), Trouble>> {
+fn be_child(arguments: &[String]) -> Option<Result<(), Failure>> {
     let [_, role, dir, what] = arguments else {
         return None;
     };

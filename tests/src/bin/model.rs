@@ -24,17 +24,17 @@ fn main() -> ExitCode {
     let Flags { seeds, from, steps } = Flags::parse();
     let begun = Instant::now();
     println!("model: {seeds} seeds from {from}, {steps} steps each");
-    let figures = match tests::model_runs::run_seeds(from, seeds, steps) {
-        Ok(figures) => figures,
+    let stats = match tests::model_runs::run_seeds(from, seeds, steps) {
+        Ok(stats) => stats,
         Err(violation) => {
             println!("{violation}");
             return ExitCode::from(1);
         }
     };
     let seconds = begun.elapsed().as_secs_f64();
-    println!("{figures}");
+    println!("{stats}");
     println!("no violation in {seeds} seeds, {seconds:.1} s");
-    let gaps = figures.gaps();
+    let gaps = stats.gaps();
     if gaps.is_empty() {
         return ExitCode::SUCCESS;
     }

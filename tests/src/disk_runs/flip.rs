@@ -11,12 +11,12 @@ use storage::state::rocks::RocksState;
 use storage::state::{StateOpenError, StateStore as _};
 
 use super::state::{Pairs, changes, contents, options, state_after};
-use super::{Figures, Trouble, own_failure, owner};
+use super::{Failure, Stats, own_failure, owner};
 
 const COMMITS: usize = 300;
 
-pub(super) fn play(rng: &mut Rng, dir: &Path) -> Result<Figures, Trouble> {
-    // Without caches, because they would answer with the right bit.
+pub(super) fn play(rng: &mut Rng, dir: &Path) -> Result<Stats, Failure> {
+    // Without caches, because they would respond with the right bit.
     let options = || Options {
         value_cache_bytes: 0,
         block_cache_bytes: 0,
@@ -32,25 +32,25 @@ pub(super) fn play(rng: &mut Rng, dir: &Path) -> Result<Figures, Trouble> {
     state.make_durable().map_err(own_failure)?;
     drop(state);
     let state = RocksState::open(dir, &owner(1), options()).map_err(own_failure)?;
-    let damage = flip(rng, &dir.join("db"))?;
-    let Some(what) = read(&state, &state_after(seed, COMMITS), &damage)? else {
-        return Ok(Figures {
+    let corruption = flip(rng, &dir.join("db"))?;
+    let Some(what) = read(&state, &state_after(seed, COMMITS), &corruption)? else {
+        return Ok(Stats {
             flips_unmet: 1,
-            ..Figures::default()
+            ..Stats::default()
         });
     };
     let silent = |when: &str| {
-        let what = format!("{damage}: a read failed ({what}), and {when}");
-        Err(Trouble::Violation("met-damage-is-told", what))
+        let what = format!("{corruption}: a read failed ({what}), and {when}");
+        Err(Failure::Violation("read-corruption-is-reported", what))
     };
-    if state.damage().is_none() {
+    if state.corruption().is_none() {
         return silent("the state reports no corruption");
     }
     drop(state);
     match RocksState::open(dir, &owner(1), options()) {
-        Err(StateOpenError::Damaged { .. }) => Ok(Figures {
+        Err(StateOpenError::Corrupt { .. }) => Ok(Stats {
             flips_met: 1,
-            ..Figures::default()
+            ..Stats::default()
         }),
         Err(error) => Err(own_failure(error)),
         Ok(_) => silent("the state opens again"),
@@ -58,24 +58,24 @@ pub(super) fn play(rng: &mut Rng, dir: &Path) -> Result<Figures, Trouble> {
 }
 
 /// Reads the whole state. Returns the error if a read failed.
-fn read(state: &RocksState, known: &Pairs, damage: &str) -> Result<Option<String>, Trouble> {
+fn read(state: &RocksState, known: &Pairs, corruption: &str) -> Result<Option<String>, Failure> {
     match contents(state) {
-        Err(Trouble::Harness(error)) => Ok(Some(error)),
+        Err(Failure::Harness(error)) => Ok(Some(error)),
         Err(violation) => Err(violation),
         Ok((COMMITS, found)) if found == *known => Ok(None),
         Ok((marker, found)) => {
             let what = format!(
-                "{damage}, and it shows {} of {} pairs at commit {marker} without an error",
+                "{corruption}, and it shows {} of {} pairs at commit {marker} without an error",
                 found.len(),
                 known.len()
             );
-            Err(Trouble::Violation("damage-is-never-an-answer", what))
+            Err(Failure::Violation("corruption-is-never-served", what))
         }
     }
 }
 
 /// Flips one random bit in the largest `.sst` file. RocksDB may remove files at any moment.
-fn flip(rng: &mut Rng, dir: &Path) -> Result<String, Trouble> {
+fn flip(rng: &mut Rng, dir: &Path) -> Result<String, Failure> {
     let mut largest: Option<(u64, PathBuf)> = None;
     for entry in fs::read_dir(dir).map_err(own_failure)? {
         let path = entry.map_err(own_failure)?.path();
@@ -86,7 +86,7 @@ fn flip(rng: &mut Rng, dir: &Path) -> Result<String, Trouble> {
     }
     let (bytes, path) = largest.ok_or_else(|| own_failure("nothing reached the disk"))?;
     let at = rng.below(bytes);
-    match crate::damage::try_flip_bit(&path, at) {
+    match crate::corruption::try_flip_bit(&path, at) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => flip(rng, dir),
         flipped => flipped
             .map(|()| format!("a bit flipped at byte {at} of {bytes}"))

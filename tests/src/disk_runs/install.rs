@@ -12,14 +12,14 @@ use storage::state::StateStore as _;
 use storage::state::rocks::RocksState;
 
 use super::state::{contents, options};
-use super::{Figures, Trouble, own_failure, owner};
+use super::{Failure, Stats, own_failure, owner};
 
 /// The argument that turns a process into the child.
 pub const ROLE: &str = "install-for-ever";
 const PAIRS: usize = 600;
 const KILLS: u64 = 3;
 
-pub(super) fn play(rng: &mut Rng, dir: &Path, me: &Path) -> Result<Figures, Trouble> {
+pub(super) fn play(rng: &mut Rng, dir: &Path, me: &Path) -> Result<Stats, Failure> {
     let target = dir.join("target");
     drop(RocksState::create(&target, &owner(1), options()).map_err(own_failure)?);
     for round in 0..KILLS {
@@ -31,11 +31,11 @@ pub(super) fn play(rng: &mut Rng, dir: &Path, me: &Path) -> Result<Figures, Trou
             .stderr(Stdio::null())
             .spawn()
             .map_err(own_failure)?;
-        let said = child
+        let output = child
             .stdout
             .take()
             .ok_or_else(|| own_failure("no output"))?;
-        let begun = BufReader::new(said).read_line(&mut String::new());
+        let begun = BufReader::new(output).read_line(&mut String::new());
         // The random moment is what is tested, so no event of the child marks it.
         std::thread::sleep(Duration::from_micros(rng.below(30_000)));
         child.kill().map_err(own_failure)?;
@@ -44,7 +44,7 @@ pub(super) fn play(rng: &mut Rng, dir: &Path, me: &Path) -> Result<Figures, Trou
             return Err(own_failure("the child process exited unexpectedly"));
         }
         let state = RocksState::open(&target, &owner(1), options()).map_err(|error| {
-            Trouble::Violation("a-killed-installation-opens", error.to_string())
+            Failure::Violation("a-killed-installation-opens", error.to_string())
         })?;
         let (marker, pairs) = contents(&state)?;
         let is_whole =
@@ -54,17 +54,17 @@ pub(super) fn play(rng: &mut Rng, dir: &Path, me: &Path) -> Result<Figures, Trou
                 "it reports snapshot {marker}, and has {} pairs",
                 pairs.len()
             );
-            return Err(Trouble::Violation("installing-is-atomic", what));
+            return Err(Failure::Violation("installing-is-atomic", what));
         }
     }
-    Ok(Figures {
+    Ok(Stats {
         kills: KILLS,
-        ..Figures::default()
+        ..Stats::default()
     })
 }
 
 /// The child process: installs two snapshots in turn until it is killed.
-pub fn for_ever(target: &Path, source: &Path) -> Result<(), Trouble> {
+pub fn for_ever(target: &Path, source: &Path) -> Result<(), Failure> {
     let source = RocksState::create(source, &owner(2), options()).map_err(own_failure)?;
     let target = RocksState::open(target, &owner(1), options()).map_err(own_failure)?;
     let mut streams = Vec::new();

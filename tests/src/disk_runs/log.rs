@@ -12,10 +12,10 @@ use harness::rng::Rng;
 use storage::log::segment::{Options, SegmentLog};
 use storage::log::{LogOpenError, LogStore as _};
 
-use super::{Figures, Trouble, copy_dir, own_failure, owner};
+use super::{Failure, Stats, copy_dir, own_failure, owner};
 
 /// Longer than any sync takes.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Everything that the log must hold.
 #[derive(Default)]
@@ -25,7 +25,7 @@ struct Acknowledged {
     next: u64,
 }
 
-pub(super) fn play(rng: &mut Rng, dir: &Path) -> Result<Figures, Trouble> {
+pub(super) fn play(rng: &mut Rng, dir: &Path) -> Result<Stats, Failure> {
     let (live, killed) = (dir.join("live"), dir.join("killed"));
     let options = Options {
         segment_bytes: 8 << (10 + rng.below(4)),
@@ -43,33 +43,33 @@ pub(super) fn play(rng: &mut Rng, dir: &Path) -> Result<Figures, Trouble> {
     copy_dir(&live, &killed).map_err(own_failure)?;
     log.close().map_err(own_failure)?;
     drop(log);
-    let damage = damage(rng, &killed)?;
+    let corruption = corrupt(rng, &killed)?;
     match SegmentLog::open(&killed, &owner(1), options) {
         Ok(log) => {
             compare(&log, &known).map_err(|what| {
-                let what = format!("{damage}, but it still opened; {what}");
-                Trouble::Violation("damage-is-never-silence", what)
+                let what = format!("{corruption}, but it still opened; {what}");
+                Failure::Violation("corruption-is-reported", what)
             })?;
-            Ok(Figures {
+            Ok(Stats {
                 untouched: 1,
-                ..Figures::default()
+                ..Stats::default()
             })
         }
-        Err(LogOpenError::Damaged { .. } | LogOpenError::Missing { .. }) if damage != NONE => {
-            Ok(Figures {
-                refused: 1,
-                ..Figures::default()
+        Err(LogOpenError::Corrupt { .. } | LogOpenError::Missing { .. }) if corruption != NONE => {
+            Ok(Stats {
+                rejected: 1,
+                ..Stats::default()
             })
         }
-        Err(error) => Err(Trouble::Violation(
+        Err(error) => Err(Failure::Violation(
             "what-is-whole-opens",
-            format!("{damage}: {error}"),
+            format!("{corruption}: {error}"),
         )),
     }
 }
 
 /// Does one thing that a replica does with its log, and waits until it is acknowledged.
-fn write(rng: &mut Rng, log: &SegmentLog, known: &mut Acknowledged) -> Result<(), Trouble> {
+fn write(rng: &mut Rng, log: &SegmentLog, known: &mut Acknowledged) -> Result<(), Failure> {
     match rng.below(20) {
         0 | 1 => {
             let vote = Bytes::from(format!("vote {}", rng.next_u64()));
@@ -95,7 +95,7 @@ fn write(rng: &mut Rng, log: &SegmentLog, known: &mut Acknowledged) -> Result<()
     Ok(())
 }
 
-fn append(log: &SegmentLog, entries: Vec<(u64, Bytes)>) -> Result<(), Trouble> {
+fn append(log: &SegmentLog, entries: Vec<(u64, Bytes)>) -> Result<(), Failure> {
     let (sender, synced) = mpsc::channel();
     let done = Box::new(move |result| {
         // After the timeout below there is no receiver. The timeout is an error of its own.
@@ -103,13 +103,13 @@ fn append(log: &SegmentLog, entries: Vec<(u64, Bytes)>) -> Result<(), Trouble> {
     });
     run(log.append(entries, done))?.map_err(own_failure)?;
     synced
-        .recv_timeout(PATIENCE)
+        .recv_timeout(TIMEOUT)
         .map_err(own_failure)?
         .map_err(own_failure)
 }
 
 /// Truncates the end of the log. The next append, which follows at once, syncs that.
-fn truncate(rng: &mut Rng, log: &SegmentLog, known: &mut Acknowledged) -> Result<(), Trouble> {
+fn truncate(rng: &mut Rng, log: &SegmentLog, known: &mut Acknowledged) -> Result<(), Failure> {
     let Some((&last, _)) = known.entries.last_key_value() else {
         return Ok(());
     };
@@ -125,7 +125,7 @@ fn truncate(rng: &mut Rng, log: &SegmentLog, known: &mut Acknowledged) -> Result
 }
 
 /// Purges the beginning of the log. The next append, which follows at once, syncs that.
-fn purge(rng: &mut Rng, log: &SegmentLog, known: &mut Acknowledged) -> Result<(), Trouble> {
+fn purge(rng: &mut Rng, log: &SegmentLog, known: &mut Acknowledged) -> Result<(), Failure> {
     let (Some((&first, _)), Some((&last, _))) = (
         known.entries.first_key_value(),
         known.entries.last_key_value(),
@@ -148,15 +148,15 @@ fn entry(rng: &mut Rng, index: u64) -> Bytes {
     pattern.bytes().cycle().take(bytes).collect()
 }
 
-fn run<T>(work: impl Future<Output = T>) -> Result<T, Trouble> {
+fn run<T>(work: impl Future<Output = T>) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().build();
     Ok(runtime.map_err(own_failure)?.block_on(work))
 }
 
 const NONE: &str = "nothing was damaged";
 
-/// Damages one file of the log, or none. Returns a description.
-fn damage(rng: &mut Rng, dir: &Path) -> Result<String, Trouble> {
+/// Corrupts one file of the log, or none. Returns a description.
+fn corrupt(rng: &mut Rng, dir: &Path) -> Result<String, Failure> {
     let mut files = Vec::new();
     for file in fs::read_dir(dir).map_err(own_failure)? {
         let path = file.map_err(own_failure)?.path();
@@ -169,7 +169,7 @@ fn damage(rng: &mut Rng, dir: &Path) -> Result<String, Trouble> {
         .len()
         .checked_sub(1)
         .ok_or_else(|| own_failure("no log"))?;
-    // Prefers the newest segment, where damage could be mistaken for a torn write.
+    // Prefers the newest segment, where corruption could be mistaken for a torn write.
     let place = if rng.in_thousand(600) {
         last
     } else {

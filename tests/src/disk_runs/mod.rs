@@ -20,32 +20,32 @@ use harness::rng::Rng;
 
 /// Why a seed did not pass.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Trouble {
+pub enum Failure {
     /// A broken law: its name, and what was seen.
     Violation(&'static str, String),
     /// The test itself could not do its work.
     Harness(String),
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Violation(law, what) => write!(f, "violation of {law}: {what}"),
-            Self::Harness(why) => write!(f, "the harness failed: {why}"),
+            Self::Harness(reason) => write!(f, "the harness failed: {reason}"),
         }
     }
 }
 
 /// Turns an error into a failure of the test itself.
-pub(crate) fn own_failure(error: impl fmt::Display) -> Trouble {
-    Trouble::Harness(error.to_string())
+pub(crate) fn own_failure(error: impl fmt::Display) -> Failure {
+    Failure::Harness(error.to_string())
 }
 
 /// Counts of events. A run in which one of them is 0 proves little.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Figures {
-    /// Damaged logs that did not open, and logs that opened because the damage changed nothing.
-    pub refused: u64,
+pub struct Stats {
+    /// Corrupt logs that did not open, and logs that opened because the corruption changed nothing.
+    pub rejected: u64,
     pub untouched: u64,
     /// Flipped bits in an open state that a read found, and that no read found.
     pub flips_met: u64,
@@ -57,9 +57,9 @@ pub struct Figures {
     pub kills: u64,
 }
 
-impl AddAssign for Figures {
+impl AddAssign for Stats {
     fn add_assign(&mut self, other: Self) {
-        self.refused += other.refused;
+        self.rejected += other.rejected;
         self.untouched += other.untouched;
         self.flips_met += other.flips_met;
         self.flips_unmet += other.flips_unmet;
@@ -70,13 +70,13 @@ impl AddAssign for Figures {
     }
 }
 
-impl fmt::Display for Figures {
+impl fmt::Display for Stats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
             "corrupted logs: {} rejected, {} unaffected; bits flipped in open states: {} detected, {} never read; {} \
              kills while committing with {} commits lost; {} snapshots, {} kills while installing",
-            self.refused,
+            self.rejected,
             self.untouched,
             self.flips_met,
             self.flips_unmet,
@@ -88,12 +88,12 @@ impl fmt::Display for Figures {
     }
 }
 
-impl Figures {
+impl Stats {
     /// Returns whether everything happened at least once.
     #[must_use]
-    pub fn is_telling(&self) -> bool {
+    pub fn is_reporting(&self) -> bool {
         let all = [
-            self.refused,
+            self.rejected,
             self.untouched,
             self.flips_met,
             self.state_kills,
@@ -109,21 +109,21 @@ impl Figures {
 /// the child processes that are killed.
 ///
 /// # Errors
-/// [`Trouble`].
-pub fn run_seed(seed: u64, scratch: &Path, me: &Path) -> Result<Figures, Trouble> {
+/// [`Failure`].
+pub fn run_seed(seed: u64, scratch: &Path, me: &Path) -> Result<Stats, Failure> {
     let mut rng = Rng::new(seed);
-    let mut figures = Figures::default();
+    let mut stats = Stats::default();
     for _ in 0..4 {
         let dir = tempfile::tempdir_in(scratch).map_err(own_failure)?;
-        figures += log::play(&mut rng, dir.path())?;
+        stats += log::play(&mut rng, dir.path())?;
     }
     let dir = tempfile::tempdir_in(scratch).map_err(own_failure)?;
-    figures += flip::play(&mut rng, dir.path())?;
+    stats += flip::play(&mut rng, dir.path())?;
     let dir = tempfile::tempdir_in(scratch).map_err(own_failure)?;
-    figures += state::play(&mut rng, dir.path(), me)?;
+    stats += state::play(&mut rng, dir.path(), me)?;
     let dir = tempfile::tempdir_in(scratch).map_err(own_failure)?;
-    figures += install::play(&mut rng, dir.path(), me)?;
-    Ok(figures)
+    stats += install::play(&mut rng, dir.path(), me)?;
+    Ok(stats)
 }
 
 fn owner(node: u64) -> DirectoryOwner {

@@ -14,7 +14,7 @@ use storage::state::options::Options;
 use storage::state::rocks::RocksState;
 use storage::state::{StateOpenError, StateStore as _};
 
-use super::{Figures, Trouble, own_failure, owner};
+use super::{Failure, Stats, own_failure, owner};
 
 pub(super) type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
 
@@ -29,56 +29,61 @@ pub(super) fn options() -> Options {
         block_cache_bytes: 1 << 20,
         // Small, so that entries are evicted.
         value_cache_bytes: 256 << 10,
-        // The minimum, so that buffers are flushed while commits go on.
+        // The minimum, so that buffers are flushed while commits continue.
         write_buffer_bytes: 64 << 10,
         snapshot_file_bytes: 16 << 10,
         open_files_max: 64,
     }
 }
 
-pub(super) fn play(rng: &mut Rng, dir: &Path, me: &Path) -> Result<Figures, Trouble> {
+pub(super) fn play(rng: &mut Rng, dir: &Path, me: &Path) -> Result<Stats, Failure> {
     let live = dir.join("live");
     drop(RocksState::create(&live, &owner(1), options()).map_err(own_failure)?);
     let seed = rng.next_u64();
-    let mut figures = Figures::default();
-    let mut said = Said::default();
+    let mut stats = Stats::default();
+    let mut output = ReportedCommits::default();
     for _ in 0..KILLS {
         let wait = Duration::from_micros(rng.below(20_000));
-        said.take_in(commit_until_killed(me, &live, seed, wait)?);
-        let found = judge(&live, seed, &said)?;
-        figures += Figures {
+        output.take_in(commit_until_killed(me, &live, seed, wait)?);
+        let found = evaluate(&live, seed, &output)?;
+        stats += Stats {
             state_kills: 1,
-            commits_lost: said.committed.saturating_sub(found) as u64,
-            ..Figures::default()
+            commits_lost: output.committed.saturating_sub(found) as u64,
+            ..Stats::default()
         };
-        said.committed = found;
+        output.committed = found;
     }
     let state = open(&live)?;
     travel(
         &state,
         &dir.join("other"),
-        &state_after(seed, said.committed),
+        &state_after(seed, output.committed),
     )?;
-    figures.snapshots += 1;
-    Ok(figures)
+    stats.snapshots += 1;
+    Ok(stats)
 }
 
 /// The last commits that a child reported.
 #[derive(Default)]
-struct Said {
+struct ReportedCommits {
     committed: usize,
     durable: usize,
 }
 
-impl Said {
-    fn take_in(&mut self, later: Said) {
+impl ReportedCommits {
+    fn take_in(&mut self, later: ReportedCommits) {
         self.committed = self.committed.max(later.committed);
         self.durable = self.durable.max(later.durable);
     }
 }
 
 /// Starts a child that commits, kills it `wait` after its first commit, and reads its output.
-fn commit_until_killed(me: &Path, dir: &Path, seed: u64, wait: Duration) -> Result<Said, Trouble> {
+fn commit_until_killed(
+    me: &Path,
+    dir: &Path,
+    seed: u64,
+    wait: Duration,
+) -> Result<ReportedCommits, Failure> {
     let mut child = Command::new(me)
         .arg(ROLE)
         .arg(dir)
@@ -110,44 +115,44 @@ fn commit_until_killed(me: &Path, dir: &Path, seed: u64, wait: Duration) -> Resu
             .filter_map(|line| line.strip_prefix(what)?.parse().ok());
         numbers.max().unwrap_or_default()
     };
-    Ok(Said {
+    Ok(ReportedCommits {
         committed: last(COMMITTED),
         durable: last(DURABLE),
     })
 }
 
 /// Opens what is left and checks it. Returns the last commit that it holds.
-fn judge(dir: &Path, seed: u64, said: &Said) -> Result<usize, Trouble> {
+fn evaluate(dir: &Path, seed: u64, output: &ReportedCommits) -> Result<usize, Failure> {
     let (marker, found) = contents(&open(dir)?)?;
-    if marker < said.durable {
-        let what = format!("commit {marker} of {} durable ones", said.durable);
-        return Err(Trouble::Violation("durable-is-kept", what));
+    if marker < output.durable {
+        let what = format!("commit {marker} of {} durable ones", output.durable);
+        return Err(Failure::Violation("durable-is-kept", what));
     }
     if state_after(seed, marker) != found {
         let what = format!("it reports commit {marker}, but has different contents");
-        return Err(Trouble::Violation("marker-and-changes-together", what));
+        return Err(Failure::Violation("marker-and-changes-together", what));
     }
     Ok(marker)
 }
 
 /// Opens a state after a kill. Only commits that were never durable are lost, so it must open.
-fn open(dir: &Path) -> Result<RocksState, Trouble> {
+fn open(dir: &Path) -> Result<RocksState, Failure> {
     RocksState::open(dir, &owner(1), options()).map_err(|error| match error {
-        StateOpenError::Behind { .. } | StateOpenError::Damaged { .. } => {
-            Trouble::Violation("a-killed-state-opens", error.to_string())
+        StateOpenError::Behind { .. } | StateOpenError::Corrupt { .. } => {
+            Failure::Violation("a-killed-state-opens", error.to_string())
         }
         error => own_failure(error),
     })
 }
 
 /// The child process: commits until it is killed, makes some commits durable, and prints both.
-pub fn for_ever(dir: &Path, seed: u64) -> Result<(), Trouble> {
+pub fn for_ever(dir: &Path, seed: u64) -> Result<(), Failure> {
     let state = RocksState::open(dir, &owner(1), options()).map_err(own_failure)?;
     let (done, _) = contents(&state)?;
     let mut out = std::io::stdout();
-    let mut say = |what: &str, number: usize| {
-        let said = out.write_all(format!("{what}{number}\n").as_bytes());
-        said.and_then(|()| out.flush()).map_err(own_failure)
+    let mut send = |what: &str, number: usize| {
+        let output = out.write_all(format!("{what}{number}\n").as_bytes());
+        output.and_then(|()| out.flush()).map_err(own_failure)
     };
     for number in done + 1.. {
         let mut rng = Rng::new(seed ^ number as u64);
@@ -155,10 +160,10 @@ pub fn for_ever(dir: &Path, seed: u64) -> Result<(), Trouble> {
         state
             .commit(changes(&mut rng), Bytes::copy_from_slice(&marker))
             .map_err(own_failure)?;
-        say(COMMITTED, number)?;
+        send(COMMITTED, number)?;
         if rng.in_thousand(20) {
             state.make_durable().map_err(own_failure)?;
-            say(DURABLE, number)?;
+            send(DURABLE, number)?;
         }
     }
     Ok(())
@@ -174,7 +179,7 @@ pub(super) fn state_after(seed: u64, commits: usize) -> Pairs {
 }
 
 /// Checks that a new node gets everything by snapshot.
-fn travel(state: &RocksState, dir: &Path, known: &Pairs) -> Result<(), Trouble> {
+fn travel(state: &RocksState, dir: &Path, known: &Pairs) -> Result<(), Failure> {
     let other = RocksState::create(dir, &owner(2), options()).map_err(own_failure)?;
     let built = state.build_snapshot().map_err(own_failure)?;
     let mut sink = other.receive_snapshot().map_err(own_failure)?;
@@ -194,11 +199,11 @@ fn travel(state: &RocksState, dir: &Path, known: &Pairs) -> Result<(), Trouble> 
         found.len(),
         known.len()
     );
-    Err(Trouble::Violation("snapshots-are-whole", what))
+    Err(Failure::Violation("snapshots-are-whole", what))
 }
 
 /// Returns the last commit that a state holds, and its contents.
-pub(super) fn contents(state: &RocksState) -> Result<(usize, Pairs), Trouble> {
+pub(super) fn contents(state: &RocksState) -> Result<(usize, Pairs), Failure> {
     let reading = state.read().map_err(own_failure)?;
     let marker = <[u8; 8]>::try_from(&reading.marker[..]).map_or(0, u64::from_be_bytes);
     let pairs = reading.view.scan(&[], &[]);

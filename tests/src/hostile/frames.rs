@@ -13,7 +13,7 @@
 use harness::rng::Rng;
 use quinn::Connection;
 
-use crate::hostile::bend::{bend, noise};
+use crate::hostile::mutate::{mutate, noise};
 use crate::hostile::port::{Ports, Side, exchange};
 use crate::hostile::record::Record;
 
@@ -25,7 +25,7 @@ const VERSION: u8 = 1;
 /// Bytes that a frame's length counts in addition to its body.
 const COUNTED_BYTES: u32 = 14;
 const BODY_BYTES_MAX: u32 = 64 << 20;
-/// Offset of the answer's code, and the code that means "done".
+/// Offset of the response's code, and the code that means "done".
 const CODE_AT: usize = 5;
 const DONE: u8 = 0;
 
@@ -34,8 +34,8 @@ const LEADING: [u8; 6] = [1, 2, 3, 4, 8, 9];
 /// Services that change something: commands, members, joins, certificates (also in
 /// `node/src/membership/admission.rs`).
 const CHANGING: [u8; 6] = [7, 11, 64, 65, 66, 68];
-/// Questions: how far the log is committed, the node's status, the voters.
-const ASKING: [u8; 3] = [6, 10, 13];
+/// Requests: how far the log is committed, the node's status, the voters.
+const REQUESTING: [u8; 3] = [6, 10, 13];
 
 /// Kinds of streams: one urgent request, log, forwarded requests, one request that may wait, a
 /// transfer.
@@ -47,9 +47,9 @@ struct Stream {
     may_be_done: bool,
 }
 
-/// Returns a valid stream with one question that changes nothing. A member would get an answer.
-pub fn question(rng: &mut Rng) -> Vec<u8> {
-    let service = *rng.pick(&ASKING).expect("there are some");
+/// Returns a valid stream with one request that changes nothing. A member would get a response.
+pub fn random_request(rng: &mut Rng) -> Vec<u8> {
+    let service = *rng.pick(&REQUESTING).expect("there are some");
     [vec![1], frame(service, 0, &[])].concat()
 }
 
@@ -81,7 +81,10 @@ fn stream(me: u64, rng: &mut Rng) -> Stream {
             ),
             2 => {
                 may_be_done = true;
-                (*rng.pick(&ASKING).expect("there are some"), noise(200, rng))
+                (
+                    *rng.pick(&REQUESTING).expect("there are some"),
+                    noise(200, rng),
+                )
             }
             // No service has such a number.
             _ => (rng.between(200, 255).to_le_bytes()[0], noise(200, rng)),
@@ -104,7 +107,7 @@ fn in_others_name(me: u64, rng: &mut Rng) -> Vec<u8> {
     // Term, node, and that a majority agreed. The named node is older than this one.
     let vote = (rng.between(1, 1_000), rng.between(1, me - 1), true);
     let mut rest = REST.to_vec();
-    bend(&mut rest, rng);
+    mutate(&mut rest, rng);
     let vote = postcard::to_stdvec(&vote).expect("numbers can be written");
     [vec![VERSION], vote, rest].concat()
 }
@@ -192,22 +195,24 @@ impl<'a> Member<'a> {
         } else {
             let Stream { bytes, may_be_done } = stream(self.ports.me(), rng);
             record.sent(FRAMES, &bytes);
-            let answer = exchange(&connection, &bytes).await.unwrap_or_default();
-            judge(record, &answer, may_be_done);
+            let response = exchange(&connection, &bytes).await.unwrap_or_default();
+            evaluate(record, &response, may_be_done);
         }
         self.connection = Some(connection);
     }
 }
 
-/// Records the first answer on a stream.
-fn judge(record: &Record, answer: &[u8], may_be_done: bool) {
-    let Some(code) = answer.get(CODE_AT) else {
+/// Records the first response on a stream.
+fn evaluate(record: &Record, response: &[u8], may_be_done: bool) {
+    let Some(code) = response.get(CODE_AT) else {
         return;
     };
-    record.answered(FRAMES);
+    record.record_response(FRAMES);
     if *code == DONE && !may_be_done {
-        let told = answer.escape_ascii();
-        record.fault(format!("a member's invalid request was executed: {told}"));
+        let reported = response.escape_ascii();
+        record.fault(format!(
+            "a member's invalid request was executed: {reported}"
+        ));
     }
 }
 
@@ -248,15 +253,15 @@ mod tests {
     }
 
     #[test]
-    fn what_must_be_refused_and_is_done_is_a_fault() {
+    fn what_must_be_rejected_and_is_done_is_a_fault() {
         let record = Record::default();
-        let refused = frame(1, 0, b"no");
+        let rejected = frame(1, 0, b"no");
         let done = frame(DONE, 0, b"");
-        judge(&record, &refused, false);
-        judge(&record, &done, true);
-        judge(&record, b"", false);
+        evaluate(&record, &rejected, false);
+        evaluate(&record, &done, true);
+        evaluate(&record, b"", false);
         assert_eq!(record.faults(), [""; 0]);
-        judge(&record, &done, false);
+        evaluate(&record, &done, false);
         assert_eq!(record.faults().len(), 1);
     }
 }

@@ -1,19 +1,19 @@
 //! Fuzzes every input of a running cluster.
 //!
-//! [`requests`], [`v1`] and [`videos`] go to the HTTP port. The cluster port receives traffic from [`strangers`],
-//! and the [`frames`] of a faulty member. [`bend`] mutates the input, [`watch`] monitors the nodes, and
+//! [`requests`], [`v1`] and [`videos`] go to the HTTP port. The cluster port receives traffic from [`unauthenticated`],
+//! and the [`frames`] of a faulty member. [`mutate`] mutates the input, [`watch`] monitors the nodes, and
 //! [`record`] keeps the latest inputs.
 //!
 //! One seed drives all senders. Each has its own random generator, so its output is independent of the
 //! others. Only tokens and ids differ between runs.
-pub mod bend;
 pub mod frames;
 pub mod http;
+pub mod mutate;
 pub mod openapi;
 pub mod port;
 pub mod record;
 pub mod requests;
-pub mod strangers;
+pub mod unauthenticated;
 pub mod v1;
 pub mod videos;
 pub mod watch;
@@ -22,19 +22,19 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness::client::{answered, clip};
+use harness::client::{clip, expect_response};
 use harness::rng::Rng;
 use tokio::task::JoinHandle;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use crate::cluster::Cluster;
-use crate::hostile::bend::place;
 use crate::hostile::frames::Member;
-use crate::hostile::http::{exchange, judge};
+use crate::hostile::http::{evaluate, exchange};
+use crate::hostile::mutate::place;
 use crate::hostile::port::Ports;
 use crate::hostile::record::Record;
 use crate::hostile::requests::{World, request};
-use crate::hostile::strangers::Stranger;
+use crate::hostile::unauthenticated::UnauthenticatedPeer;
 use crate::hostile::videos::{Clip, upload};
 
 pub const REQUESTS: &str = "requests";
@@ -49,31 +49,31 @@ const USERS: usize = 4;
 // How often each sender sends. Together they leave about half of two processors to the nodes.
 const REQUEST_EVERY: Duration = Duration::from_millis(25);
 const VIDEO_EVERY: Duration = Duration::from_millis(250);
-const STRANGER_EVERY: Duration = Duration::from_millis(100);
+const OUTSIDER_EVERY: Duration = Duration::from_millis(100);
 const FRAME_EVERY: Duration = Duration::from_millis(20);
 
-/// Time limit for an answer. Input that was cut, or gives a wrong length, gets none.
-const REQUEST_PATIENCE: Duration = Duration::from_millis(500);
-const VIDEO_PATIENCE: Duration = Duration::from_secs(20);
+/// Time limit for a response. Input that was cut, or gives a wrong length, gets none.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
+const VIDEO_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// In a round, each sender sends the number of inputs that its interval allows in this time, however long that takes.
 const ROUND: Duration = Duration::from_secs(5);
 
 /// Senders that each send a fixed number of inputs, or stop at the first fault.
-pub struct Storm {
+pub struct Fuzzer {
     pub record: Arc<Record>,
     seed: u64,
     rounds: u64,
     tasks: Vec<JoinHandle<()>>,
 }
 
-impl Storm {
+impl Fuzzer {
     /// Registers the senders' users, joins as one more node, and begins to send to all nodes.
     ///
     /// # Panics
-    /// When the cluster refuses any of that. This input is still valid.
+    /// When the cluster rejects any of that. This input is still valid.
     pub async fn begin(cluster: &Cluster, seed: u64, rounds: u64) -> Self {
-        let mut storm = Self {
+        let mut fuzzer = Self {
             record: Arc::default(),
             seed,
             rounds,
@@ -83,19 +83,19 @@ impl Storm {
         let nodes: Arc<[SocketAddr]> = cluster.nodes.iter().map(|node| node.http).collect();
         for number in 1..=REQUESTERS {
             let from = Ipv4Addr::new(127, 0, 1, number);
-            let sender = storm.sender(&format!("requests {number}"), REQUEST_EVERY);
-            storm.spawn(send_requests(sender, from, nodes.clone(), world.clone()));
+            let sender = fuzzer.sender(&format!("requests {number}"), REQUEST_EVERY);
+            fuzzer.spawn(send_requests(sender, from, nodes.clone(), world.clone()));
         }
-        let sender = storm.sender("videos", VIDEO_EVERY);
-        storm.spawn(send_videos(sender, nodes, world));
+        let sender = fuzzer.sender("videos", VIDEO_EVERY);
+        fuzzer.spawn(send_videos(sender, nodes, world));
 
         let ports = Ports::of(&cluster.nodes, &mut Rng::for_purpose(seed, "ports")).await;
         let ports = Arc::new(ports);
-        let sender = storm.sender("strangers", STRANGER_EVERY);
-        storm.spawn(send_as_stranger(sender, ports.clone()));
-        let sender = storm.sender("frames", FRAME_EVERY);
-        storm.spawn(send_as_member(sender, ports));
-        storm
+        let sender = fuzzer.sender("strangers", OUTSIDER_EVERY);
+        fuzzer.spawn(send_as_outsider(sender, ports.clone()));
+        let sender = fuzzer.sender("frames", FRAME_EVERY);
+        fuzzer.spawn(send_as_member(sender, ports));
+        fuzzer
     }
 
     fn sender(&self, purpose: &str, every: Duration) -> Sender {
@@ -131,7 +131,7 @@ async fn world(cluster: &Cluster) -> World {
     for number in 0..USERS {
         logins.push(client.register(&format!("sender{number}")).await);
     }
-    answered(
+    expect_response(
         "publish",
         client.publish(&logins[0], "a clip", clip()).await,
     );
@@ -178,8 +178,8 @@ async fn send_requests(
         let bytes = request(&world, &mut sender.rng);
         let to = nodes[place(nodes.len(), &mut sender.rng)];
         sender.record.sent(REQUESTS, &bytes);
-        let answer = exchange(from, to, &bytes, REQUEST_PATIENCE).await;
-        judge(&sender.record, REQUESTS, &answer);
+        let response = exchange(from, to, &bytes, REQUEST_TIMEOUT).await;
+        evaluate(&sender.record, REQUESTS, &response);
     }
 }
 
@@ -188,20 +188,20 @@ async fn send_videos(mut sender: Sender, nodes: Arc<[SocketAddr]>, world: Arc<Wo
     let from = Ipv4Addr::new(127, 0, 1, 100);
     while sender.may_send().await {
         let rng = &mut sender.rng;
-        let video = clips[place(clips.len(), rng)].bent(rng);
+        let video = clips[place(clips.len(), rng)].mutated(rng);
         let token = rng.pick(&world.tokens).expect("there are some");
         let to = nodes[place(nodes.len(), rng)];
         sender.record.sent(VIDEOS, &video);
-        let answer = exchange(from, to, &upload(token, &video), VIDEO_PATIENCE).await;
-        judge(&sender.record, VIDEOS, &answer);
+        let response = exchange(from, to, &upload(token, &video), VIDEO_TIMEOUT).await;
+        evaluate(&sender.record, VIDEOS, &response);
     }
 }
 
-async fn send_as_stranger(mut sender: Sender, ports: Arc<Ports>) {
-    let stranger = Stranger::new(&ports).await;
+async fn send_as_outsider(mut sender: Sender, ports: Arc<Ports>) {
+    let outsider = UnauthenticatedPeer::new(&ports).await;
     while sender.may_send().await {
         let Sender { rng, record, .. } = &mut sender;
-        stranger.send(&ports, record, rng).await;
+        outsider.send(&ports, record, rng).await;
     }
 }
 

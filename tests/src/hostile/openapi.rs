@@ -3,7 +3,7 @@ use harness::client::clip;
 use harness::rng::Rng;
 use serde_json::{Map, Value, json};
 
-use crate::hostile::bend::{bend, end};
+use crate::hostile::mutate::{end, mutate};
 use crate::hostile::requests::{
     MULTIPART, add_body, add_headers, corrupt, escape, multipart, odd_value,
 };
@@ -119,7 +119,7 @@ impl Generator<'_> {
             other => (other, self.bytes("", schema)),
         };
         if let Some(rng) = self.mutates(150) {
-            bend(&mut body, rng);
+            mutate(&mut body, rng);
         }
         (content_type, body)
     }

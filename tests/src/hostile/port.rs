@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use harness::cluster::Node;
 use harness::rng::Rng;
-use harness::wait::PATIENCE;
+use harness::wait::TIMEOUT;
 use quinn::crypto::rustls::QuicClientConfig;
 use quinn::{ClientConfig, Connection, Endpoint};
 use rustls::RootCertStore;
@@ -16,12 +16,12 @@ use transport::identity::{CertificateRequest, NodeIdentity, cluster_name};
 use transport::join::{JoinRequest, join};
 use transport::token::PlainJoinToken;
 
-use crate::hostile::bend::noise;
+use crate::hostile::mutate::noise;
 
-/// Time limit for a connection, and for an answer.
-const WITHIN: Duration = Duration::from_secs(2);
-/// The most bytes that are read of an answer.
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+/// Time limit for a connection, and for a response.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// The most bytes that are read of a response.
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// The protocol to speak, and the certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub enum Side {
     /// `yin-join/1`, which needs no certificate.
     Joining,
     /// `yin/1` without a certificate.
-    Stranger,
+    UnauthenticatedPeer,
     /// `yin/1` with the certificate of a node that joined.
     Member,
 }
@@ -46,9 +46,9 @@ impl Ports {
     /// is used.
     ///
     /// # Panics
-    /// When the cluster refuses.
+    /// When the cluster rejects.
     pub async fn of(nodes: &[Node], rng: &mut Rng) -> Self {
-        let made = nodes[0].ask("token").expect("a join token");
+        let made = nodes[0].admin("token").expect("a join token");
         let token = made["token"].as_str().expect("a join token");
         let token: PlainJoinToken = token.parse().expect("a join token can be read");
         let new = CertificateRequest::generate().expect("a key");
@@ -62,7 +62,7 @@ impl Ports {
             level: u32::MAX,
         };
         let addresses = [nodes[0].cluster.to_string()];
-        let grant = join(&addresses, &token, request, PATIENCE).await;
+        let grant = join(&addresses, &token, request, TIMEOUT).await;
         let grant = grant.expect("a node with a token is let in");
         Self {
             endpoint: endpoint(),
@@ -87,11 +87,11 @@ impl Ports {
         *rng.pick(&self.nodes).expect("there are nodes")
     }
 
-    /// Connects to a node. Returns `None` when it refuses or does not answer in time.
+    /// Connects to a node. Returns `None` when it rejects or does not respond in time.
     pub async fn connect(&self, side: Side, to: SocketAddr) -> Option<Connection> {
         let name = cluster_name(&self.identity.cluster_id);
         let connecting = self.endpoint.connect_with(self.config(side), to, &name);
-        timeout(WITHIN, connecting.ok()?).await.ok()?.ok()
+        timeout(REQUEST_TIMEOUT, connecting.ok()?).await.ok()?.ok()
     }
 
     fn config(&self, side: Side) -> ClientConfig {
@@ -132,11 +132,11 @@ impl Ports {
         let socket = socket.expect("a free port");
         let address = socket.local_addr().expect("it has an address");
         let name = cluster_name(&self.identity.cluster_id);
-        let connecting = self
-            .endpoint
-            .connect_with(self.config(Side::Stranger), address, &name);
+        let connecting =
+            self.endpoint
+                .connect_with(self.config(Side::UnauthenticatedPeer), address, &name);
         let mut packet = vec![0; 2_000];
-        let came = timeout(WITHIN, socket.recv_from(&mut packet)).await;
+        let came = timeout(REQUEST_TIMEOUT, socket.recv_from(&mut packet)).await;
         drop(connecting);
         let (length, _) = came.expect("a packet comes").expect("it can be read");
         packet.truncate(length);
@@ -144,15 +144,15 @@ impl Ports {
     }
 }
 
-/// Sends `bytes` on a new stream. Returns the answer if the stream ended properly.
+/// Sends `bytes` on a new stream. Returns the response if the stream ended properly.
 pub async fn exchange(connection: &Connection, bytes: &[u8]) -> Option<Vec<u8>> {
     let talk = async {
         let (mut send, mut receive) = connection.open_bi().await.ok()?;
         send.write_all(bytes).await.ok()?;
         send.finish().ok()?;
-        receive.read_to_end(ANSWER_BYTES_MAX).await.ok()
+        receive.read_to_end(RESPONSE_BYTES_MAX).await.ok()
     };
-    timeout(WITHIN, talk).await.ok()?
+    timeout(REQUEST_TIMEOUT, talk).await.ok()?
 }
 
 fn endpoint() -> Endpoint {

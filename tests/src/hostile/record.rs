@@ -23,7 +23,7 @@ struct Inner {
 #[derive(Default)]
 struct Kind {
     sent: u64,
-    answered: u64,
+    responded: u64,
     last: VecDeque<Vec<u8>>,
 }
 
@@ -40,9 +40,9 @@ impl Record {
         }
     }
 
-    /// Counts an answer to an input of this kind.
-    pub fn answered(&self, kind: &'static str) {
-        self.0.lock().kinds.entry(kind).or_default().answered += 1;
+    /// Counts a response to an input of this kind.
+    pub fn record_response(&self, kind: &'static str) {
+        self.0.lock().kinds.entry(kind).or_default().responded += 1;
     }
 
     /// Records something that must not happen.
@@ -57,12 +57,12 @@ impl Record {
         self.0.lock().faults.clone()
     }
 
-    /// Returns how many inputs of each kind were sent, and how many were answered.
+    /// Returns how many inputs of each kind were sent, and how many were served.
     pub fn counts(&self) -> BTreeMap<&'static str, (u64, u64)> {
         let inner = self.0.lock();
         let counts = inner.kinds.iter();
         counts
-            .map(|(name, kind)| (*name, (kind.sent, kind.answered)))
+            .map(|(name, kind)| (*name, (kind.sent, kind.responded)))
             .collect()
     }
 
@@ -91,7 +91,7 @@ mod tests {
         }
         record.fault("a panic".to_owned());
         record.sent("frames", b"later");
-        record.answered("frames");
+        record.record_response("frames");
         let dir = tempfile::tempdir().unwrap();
         record.save(dir.path()).unwrap();
         let last = std::fs::read(dir.path().join("frames-001")).unwrap();

@@ -2,7 +2,7 @@
 //! parameter, a header, the framing of the body or any byte is changed, or the connection is cut.
 use harness::rng::Rng;
 
-use crate::hostile::bend::{bend, end, noise, place};
+use crate::hostile::mutate::{end, mutate, noise, place};
 
 /// Existing things that requests refer to, so that nodes accept many of the requests.
 #[derive(Clone, Debug)]
@@ -16,7 +16,7 @@ pub struct World {
 
 /// The kind of a parameter's value.
 #[derive(Clone, Copy)]
-enum Sort {
+enum ValueKind {
     Token,
     User,
     Video,
@@ -27,15 +27,15 @@ enum Sort {
     Password,
     Text,
 }
-use Sort::{Action, Name, Number, Password, Text, Token, User, Video};
+use ValueKind::{Action, Name, Number, Password, Text, Token, User, Video};
 
 struct Route {
     method: &'static str,
     path: &'static str,
-    parameters: &'static [(&'static str, Sort)],
+    parameters: &'static [(&'static str, ValueKind)],
 }
 
-const fn get(path: &'static str, parameters: &'static [(&'static str, Sort)]) -> Route {
+const fn get(path: &'static str, parameters: &'static [(&'static str, ValueKind)]) -> Route {
     let method = "GET";
     Route {
         method,
@@ -44,7 +44,7 @@ const fn get(path: &'static str, parameters: &'static [(&'static str, Sort)]) ->
     }
 }
 
-const fn post(path: &'static str, parameters: &'static [(&'static str, Sort)]) -> Route {
+const fn post(path: &'static str, parameters: &'static [(&'static str, ValueKind)]) -> Route {
     let method = "POST";
     Route {
         method,
@@ -53,8 +53,8 @@ const fn post(path: &'static str, parameters: &'static [(&'static str, Sort)]) -
     }
 }
 
-const ACCOUNT: &[(&str, Sort)] = &[("username", Name), ("password", Password)];
-const LIST: &[(&str, Sort)] = &[
+const ACCOUNT: &[(&str, ValueKind)] = &[("username", Name), ("password", Password)];
+const LIST: &[(&str, ValueKind)] = &[
     ("token", Token),
     ("user_id", User),
     ("limit", Number),
@@ -228,7 +228,7 @@ pub fn request(world: &World, rng: &mut Rng) -> Vec<u8> {
         return http2(rng);
     }
     let mut bytes = Vec::new();
-    // Several requests at once, without waiting for an answer.
+    // Several requests at once, without waiting for a response.
     while rng.in_thousand(100) {
         bytes.extend(one(world, false, rng));
     }
@@ -239,7 +239,7 @@ pub fn request(world: &World, rng: &mut Rng) -> Vec<u8> {
 /// Sometimes changes bytes of a request, and sometimes truncates it.
 pub(super) fn corrupt(mut bytes: Vec<u8>, rng: &mut Rng) -> Vec<u8> {
     if rng.in_thousand(300) {
-        bend(&mut bytes, rng);
+        mutate(&mut bytes, rng);
     }
     if rng.in_thousand(150) {
         bytes.truncate(place(bytes.len(), rng));
@@ -297,7 +297,7 @@ fn fields(route: &Route, world: &World, rng: &mut Rng) -> Vec<Field<'static>> {
     fields
 }
 
-fn value(sort: Sort, world: &World, rng: &mut Rng) -> String {
+fn value(sort: ValueKind, world: &World, rng: &mut Rng) -> String {
     match sort {
         Token => rng.pick(&world.tokens).cloned().unwrap_or_default(),
         User => rng
@@ -443,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn every_endpoint_of_the_contract_is_asked() {
+    fn every_endpoint_of_the_contract_is_requested() {
         let routes = concat!(env!("CARGO_MANIFEST_DIR"), "/../api/src/douyin.rs");
         let routes = std::fs::read_to_string(routes).expect("the router can be read");
         let endpoints: BTreeSet<&str> = (routes.split("#[cfg(test)]").next())

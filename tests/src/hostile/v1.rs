@@ -10,13 +10,13 @@ use harness::client::{Client, clip};
 use harness::cluster::Node;
 use harness::process::{path, words};
 use harness::rng::Rng;
-use harness::wait::PATIENCE;
+use harness::wait::TIMEOUT;
 use reqwest::multipart::{Form, Part};
 use reqwest::{Method, RequestBuilder, Response};
 use serde_json::{Value, json};
 
-use crate::hostile::REQUEST_PATIENCE;
-use crate::hostile::http::{exchange, judge};
+use crate::hostile::REQUEST_TIMEOUT;
+use crate::hostile::http::{evaluate, exchange};
 use crate::hostile::openapi::{Operation, operations};
 use crate::hostile::record::Record;
 use crate::process::run;
@@ -32,7 +32,7 @@ const NOT_REACHED: [&str; 7] = [
     "token_invalid",
     "role_required",
     "suspended",
-    "too_often",
+    "rate_limited",
 ];
 
 /// Runs `rounds` rounds, with the operations divided among the nodes, and prints the coverage. An operation that
@@ -110,34 +110,34 @@ impl<'a> Fixture<'a> {
         let send = async |request: Vec<u8>, timeout| {
             record.sent(V1, &request);
             let response = exchange(from, to, &request, timeout).await;
-            judge(record, V1, &response);
+            evaluate(record, V1, &response);
             String::from_utf8_lossy(&response).into_owned()
         };
         self.restore().await;
         let batch = (0..BATCH).map(|_| operation.request(&self.known, Some(&mut *rng)));
-        join_all(batch.map(|request| send(request, REQUEST_PATIENCE))).await;
+        join_all(batch.map(|request| send(request, REQUEST_TIMEOUT))).await;
 
         // A mutated request may still be running, and end the session or hold a lock.
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while Instant::now() < deadline {
             self.restore().await;
-            let response = send(operation.request(&self.known, None), PATIENCE).await;
+            let response = send(operation.request(&self.known, None), TIMEOUT).await;
             let status = response.get(9..12).and_then(|it| it.parse().ok());
             let is_rejected = |code| response.contains(&format!(r#""code":"{code}""#));
             if matches!(status, Some(200..423)) && !NOT_REACHED.iter().any(is_rejected) {
                 return status;
             }
-            tokio::time::sleep(REQUEST_PATIENCE).await;
+            tokio::time::sleep(REQUEST_TIMEOUT).await;
         }
         None
     }
 
     /// Recreates what is missing. A running request may interfere, so this repeats until all of it exists.
     async fn restore(&mut self) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while let Err(error) = self.try_restore().await {
             assert!(Instant::now() < deadline, "creating test data: {error}");
-            tokio::time::sleep(REQUEST_PATIENCE).await;
+            tokio::time::sleep(REQUEST_TIMEOUT).await;
         }
     }
 

@@ -3,7 +3,7 @@ use std::path::{Path, PathBuf};
 
 use harness::rng::Rng;
 
-use crate::hostile::bend::{bend, end, place};
+use crate::hostile::mutate::{end, mutate, place};
 
 /// Boxes that the reader or the decoder uses. Most of them contain a table after the name.
 const BOXES: [&[u8; 4]; 26] = [
@@ -48,12 +48,12 @@ impl Clip {
         paths.into_iter().map(read).map(Self::new).collect()
     }
 
-    /// Returns this clip with damage. A few clips stay whole.
-    pub fn bent(&self, rng: &mut Rng) -> Vec<u8> {
+    /// Returns this clip with corruption. A few clips stay whole.
+    pub fn mutated(&self, rng: &mut Rng) -> Vec<u8> {
         let mut bytes = self.bytes.clone();
         if self.boxes.is_empty() {
             let rest = bytes.split_off(bytes.len().min(WEBM_INDEX_BYTES));
-            bend(&mut bytes, rng);
+            mutate(&mut bytes, rng);
             bytes.extend(rest);
             return bytes;
         }
@@ -77,7 +77,7 @@ impl Clip {
         }
         // These changes move the bytes after them, so they come last.
         if rng.in_thousand(250) {
-            bend(&mut bytes, rng);
+            mutate(&mut bytes, rng);
         }
         bytes
     }
@@ -88,7 +88,7 @@ fn entry(rng: &mut Rng) -> usize {
     usize::try_from(rng.between(1, ENTRIES)).expect("small")
 }
 
-/// Writes the last four bytes of a number at `at`, if there is room.
+/// Writes the last four bytes of a number at `at`, if there is space.
 fn put(bytes: &mut [u8], at: usize, number: u64) {
     if let Some(place) = bytes.get_mut(at..at + 4) {
         place.copy_from_slice(&number.to_be_bytes()[4..]);
@@ -113,15 +113,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clips_are_bent_where_it_counts_and_some_stay_whole() {
+    fn clips_are_mutated_where_it_counts_and_some_stay_whole() {
         let clips = Clip::all();
         assert!(clips.len() >= 14, "only {} clips", clips.len());
         let with_boxes = clips.iter().filter(|clip| clip.boxes.len() > 10).count();
         assert!(with_boxes >= 13, "only {with_boxes} have boxes");
         let clip = &clips[0];
-        let bent = |seed| clip.bent(&mut Rng::for_purpose(seed, "videos"));
-        let whole = (0..400).filter(|seed| bent(*seed) == clip.bytes).count();
+        let mutated = |seed| clip.mutated(&mut Rng::for_purpose(seed, "videos"));
+        let whole = (0..400).filter(|seed| mutated(*seed) == clip.bytes).count();
         assert!((20..200).contains(&whole), "{whole} of 400 are whole");
-        assert_eq!(bent(7), bent(7));
+        assert_eq!(mutated(7), mutated(7));
     }
 }

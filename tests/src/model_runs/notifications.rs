@@ -62,13 +62,13 @@ fn is_true(oracle: &Oracle, me: UserId, item: &NotificationItem) -> bool {
         let stands = match (item.kind, video) {
             (Kind::Like, Some(it)) => it.author == me && oracle.likes().contains(&(actor, it.id)),
             (Kind::Follow, _) => oracle.follows().contains(&(actor, me)),
-            (Kind::FollowRequest, _) => oracle.ties.requests.contains(&(actor, me)),
+            (Kind::FollowRequest, _) => oracle.relations.requests.contains(&(actor, me)),
             _ => item.comment.iter().all(|shown| {
                 let mut all = oracle.comments().iter();
                 all.any(|it| (it.id, it.author) == (shown.id, actor))
             }),
         };
-        let is_muted = oracle.ties.mutes.contains(&(me, actor));
+        let is_muted = oracle.relations.mutes.contains(&(me, actor));
         stands && actor != me && !is_muted && oracle.lists(Some(me), actor)
     };
     video.is_none_or(|it| oracle.shows(Some(me), it))

@@ -80,7 +80,7 @@ pub(super) struct Message {
 
 /// A join token: its end, and its remaining uses.
 #[derive(Clone, Copy, Debug)]
-struct Ticket {
+struct ValidJoinToken {
     expires: u64,
     uses: u32,
 }
@@ -110,7 +110,7 @@ pub(super) struct Oracle {
     sessions: BTreeMap<TokenHash, (UserId, u64)>,
     /// The user agent of each session that has one.
     agents: BTreeMap<TokenHash, String>,
-    tickets: BTreeMap<TokenHash, Ticket>,
+    tickets: BTreeMap<TokenHash, ValidJoinToken>,
     videos: Vec<Video>,
     comments: Vec<Comment>,
     /// All comments that ever were: a page may end at any of them.
@@ -118,7 +118,7 @@ pub(super) struct Oracle {
     messages: Vec<Message>,
     likes: Vec<(UserId, VideoId)>,
     follows: Vec<(UserId, UserId)>,
-    pub(super) ties: privacy::Ties,
+    pub(super) relations: privacy::Relations,
     /// The link of the running command.
     link: Option<u64>,
     /// Whether the running command is an import, which is exempt from quotas and review.
@@ -135,7 +135,7 @@ pub(super) struct Oracle {
     moderation: moderation::Moderation,
     /// By id, counted from 1: is it retired?
     members: Vec<bool>,
-    is_founded: bool,
+    is_bootstrapped: bool,
     settings: BTreeMap<String, String>,
     /// By setting: the number of its last change.
     revisions: BTreeMap<String, u64>,

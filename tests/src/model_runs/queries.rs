@@ -103,7 +103,7 @@ impl Query<'_> {
         );
         let is_own = |video| videos.iter().any(|it| it.id == video && it.author == id);
         let user = self.oracle.users().iter().find(|user| user.id == id)?;
-        let ties = &self.oracle.ties;
+        let relations = &self.oracle.relations;
         Some(Profile {
             id,
             name: user.name.clone(),
@@ -118,13 +118,13 @@ impl Query<'_> {
             favorite_count: count(likes, |it| it.0 == id),
             standing: user.standing,
             barrier: Barrier {
-                blocks: has(&ties.blocks, self.viewer, Some(id)),
-                mutes: has(&ties.mutes, self.viewer, Some(id)),
-                is_blocked: has(&ties.blocks, Some(id), self.viewer),
-                is_muted: has(&ties.mutes, Some(id), self.viewer),
+                blocks: has(&relations.blocks, self.viewer, Some(id)),
+                mutes: has(&relations.mutes, self.viewer, Some(id)),
+                is_blocked: has(&relations.blocks, Some(id), self.viewer),
+                is_muted: has(&relations.mutes, Some(id), self.viewer),
             },
             is_requested: user.standing.privacy.is_private
-                && has(&ties.requests, self.viewer, Some(id)),
+                && has(&relations.requests, self.viewer, Some(id)),
         })
     }
 
@@ -285,7 +285,7 @@ impl Query<'_> {
         let newest = videos.into_iter().rev().filter(|it| {
             oracle.shows(None, it)
                 && oracle.shows(viewer, it)
-                && !has(&oracle.ties.mutes, viewer, Some(it.author))
+                && !has(&oracle.relations.mutes, viewer, Some(it.author))
                 && !it.access.labels.intersects(hidden.unwrap_or_default())
         });
         let known = newest.filter(|it| bound.is_none_or(|bound| it.published < bound));

@@ -14,7 +14,7 @@ use model::account::{
     VerifyEmail,
 };
 use model::cluster::{
-    AdmitNode, CreateJoinToken, Found, Identity, NodeInfo, RenewNode, Renewal, RetireNode,
+    AdmitNode, Bootstrap, CreateJoinToken, Identity, NodeInfo, RenewNode, Renewal, RetireNode,
     WithdrawJoinToken,
 };
 use model::command::{Command, Operation, RequestId};
@@ -172,13 +172,13 @@ impl Steps {
             _ => rng.below(30),
         };
         if rng.in_thousand(40) {
-            let within = if rng.in_thousand(100) {
+            let timeout = if rng.in_thousand(100) {
                 20 * MINUTE_MS
             } else {
                 4_000
             };
-            let skew = i64::try_from(rng.below(2 * within)).unwrap_or(0);
-            self.skew = skew - i64::try_from(within).unwrap_or(0);
+            let skew = i64::try_from(rng.below(2 * timeout)).unwrap_or(0);
+            self.skew = skew - i64::try_from(timeout).unwrap_or(0);
         }
     }
 
@@ -402,7 +402,7 @@ impl Steps {
                 to: Timestamp(self.now + rng.below(8 * DAY_MS)),
                 is_ordered: rng.in_thousand(100),
             }),
-            0 => Operation::Found(Found {
+            0 => Operation::Bootstrap(Bootstrap {
                 identity: Identity {
                     cluster_id: "c".to_owned(),
                     epoch: 1,

@@ -6,7 +6,7 @@ use std::process::Command;
 use harness::cluster::Node;
 use harness::ports::free_address;
 use harness::process::{Process, path};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
@@ -59,7 +59,7 @@ async fn assert_valid(cluster: &Cluster, token: &str, is_valid: bool) {
 /// Waits for a mail to anna with a link to the app's `page`, and returns its code.
 async fn mailed_code(maildir: &Path, page: &str) -> String {
     let link = format!("https://yin.example/#/{page}?name=anna&code=");
-    wait::until(&format!("a mail with {link}"), PATIENCE, || async {
+    wait::until(&format!("a mail with {link}"), TIMEOUT, || async {
         files_below(&maildir.join("new")).iter().find_map(|file| {
             let mail = fs::read_to_string(file).expect("a mail");
             assert!(mail.contains("X-RcptTo: anna@example.org"), "{mail}");
@@ -109,7 +109,7 @@ async fn an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
     };
     let cluster = Cluster::start_configured(3, &config).await;
     let [one, two, three] = [0, 1, 2].map(|n| &cluster.nodes[n]);
-    wait::until("the feature email", PATIENCE, || async {
+    wait::until("the feature email", TIMEOUT, || async {
         let site = call(one, "", "GET /site", Value::Null, 200).await;
         let features = site["features"].as_array()?;
         features.contains(&json!("email")).then_some(())

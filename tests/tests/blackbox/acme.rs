@@ -7,7 +7,7 @@ use std::time::Duration;
 use harness::cluster::Node;
 use harness::ports::free_address;
 use harness::process::{Process, path, words};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use reqwest::redirect::Policy;
 use reqwest::tls::TlsInfo;
 use reqwest::{Certificate, Client};
@@ -94,7 +94,7 @@ impl Pebble {
     /// Waits until the node serves a valid certificate other than `former`, and returns it.
     async fn served(&self, node: &Node, former: &[u8]) -> Vec<u8> {
         let url = format!("https://localhost:{}/healthz", node.http.port());
-        wait::until("a new certificate", PATIENCE, || async {
+        wait::until("a new certificate", TIMEOUT, || async {
             let response = client(self.root.clone()).get(&url).send().await.ok()?;
             let shown = response.extensions().get::<TlsInfo>()?.peer_certificate()?;
             (shown != former).then(|| shown.to_vec())
@@ -119,13 +119,13 @@ async fn balance(listener: TcpListener, mut backends: watch::Receiver<Vec<Socket
 
 fn client(root: Certificate) -> Client {
     let builder = Client::builder().no_proxy().redirect(Policy::none());
-    let builder = builder.timeout(PATIENCE).tls_info(true);
+    let builder = builder.timeout(TIMEOUT).tls_info(true);
     builder.tls_certs_only([root]).build().expect("a client")
 }
 
 async fn warns(node: &Node, words: &str) {
-    wait::until(words, PATIENCE, || async {
-        let warnings = node.ask("status").ok()?["warnings"].to_string();
+    wait::until(words, TIMEOUT, || async {
+        let warnings = node.admin("status").ok()?["warnings"].to_string();
         warnings.contains(words).then_some(())
     })
     .await;
@@ -187,7 +187,7 @@ async fn a_cluster_orders_one_certificate_and_explains_a_failure() {
     assert_eq!(visit("/v/1?a").await.headers()["location"], target);
     let markup = visit("/.well-known/acme-challenge/%3Cb%3E").await;
     assert_eq!(markup.status(), 404);
-    let status = cluster.nodes[0].ask("status").expect("a status");
+    let status = cluster.nodes[0].admin("status").expect("a status");
     assert!(
         !status["warnings"].to_string().contains("HTTPS"),
         "{status}"

@@ -2,11 +2,11 @@
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 
-use harness::client::{Client, answered, clip};
+use harness::client::{Client, clip, expect_response};
 use harness::clock::Clock;
 use harness::ports::free_address;
 use harness::process::{path, words};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use reqwest::{Method, RequestBuilder};
 use serde_json::Value;
 use tests::cluster::Cluster;
@@ -23,21 +23,21 @@ fn get(client: &Client, path: &str) -> RequestBuilder {
 }
 
 async fn got(request: RequestBuilder) -> (u16, String) {
-    let answer = request.send().await.expect("answered");
-    let status = answer.status().as_u16();
-    (status, answer.text().await.expect("a body"))
+    let response = request.send().await.expect("responded");
+    let status = response.status().as_u16();
+    (status, response.text().await.expect("a body"))
 }
 
-/// Waits until a node answers this to `/readyz`.
-async fn answers(client: &Client, status: u16, text: &str) {
-    wait::until(&format!("{text} from /readyz"), PATIENCE, || async {
+/// Waits until a node responds to this to `/readyz`.
+async fn responses(client: &Client, status: u16, text: &str) {
+    wait::until(&format!("{text} from /readyz"), TIMEOUT, || async {
         (got(get(client, "/readyz")).await == (status, text.to_owned())).then_some(())
     })
     .await;
 }
 
 #[tokio::test]
-async fn strangers_learn_ready_or_not_and_operators_the_rest() {
+async fn outsiders_learn_ready_or_not_and_operators_the_rest() {
     let address = free_address().expect("a free port");
     let all_interfaces = format!(":{}", address.port());
     let mut cluster = Cluster::start_with(2, |_, node| {
@@ -46,9 +46,9 @@ async fn strangers_learn_ready_or_not_and_operators_the_rest() {
         }
     })
     .await;
-    let strangers = cluster.nodes[0].client();
-    answers(&strangers, 200, READY).await;
-    let (status, text) = got(get(&strangers, "/metrics")).await;
+    let unauthenticated = cluster.nodes[0].client();
+    responses(&unauthenticated, 200, READY).await;
+    let (status, text) = got(get(&unauthenticated, "/metrics")).await;
     assert!(status == 404 && !text.contains("yin_"), "{text}");
 
     let file = cluster.nodes[0].data.join("admin.token");
@@ -56,7 +56,7 @@ async fn strangers_learn_ready_or_not_and_operators_the_rest() {
     assert_eq!(mode & 0o777, 0o600);
     let token = std::fs::read_to_string(file).expect("a token");
     let token = token.trim();
-    let admin = strangers.at(&format!("http://{address}"));
+    let admin = unauthenticated.at(&format!("http://{address}"));
     for path in ["/metrics", "/readyz", "/status", "/members", "/drain", "/"] {
         let (status, text) = got(get(&admin, path)).await;
         assert!(status == 401 && text.contains("admin token"), "{text}");
@@ -65,7 +65,7 @@ async fn strangers_learn_ready_or_not_and_operators_the_rest() {
     }
     let (_, metrics) = got(get(&admin, "/metrics").bearer_auth(token)).await;
     assert!(metrics.contains("# HELP yin_http_in_flight "), "{metrics}");
-    wait::until("two living voters", PATIENCE, || async {
+    wait::until("two living voters", TIMEOUT, || async {
         let (_, status) = got(get(&admin, "/status").basic_auth("anna", Some(token))).await;
         let status: Value = serde_json::from_str(&status).expect("JSON");
         (status["voters_alive"] == 2).then_some(())
@@ -73,12 +73,14 @@ async fn strangers_learn_ready_or_not_and_operators_the_rest() {
     .await;
     let drain = admin.raw(Method::POST, "/drain").bearer_auth(token);
     assert_eq!(got(drain.json(&0)).await.0, 404, "it only reads");
-    cluster.nodes[0].says("over the network unencrypted").await;
+    cluster.nodes[0]
+        .run_command("over the network unencrypted")
+        .await;
 
     cluster.kill(1);
-    answers(&strangers, 503, NOT_READY).await;
-    let (status, why) = got(get(&admin, "/readyz").bearer_auth(token)).await;
-    assert!(status == 503 && why.contains("no quorum"), "{why}");
+    responses(&unauthenticated, 503, NOT_READY).await;
+    let (status, reason) = got(get(&admin, "/readyz").bearer_auth(token)).await;
+    assert!(status == 503 && reason.contains("no quorum"), "{reason}");
 }
 
 /// Returns the feed for a client that sends no `Host` header.
@@ -86,18 +88,18 @@ async fn feed_without_host(node: SocketAddr) -> String {
     let mut stream = TcpStream::connect(node).await.expect("connected");
     let request = b"GET /douyin/feed/ HTTP/1.0\r\n\r\n";
     stream.write_all(request).await.expect("sent");
-    let mut answer = String::new();
-    let read = stream.read_to_string(&mut answer).await;
-    read.expect("an answer");
-    answer
+    let mut response = String::new();
+    let read = stream.read_to_string(&mut response).await;
+    read.expect("a response");
+    response
 }
 
 #[tokio::test]
-async fn the_admin_port_answers_during_a_start_and_beside_silent_connections() {
+async fn the_admin_port_responses_during_a_start_and_beside_silent_connections() {
     let mut cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let login = client.register("anna").await;
-    answered("an upload", client.publish(&login, "one", clip()).await);
+    expect_response("an upload", client.publish(&login, "one", clip()).await);
     let http = cluster.nodes[0].http;
     let feed = feed_without_host(http).await;
     // The URLs use the address to which the client connected.
@@ -111,8 +113,8 @@ async fn the_admin_port_answers_during_a_start_and_beside_silent_connections() {
     cluster.nodes[0].extra = words(&["--admin-listen", &taken]);
     cluster.run(0);
     cluster.nodes[0].ready().await;
-    let said = format!("listening on {taken}");
-    cluster.nodes[0].says(&said).await;
+    let output = format!("listening on {taken}");
+    cluster.nodes[0].run_command(&output).await;
     cluster.stop(0).await;
 
     let (file, token) = (cluster.dir.path().join("token"), "the-same-for-all-nodes");
@@ -125,10 +127,10 @@ async fn the_admin_port_answers_during_a_start_and_beside_silent_connections() {
     cluster.nodes[0].environment = clock.environment();
     cluster.run(0);
     let admin = client.at(&format!("http://{address}"));
-    wait::until("the port to say what is waited for", PATIENCE, || async {
-        let asked = get(&admin, "/readyz").bearer_auth(token).send().await;
-        let why = asked.ok()?.text().await.ok()?;
-        why.contains("set the clock").then_some(())
+    wait::until("the port to say what is waited for", TIMEOUT, || async {
+        let requested = get(&admin, "/readyz").bearer_auth(token).send().await;
+        let reason = requested.ok()?.text().await.ok()?;
+        reason.contains("set the clock").then_some(())
     })
     .await;
     let mut silent = Vec::new();

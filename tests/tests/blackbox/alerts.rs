@@ -16,12 +16,12 @@ use harness::cluster::Node;
 use harness::ports::free_address;
 use harness::preload;
 use harness::process::{path, words};
-use harness::wait::{self, PATIENCE, PAUSE};
+use harness::wait::{self, PAUSE, TIMEOUT};
 use tests::cluster::Cluster;
 use tests::process::run;
 
 use crate::monitoring::{self, Scraper};
-use crate::traces::figure;
+use crate::traces::metric_value;
 
 /// Times in alerts.yaml, and shorter ones. Lags are shorter, too, since few writes come in that time.
 const FAST_MOTION: [(&str, &str); 10] = [
@@ -36,9 +36,9 @@ const FAST_MOTION: [(&str, &str); 10] = [
     ("event_age_seconds) > 600", "event_age_seconds) > 5"),
     ("lag_entries > 20000", "lag_entries > 200"),
 ];
-const FIRES_WITHIN: Duration = Duration::from_secs(240);
+const FIRES_TIMEOUT: Duration = Duration::from_secs(240);
 /// The longest time above, and some more for the nodes to recover.
-const ENDS_WITHIN: Duration = Duration::from_secs(240);
+const ENDS_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// A library for a process, see there.
 const FAULTS: &str = include_str!("alerts/faults.c");
@@ -69,7 +69,7 @@ impl Watched {
         let scrapers = monitoring::start_scrapers(&cluster, &tools, &targets, &alerts).await;
         let prometheus = scrapers.into_iter().next().expect("Prometheus");
         let all = format!("sum(up) == {count}");
-        wait::until("all nodes to be read", PATIENCE, || async {
+        wait::until("all nodes to be read", TIMEOUT, || async {
             prometheus.has_data(&all).await.then_some(())
         })
         .await;
@@ -89,7 +89,7 @@ impl Watched {
         let begun = Instant::now();
         for alert in alerts {
             while !self.fires(alert).await {
-                assert!(begun.elapsed() < FIRES_WITHIN, "{alert} does not fire");
+                assert!(begun.elapsed() < FIRES_TIMEOUT, "{alert} does not fire");
                 again().await;
                 tokio::time::sleep(PAUSE).await;
             }
@@ -100,7 +100,7 @@ impl Watched {
     /// Waits until none of these alerts fires.
     async fn until_silent(&self, alerts: &[&str]) {
         for alert in alerts {
-            wait::until(&format!("{alert} to go out"), ENDS_WITHIN, || async {
+            wait::until(&format!("{alert} to go out"), ENDS_TIMEOUT, || async {
                 (!self.fires(alert).await).then_some(())
             })
             .await;
@@ -129,14 +129,14 @@ fn in_fast_motion() -> String {
 }
 
 /// Two users: one follows the other and takes that back, again and again.
-struct Fan {
+struct FollowLoad {
     client: Client,
     login: Login,
     star: u64,
     follows: Cell<bool>,
 }
 
-impl Fan {
+impl FollowLoad {
     async fn at(node: &Node) -> Self {
         let client = node.client();
         Self {
@@ -170,7 +170,7 @@ fn add_faults(folder: &Path, node: &mut Node) {
 }
 
 /// Runs a command at a node. It may fail.
-fn tell(node: &Node, command: &[&str]) -> bool {
+fn run_command(node: &Node, command: &[&str]) -> bool {
     let (status, output, errors) = run(&words(&[command, &["--data", path(&node.data)]].concat()));
     if !status.success() {
         println!("{command:?}: {output}{errors}");
@@ -180,7 +180,7 @@ fn tell(node: &Node, command: &[&str]) -> bool {
 
 /// Returns a metric that is a whole number.
 async fn count(node: &Node, metric: &str) -> u64 {
-    let metrics = node.told_operators("metrics").await;
-    let count = format!("{:.0}", figure(&metrics, metric));
+    let metrics = node.admin_output("metrics").await;
+    let count = format!("{:.0}", metric_value(&metrics, metric));
     count.parse().expect("it is not below zero")
 }

@@ -11,7 +11,7 @@ use tokio::process::Command;
 use crate::accounts::start_mail_server;
 
 /// Time limit for a story, also on an overloaded machine, and for the npm registry.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Defines a test for each story of `tests/app/story.mjs`, in both browsers.
 macro_rules! stories {
@@ -109,7 +109,7 @@ async fn play(script: &str, story: &str, program: &str) -> Option<PathBuf> {
 /// Runs a program to its end and returns its output.
 pub(crate) async fn run(command: &mut Command) -> String {
     command.stdin(Stdio::null()).kill_on_drop(true);
-    let output = tokio::time::timeout(PATIENCE, command.output()).await;
+    let output = tokio::time::timeout(TIMEOUT, command.output()).await;
     let output = output.expect("it ends").expect("it can be started");
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();
     let errors = String::from_utf8_lossy(&output.stderr);

@@ -3,20 +3,20 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use harness::client::{Login, answered, clip};
+use harness::client::{Login, clip, expect_response};
 use harness::cluster::{Node, S3};
 use harness::process::path;
-use harness::wait::PATIENCE;
+use harness::wait::TIMEOUT;
 use serde_json::Value;
 use tests::cluster::{Cluster, server};
 
-use crate::backups::{contents, files_below, plays, run, said, says, start};
+use crate::backups::{contents, files_below, messages, plays, run, send_message, start};
 use crate::config::{config, has_risen};
 use crate::replacing::status_when;
 
 /// Waits until everything that `node` has applied is restorable. Returns its status.
 async fn is_saved(node: &Node) -> Value {
-    let applied = node.ask("status").expect("a status")["applied_index"].as_u64();
+    let applied = node.admin("status").expect("a status")["applied_index"].as_u64();
     // The archiver runs at once when a setting changes.
     let every_s = (10 + applied.unwrap_or(0)).to_string();
     config(node, &["set", "backup.log_every_s", &every_s]).expect("it is set");
@@ -55,17 +55,17 @@ async fn a_copy_of_a_cluster_is_kept_out_and_both_alert() {
     is_saved(&cluster.nodes[0]).await;
 
     // A clean stop archives the rest, and a restore takes it without being asked.
-    says(&client, &anna, &ben, "before the stop").await;
+    send_message(&client, &anna, &ben, "before the stop").await;
     run(&["drain", "--wait-s", "0", "--data", path(&data)])
         .await
         .expect("drained");
     let process = cluster.nodes[0].process.as_mut().expect("it ran");
-    process.ended(PATIENCE).await.expect("it ends");
+    process.ended(TIMEOUT).await.expect("it ends");
     let trial = dir.join("trial");
-    let told = run(&restore(path(&location), &trial))
+    let output = run(&restore(path(&location), &trial))
         .await
         .expect("restored");
-    assert!(told.contains(" 1 messages"), "{told}");
+    assert!(output.contains(" 1 messages"), "{output}");
 
     let copy = dir.join("copy");
     assert!(
@@ -78,10 +78,10 @@ async fn a_copy_of_a_cluster_is_kept_out_and_both_alert() {
     );
     cluster.run(0);
     cluster.nodes[0].ready().await;
-    says(&cluster.nodes[0].client(), &anna, &ben, "real").await;
+    send_message(&cluster.nodes[0].client(), &anna, &ben, "real").await;
     is_saved(&cluster.nodes[0]).await;
     let copy = start(&cluster, &copy, &[]).await;
-    says(&copy.client(), &anna, &ben, "test").await;
+    send_message(&copy.client(), &anna, &ben, "test").await;
     is_warned(&copy, "owns the location").await;
     is_saved(&cluster.nodes[0]).await;
     is_warned(&cluster.nodes[0], "a copy of this cluster tried to write").await;
@@ -105,23 +105,23 @@ async fn a_copy_of_a_cluster_is_kept_out_and_both_alert() {
 async fn restores_the_owner(cluster: &Cluster, location: &Path, anna: &Login, ben: &Login) {
     let (dir, data) = (cluster.dir.path(), &cluster.nodes[0].data);
     let new = dir.join("new");
-    let told = run(&restore(path(location), &new))
+    let printed = run(&restore(path(location), &new))
         .await
         .expect_err("a warning");
-    assert!(told.contains("two histories"), "{told}");
+    assert!(printed.contains("two histories"), "{printed}");
 
     let restored = start(cluster, &new, &[]).await;
     assert_eq!(
-        said(&restored.client(), anna, ben).await,
+        messages(&restored.client(), anna, ben).await,
         ["before the stop", "real"]
     );
     is_saved(&restored).await;
-    let told = run(&restore(path(location), &dir.join("third")))
+    let printed = run(&restore(path(location), &dir.join("third")))
         .await
         .expect_err("two clusters");
     assert!(
-        told.contains("restored from cluster") && told.contains("last write"),
-        "{told}"
+        printed.contains("restored from cluster") && printed.contains("last write"),
+        "{printed}"
     );
     run(&["backup", "claim", "--data", path(data)])
         .await
@@ -144,15 +144,15 @@ async fn a_recovery_fetches_what_the_backup_and_a_learner_have() {
     config(&cluster.nodes[0], &["set", "backup.to", path(&location)]).expect("it is set");
     is_saved(&cluster.nodes[0]).await;
 
-    // Another node takes over from the archiver, and all nodes say so.
+    // Another node takes over from the archiver, and all nodes report it.
     cluster.stop(2).await;
-    says(&client, &anna, &ben, "archived").await;
+    send_message(&client, &anna, &ben, "archived").await;
     is_saved(&cluster.nodes[0]).await;
     for n in [0, 1, learner] {
         is_warned(&cluster.nodes[n], "backup.node is 3").await;
     }
     let client = cluster.nodes[learner].client();
-    says(&client, &anna, &ben, "only on the learner").await;
+    send_message(&client, &anna, &ben, "only on the learner").await;
     cluster.kill(0);
     cluster.kill(1);
 
@@ -169,7 +169,7 @@ async fn a_recovery_fetches_what_the_backup_and_a_learner_have() {
         client.register("carl").await.id > ben.id + 1_000_000,
         "ids are skipped"
     );
-    says(&client, &anna, &ben, "afterwards").await;
+    send_message(&client, &anna, &ben, "afterwards").await;
     let is_new = |it: &Value| {
         it["backup"]["name"]
             .as_str()
@@ -183,7 +183,7 @@ async fn a_recovery_fetches_what_the_backup_and_a_learner_have() {
         .expect("restored");
     let node = start(&cluster, &dir.join("new"), &[]).await;
     assert_eq!(
-        said(&node.client(), &anna, &ben).await,
+        messages(&node.client(), &anna, &ben).await,
         ["archived", "only on the learner", "afterwards"]
     );
 }
@@ -218,10 +218,10 @@ async fn an_encrypted_backup_on_a_second_server_outlives_the_first() {
     let dir = cluster.dir.path().to_owned();
     let (key, wrong, config_file) = (dir.join("key"), dir.join("wrong"), dir.join("yin.toml"));
     for file in [&key, &wrong] {
-        let told = run(&["backup", "keygen", "--key-file", path(file)])
+        let printed = run(&["backup", "keygen", "--key-file", path(file)])
             .await
             .expect("a key");
-        assert!(told.contains("outside the cluster"), "{told}");
+        assert!(printed.contains("outside the cluster"), "{printed}");
     }
     let _second = use_second_server(&cluster, &key).await;
     cluster.stop(0).await;
@@ -230,11 +230,11 @@ async fn an_encrypted_backup_on_a_second_server_outlives_the_first() {
     node.ready().await;
     let client = node.client();
     let [anna, ben] = [client.register("anna").await, client.register("ben").await];
-    answered("publish", client.publish(&anna, "film", clip()).await);
+    expect_response("publish", client.publish(&anna, "film", clip()).await);
     config(node, &["set", "backup.with_blobs", "true"]).expect("it is set");
     config(node, &["set", "backup.to", "s3://yin/safe"]).expect("it is set");
     is_saved(node).await;
-    says(&client, &anna, &ben, "a secret").await;
+    send_message(&client, &anna, &ben, "a secret").await;
     cluster.stop(0).await;
     let stored = files_below(&dir.join("second/yin/safe"));
     let is_encrypted = |file| {
@@ -266,7 +266,7 @@ async fn an_encrypted_backup_on_a_second_server_outlives_the_first() {
     assert!(error.contains("wrong key"), "{error}");
     run(&words).await.expect("restored");
     let node = start(&cluster, &new, &[]).await;
-    assert_eq!(said(&node.client(), &anna, &ben).await, ["a secret"]);
+    assert_eq!(messages(&node.client(), &anna, &ben).await, ["a secret"]);
     plays(&node).await;
 }
 
@@ -293,7 +293,7 @@ async fn files_that_are_truncated_or_gone_are_reported() {
         let drained = run(&["drain", "--wait-s", "0", "--data", path(&node.data)]).await;
         assert!(drained.expect_err(folder).contains("not in the backup"));
         let process = cluster.nodes[0].process.as_mut().expect("it ran");
-        process.ended(PATIENCE).await.expect("it ends");
+        process.ended(TIMEOUT).await.expect("it ends");
         // The next start makes a new backup.
         cluster.run(0);
         cluster.nodes[0].ready().await;

@@ -12,11 +12,11 @@ use futures_util::future::join_all;
 use harness::client::Login;
 use harness::cluster::Node;
 use harness::process::path;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use serde_json::Value;
 use tests::cluster::Cluster;
 
-use crate::backups::{run_for, says, start};
+use crate::backups::{run_for, send_message, start};
 use crate::config::has_risen;
 
 /// Each of the first thousand users follows all others, so there are a million follows.
@@ -95,7 +95,7 @@ async fn a_million_records_are_backed_up_beside_writes() {
             "u{number}"
         );
     }
-    let [old, new] = [old, &node].map(|node| node.ask("verify").expect("verify answers"));
+    let [old, new] = [old, &node].map(|node| node.admin("verify").expect("verify responses"));
     assert_eq!(old["follows"], FOLLOWERS * FOLLOWERS, "{old:#}");
     for name in ["users", "follows", "messages", "difference_count"] {
         assert_eq!(old[name], new[name], "{name}");
@@ -135,7 +135,7 @@ async fn rates(cluster: &Cluster) -> [f64; 2] {
     let (written, is_done) = (Cell::new(0), Cell::new(false));
     let writing = join_all(pairs.iter().map(async |[from, to]| {
         while !is_done.get() {
-            says(&client, from, to, "hello").await;
+            send_message(&client, from, to, "hello").await;
             written.set(written.get() + 1);
         }
     }));
@@ -143,7 +143,7 @@ async fn rates(cluster: &Cluster) -> [f64; 2] {
         let mut sums = [[0.0; 2]; 2];
         for round in 1..=ROUNDS {
             let goal = written.get() + CALM_WRITES;
-            let calm = wait::until("writes", PATIENCE, || async {
+            let calm = wait::until("writes", TIMEOUT, || async {
                 (written.get() >= goal).then_some(())
             });
             let calm = counted(&written, calm).await;

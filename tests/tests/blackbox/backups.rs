@@ -5,10 +5,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use harness::client::{Client, Login, answered, clip, send};
+use harness::client::{Client, Login, clip, expect_response, send};
 use harness::cluster::{Node, command};
 use harness::process::{path, run_within, words, yin};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use reqwest::Method;
 use serde_json::Value;
 use tests::cluster::Cluster;
@@ -16,12 +16,12 @@ use tests::cluster::Cluster;
 use crate::config::{config, has_risen};
 
 const SESSION: &str = "X-Yin-Session";
-/// An answer has 1,000 messages at most.
+/// A response has 1,000 messages at most.
 const MEANWHILE_MAX: usize = 900;
 
 /// Runs `yin` to its end. Returns what it printed, or its error.
 pub(crate) async fn run(words: &[&str]) -> Result<String, String> {
-    run_for(PATIENCE, words).await
+    run_for(TIMEOUT, words).await
 }
 
 /// Does the same for a command that may take longer.
@@ -39,12 +39,12 @@ async fn listed(words: &[&str]) -> Vec<Value> {
     serde_json::from_str(&printed).expect("JSON")
 }
 
-pub(crate) async fn says(client: &Client, from: &Login, to: &Login, text: &str) {
-    let sent = answered("a message", client.message(from, to.id, text).await);
+pub(crate) async fn send_message(client: &Client, from: &Login, to: &Login, text: &str) {
+    let sent = expect_response("a message", client.message(from, to.id, text).await);
     assert_eq!(sent["status_code"], 0, "{sent}");
 }
 
-pub(crate) async fn said(client: &Client, from: &Login, to: &Login) -> Vec<String> {
+pub(crate) async fn messages(client: &Client, from: &Login, to: &Login) -> Vec<String> {
     let to = to.id.to_string();
     let parameters = [("token", from.token.as_str()), ("to_user_id", &to)];
     let body = client.get("/douyin/message/chat/", &parameters).await;
@@ -56,7 +56,7 @@ pub(crate) async fn said(client: &Client, from: &Login, to: &Login) -> Vec<Strin
 }
 
 fn applied(node: &Node) -> u64 {
-    let status = node.ask("status").expect("status answers");
+    let status = node.admin("status").expect("status responses");
     status["applied_index"].as_u64().expect("an index")
 }
 
@@ -112,12 +112,12 @@ async fn a_backup_under_load_is_restored_at_a_chosen_entry() {
     let place = cluster.dir.path().join("backups");
     let backup = ["backup", "--data", data, "--to", path(&place)];
 
-    // Writes go on while the first backup is made.
+    // Writes continue while the first backup is made.
     let is_done = Cell::new(false);
     let sending = async {
         let mut count = 0;
         while !is_done.get() && count < MEANWHILE_MAX {
-            says(&client, &anna, &ben, "meanwhile").await;
+            send_message(&client, &anna, &ben, "meanwhile").await;
             count += 1;
         }
         count
@@ -130,9 +130,9 @@ async fn a_backup_under_load_is_restored_at_a_chosen_entry() {
     let (count, made) = tokio::join!(sending, backing_up);
     made.expect("a backup");
     assert!(count > 0);
-    says(&client, &anna, &ben, "chosen").await;
+    send_message(&client, &anna, &ben, "chosen").await;
     let chosen = applied(old);
-    says(&client, &anna, &ben, "too late").await;
+    send_message(&client, &anna, &ben, "too late").await;
     // This one keeps the log since the first one.
     run(&backup).await.expect("a second backup");
 
@@ -148,21 +148,24 @@ async fn a_backup_under_load_is_restored_at_a_chosen_entry() {
 
     let node = start(&cluster, &new, &[]).await;
     let client = node.client();
-    let texts = said(&client, &anna, &ben).await;
+    let texts = messages(&client, &anna, &ben).await;
     assert_eq!(texts.len(), count + 1);
     assert_eq!(texts.last().map(String::as_str), Some("chosen"));
     // Old tokens work, also for writes.
-    says(&client, &ben, &anna, "hello").await;
-    let report = node.ask("verify").expect("verify answers");
+    send_message(&client, &ben, &anna, "hello").await;
+    let report = node.admin("verify").expect("verify responses");
     assert_eq!(report["difference_count"], 0, "{report:#}");
-    let ask = |client: &Client| {
+    let fetch = |client: &Client| {
         let request = client.raw(Method::GET, "/douyin/feed/");
         request.query(&[("token", &anna.token)])
     };
-    let position = send(ask(&old.client())).await.position.expect("a position");
-    let refused = ask(&client).header(SESSION, position).send().await;
-    let refused = refused.expect("an answer").text().await.expect("a text");
-    assert!(refused.contains("2007"), "an old position: {refused}");
+    let position = send(fetch(&old.client()))
+        .await
+        .position
+        .expect("a position");
+    let rejected = fetch(&client).header(SESSION, position).send().await;
+    let rejected = rejected.expect("a response").text().await.expect("a text");
+    assert!(rejected.contains("2007"), "an old position: {rejected}");
 
     let again = run(&restore).await.expect_err("not empty any more");
     assert!(again.contains("is not empty"), "{again}");
@@ -175,9 +178,12 @@ async fn restores_other_moments(from: &[&str], restored: &str, count: usize) {
     let written = written.and_then(|rest| rest.split_whitespace().next());
     let time = ["--time", written.expect("a time")];
     for (moment, messages) in [(&time[..], count + 1), (&["--latest"][..], count + 2)] {
-        let told = run(&[from, moment, &["--dry-run"]].concat()).await;
-        let told = told.expect("a dry run");
-        assert!(told.contains(&format!(" {messages} messages")), "{told}");
+        let output = run(&[from, moment, &["--dry-run"]].concat()).await;
+        let output = output.expect("a dry run");
+        assert!(
+            output.contains(&format!(" {messages} messages")),
+            "{output}"
+        );
     }
 }
 
@@ -186,7 +192,7 @@ async fn each_flipped_byte_is_reported_before_anything_is_written() {
     let cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let [anna, ben] = [client.register("anna").await, client.register("ben").await];
-    answered("publish", client.publish(&anna, "film", clip()).await);
+    expect_response("publish", client.publish(&anna, "film", clip()).await);
     let place = cluster.dir.path().join("backups");
     let data = path(&cluster.nodes[0].data);
     let backup = ["backup", "--with-blobs", "--data", data, "--to"];
@@ -198,7 +204,7 @@ async fn each_flipped_byte_is_reported_before_anything_is_written() {
     let manifest = files_in("backups", &needed).pop().expect("a manifest");
     let name = manifest.file_name().and_then(|name| name.to_str());
     // The next backup keeps the log in between.
-    says(&client, &anna, &ben, "later").await;
+    send_message(&client, &anna, &ben, "later").await;
     run(&backup).await.expect("a second backup");
     let log = files_in("log", &files_below(&place));
     assert_eq!(log.len(), 1, "{log:?}");
@@ -221,10 +227,10 @@ async fn each_flipped_byte_is_reported_before_anything_is_written() {
             continue;
         };
         for place in [0, last / 2, last] {
-            let mut damaged = sound.clone();
-            damaged[place] ^= 1;
-            fs::write(file, damaged).expect("damaged");
-            let error = run(&restore).await.expect_err("damaged");
+            let mut corrupted = sound.clone();
+            corrupted[place] ^= 1;
+            fs::write(file, corrupted).expect("corrupt");
+            let error = run(&restore).await.expect_err("corrupt");
             assert!(error.contains("corrupt"), "{file:?}, {place}: {error}");
             assert!(!new.exists(), "{file:?}, {place}: something was written");
         }
@@ -233,25 +239,25 @@ async fn each_flipped_byte_is_reported_before_anything_is_written() {
     let sound = fs::read(&log[0]).expect("the log");
     fs::write(&log[0], &sound[1..]).expect("cut");
     let without_log = [&restore[..], &["--allow-incomplete"]].concat();
-    let told = run(&without_log).await.expect("the rest is sound");
-    assert!(told.contains(" 0 messages"), "{told}");
+    let output = run(&without_log).await.expect("the rest is sound");
+    assert!(output.contains(" 0 messages"), "{output}");
     fs::remove_file(&log[0]).expect("lost");
     let error = run(&restore)
         .await
         .expect_err("the later message is missing");
     assert!(error.contains("has a gap"), "{error}");
     fs::write(&log[0], sound).expect("repaired");
-    let told = run(&restore).await.expect("all is sound again");
-    assert!(told.contains(" 1 messages"), "{told}");
+    let output = run(&restore).await.expect("all is sound again");
+    assert!(output.contains(" 1 messages"), "{output}");
 
     // The log leads from the first backup past a corrupt second one.
     let mut manifests = files_in("backups", &files_below(&place));
     manifests.retain(|other| *other != manifest);
     fs::write(&manifests[0], "corrupt").expect("written");
-    let told = run(&restore[..5]).await.expect_err("a warning");
-    assert!(told.contains("An older backup was used"), "{told}");
+    let output = run(&restore[..5]).await.expect_err("a warning");
+    assert!(output.contains("An older backup was used"), "{output}");
     let node = start(&cluster, &new, &[]).await;
-    assert_eq!(said(&node.client(), &anna, &ben).await, ["later"]);
+    assert_eq!(messages(&node.client(), &anna, &ben).await, ["later"]);
 }
 
 /// Waits until the log in this place has so many messages.
@@ -259,9 +265,10 @@ async fn is_kept(place: &Path, messages: usize) {
     let new = place.with_extension("new");
     let restore = ["restore", "--latest", "--dry-run", "--from", path(place)];
     let restore = [&restore[..], &["--data", path(&new)]].concat();
-    wait::until("the log to be kept", PATIENCE, || async {
-        let told = run(&restore).await.ok()?;
-        told.contains(&format!(" {messages} messages"))
+    wait::until("the log to be kept", TIMEOUT, || async {
+        let output = run(&restore).await.ok()?;
+        output
+            .contains(&format!(" {messages} messages"))
             .then_some(())
     })
     .await;
@@ -269,7 +276,7 @@ async fn is_kept(place: &Path, messages: usize) {
 
 #[tokio::test]
 #[ignore = "long: waits for log archiving"]
-async fn one_node_keeps_the_log_and_says_when_it_cannot() {
+async fn one_node_keeps_the_log_and_reports_when_it_cannot() {
     let cluster = Cluster::start(3).await;
     let node = &cluster.nodes[0];
     has_risen(node).await;
@@ -279,7 +286,7 @@ async fn one_node_keeps_the_log_and_says_when_it_cannot() {
     config(node, &["set", "backup.log_every_s", "10"]).expect("it is set");
     config(node, &["set", "backup.to", path(&place)]).expect("it is set");
     is_kept(&place, 0).await;
-    says(&client, &anna, &ben, "after the backup").await;
+    send_message(&client, &anna, &ben, "after the backup").await;
     is_kept(&place, 1).await;
     let manifests = files_in("backups", &files_below(&place));
     assert_eq!(manifests.len(), 1, "only one node makes backups");
@@ -290,26 +297,26 @@ async fn one_node_keeps_the_log_and_says_when_it_cannot() {
     let away = cluster.dir.path().join("away");
     fs::rename(folder, &away).expect("moved");
     fs::write(folder, "").expect("a file is in its place");
-    says(&client, &anna, &ben, "not kept yet").await;
-    let is_told = |node: &Node| {
-        let status = node.ask("status").unwrap_or_default();
+    send_message(&client, &anna, &ben, "not kept yet").await;
+    let is_reported = |node: &Node| {
+        let status = node.admin("status").unwrap_or_default();
         status["warnings"]
             .to_string()
             .contains("log is not archived")
     };
-    wait::until("a warning", PATIENCE, || async {
-        cluster.nodes.iter().any(is_told).then_some(())
+    wait::until("a warning", TIMEOUT, || async {
+        cluster.nodes.iter().any(is_reported).then_some(())
     })
     .await;
 
-    // It comes back with damaged parts. That must not end all further backups.
+    // It comes back with corrupt parts. That must not end all further backups.
     for part in files_below(&away) {
         fs::write(part, "damaged").expect("written");
     }
     fs::remove_file(folder).expect("removed");
     fs::rename(&away, folder).expect("moved back");
-    wait::until("the warning to end", PATIENCE, || async {
-        (!cluster.nodes.iter().any(is_told)).then_some(())
+    wait::until("the warning to end", TIMEOUT, || async {
+        (!cluster.nodes.iter().any(is_reported)).then_some(())
     })
     .await;
     let backup = ["backup", "--keep", "1", "--data", path(&node.data)];
@@ -324,12 +331,12 @@ fn large_clip() -> Vec<u8> {
 
 /// In a directory, the node is killed in the middle. In a bucket, the S3 server is.
 #[tokio::test]
-async fn a_backup_that_breaks_off_is_marked_and_never_restored() {
+async fn a_backup_that_is_interrupted_is_marked_and_never_restored() {
     let mut cluster = Cluster::start_without_transcoding().await;
     has_risen(&cluster.nodes[0]).await;
     let client = cluster.nodes[0].client();
     let anna = client.register("anna").await;
-    answered("publish", client.publish(&anna, "film", large_clip()).await);
+    expect_response("publish", client.publish(&anna, "film", large_clip()).await);
     let dir = cluster.dir.path().to_owned();
     let data = path(&cluster.nodes[0].data).to_owned();
     let endpoint = format!("http://{}", cluster.s3.address);
@@ -345,7 +352,7 @@ async fn a_backup_that_breaks_off_is_marked_and_never_restored() {
         let backup = ["backup", "--with-blobs", "--data", &data, "--to", place];
         let is_bucket = place.starts_with("s3:");
         let breaking_off = async {
-            wait::until("a part of the backup", PATIENCE, || async {
+            wait::until("a part of the backup", TIMEOUT, || async {
                 (!files_in("files", &files_below(&files)).is_empty()).then_some(())
             })
             .await;
@@ -356,7 +363,7 @@ async fn a_backup_that_breaks_off_is_marked_and_never_restored() {
             }
         };
         let (made, ()) = tokio::join!(run(&backup), breaking_off);
-        made.expect_err("it broke off");
+        made.expect_err("it was interrupted");
         if is_bucket {
             cluster.start_s3().await;
         } else {
@@ -393,18 +400,18 @@ async fn scheduled_backups_are_tried_and_old_ones_deleted() {
     let place = cluster.dir.path().join("backups");
     let (place, data) = (path(&place), path(&node.data));
     config(node, &["set", "backup.to", place]).expect("it is set");
-    let latest = || async { Some(node.ask("status").ok()?["backup"].clone()) };
-    wait::until("a scheduled backup", PATIENCE, || async {
+    let latest = || async { Some(node.admin("status").ok()?["backup"].clone()) };
+    wait::until("a scheduled backup", TIMEOUT, || async {
         (latest().await?["place"] == place).then_some(())
     })
     .await;
     config(node, &["set", "backup.drill_every_d", "1"]).expect("it is set");
-    wait::until("a drill", PATIENCE, || async {
+    wait::until("a drill", TIMEOUT, || async {
         latest().await?["drilled_ms"].as_u64()
     })
     .await;
-    wait::until("the age as a metric", PATIENCE, || async {
-        let metrics = node.told_operators("metrics").await;
+    wait::until("the age as a metric", TIMEOUT, || async {
+        let metrics = node.admin_output("metrics").await;
         let mut lines = metrics.lines();
         let made = lines.find_map(|line| line.strip_prefix("yin_backup_time_seconds "))?;
         (made != "0").then_some(())
@@ -432,7 +439,7 @@ async fn scheduled_backups_are_tried_and_old_ones_deleted() {
 pub(crate) async fn plays(node: &Node) {
     let feed = node.client().get("/douyin/feed/", &[]).await;
     let url = feed["video_list"][0]["play_url"].as_str().expect("a URL");
-    let video = reqwest::get(url).await.expect("an answer");
+    let video = reqwest::get(url).await.expect("a response");
     let video = video.bytes().await.expect("a video");
     assert!(video == clip(), "{url} has {} bytes", video.len());
 }
@@ -448,9 +455,9 @@ async fn videos_are_restored_and_one_old_disk_is_enough() {
     let backup = ["backup", "--with-blobs", "--data", &data, "--to"];
     let backup = [&backup[..], &[path(&place)]].concat();
     run(&backup).await.expect("a backup");
-    answered("publish", client.publish(&anna, "film", clip()).await);
+    expect_response("publish", client.publish(&anna, "film", clip()).await);
     let published = applied(&cluster.nodes[0]).to_string();
-    says(&client, &anna, &ben, "last words").await;
+    send_message(&client, &anna, &ben, "last words").await;
     run(&backup).await.expect("a second backup");
 
     // The new cluster has another bucket, without any video. It begins with the first backup and the log, and only
@@ -462,8 +469,8 @@ async fn videos_are_restored_and_one_old_disk_is_enough() {
     let restore = [&restore[..], &[path(&new), "--s3-path-style"], &bucket].concat();
     let restore = [&restore[..], &["--index", &published]].concat();
     let forgetful = [&restore[..1], &restore[2..]].concat();
-    let refused = run(&forgetful).await.expect_err("the videos are missing");
-    assert!(refused.contains("add --with-blobs"), "{refused}");
+    let rejected = run(&forgetful).await.expect_err("the videos are missing");
+    assert!(rejected.contains("add --with-blobs"), "{rejected}");
     run(&restore).await.expect("restored");
     plays(&start(&cluster, &new, &bucket[..2]).await).await;
 
@@ -472,9 +479,9 @@ async fn videos_are_restored_and_one_old_disk_is_enough() {
     let copy = dir.join("copy");
     let restore = ["restore", "--from", &data, "--data", path(&copy)];
     for earlier in [["--time", "2020-01-01T00:00:00Z"], ["--index", &published]] {
-        let refused = run(&[&restore[..], &earlier].concat()).await;
-        let refused = refused.expect_err("the directory has later writes");
-        assert!(refused.contains("use an older backup"), "{refused}");
+        let rejected = run(&[&restore[..], &earlier].concat()).await;
+        let rejected = rejected.expect_err("the directory has later writes");
+        assert!(rejected.contains("use an older backup"), "{rejected}");
     }
     let before = contents(Path::new(&data));
     run(&restore).await.expect("restored");
@@ -484,5 +491,5 @@ async fn videos_are_restored_and_one_old_disk_is_enough() {
     );
     let node = start(&cluster, &copy, &[]).await;
     plays(&node).await;
-    assert_eq!(said(&node.client(), &anna, &ben).await, ["last words"]);
+    assert_eq!(messages(&node.client(), &anna, &ben).await, ["last words"]);
 }

@@ -35,7 +35,7 @@ async fn a_build_that_takes_too_long_is_noticed() {
     }
 }
 
-/// The figures mean nothing here; the test checks that there are some.
+/// The results mean nothing here; the test checks that there are some.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_is_measured_and_a_bench_runs_to_its_report() {
     let cluster = Cluster::start(1).await;
@@ -54,10 +54,10 @@ fn measure_with_yin_bench(url: &str) {
     assert!(errors.contains("This benchmark creates"), "{errors}");
     let all: Vec<Value> = serde_json::from_str(&output).expect("JSON");
     assert_eq!(all.len(), 5, "{output}");
-    for figures in &all {
-        assert_eq!(figures["errors"], serde_json::json!({}), "{figures:#}");
+    for stats in &all {
+        assert_eq!(stats["errors"], serde_json::json!({}), "{stats:#}");
     }
-    assert_progress(all.iter().map(|figures| &figures["done"]));
+    assert_progress(all.iter().map(|stats| &stats["done"]));
 }
 
 /// Checks the numbers of completed operations. A busy machine may complete none in half a second, so only the long
@@ -94,13 +94,9 @@ fn run_the_bench() {
     assert_eq!(names, ["like", "feed"]);
     for case in cases {
         let sample = &case["samples"][0];
-        assert_eq!(
-            sample["figures"]["errors"],
-            serde_json::json!({}),
-            "{case:#}"
-        );
+        assert_eq!(sample["stats"]["errors"], serde_json::json!({}), "{case:#}");
     }
-    assert_progress(cases.iter().map(|it| &it["samples"][0]["figures"]["done"]));
+    assert_progress(cases.iter().map(|it| &it["samples"][0]["stats"]["done"]));
     check_depth(&json["depth"]);
     assert!(!dir.path().join("run").exists(), "the data is removed");
 }

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use dev_s3::{FaultInjector, InjectedFault, Options, Server};
 use futures_util::future::join_all;
-use harness::client::{Client, Outcome, answered, clip};
+use harness::client::{Client, Outcome, clip, expect_response};
 use harness::cluster::{KEYS, Node};
 use harness::process::{path, words};
-use harness::wait::{self, PATIENCE, PAUSE};
+use harness::wait::{self, PAUSE, TIMEOUT};
 use reqwest::header::RETRY_AFTER;
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use tests::cluster::Cluster;
@@ -17,13 +17,13 @@ use tests::process::run;
 use crate::config::{config, has_risen, set_everywhere};
 
 /// Players give up after this time, so that a bucket that hangs does not keep the test.
-const PLAYER_PATIENCE: Duration = Duration::from_millis(500);
-/// An answer that waits for nothing comes within this time, at least once in a few times.
+const PLAYER_TIMEOUT: Duration = Duration::from_millis(500);
+/// A response that waits for nothing comes within this time, at least once in a few times.
 const AT_ONCE: Duration = Duration::from_millis(500);
 
 /// Returns a figure of the bucket's breaker: a metric, with the rest of its labels.
-async fn figure(node: &Node, metric: &str, labels: &str) -> f64 {
-    let text = node.told_operators("metrics").await;
+async fn metric_value(node: &Node, metric: &str, labels: &str) -> f64 {
+    let text = node.admin_output("metrics").await;
     let name = format!("{metric}{{breaker=\"bucket\"{labels}}} ");
     let value = text.lines().find_map(|line| line.strip_prefix(&name));
     let value = value.unwrap_or_else(|| panic!("there is no {name}in {text}"));
@@ -32,18 +32,18 @@ async fn figure(node: &Node, metric: &str, labels: &str) -> f64 {
 
 async fn changes_to(node: &Node, state: &str) -> f64 {
     let labels = format!(",to=\"{state}\"");
-    figure(node, "yin_breaker_changes_total", &labels).await
+    metric_value(node, "yin_breaker_changes_total", &labels).await
 }
 
-/// Asks for the video like four players. Returns whether one of them got it.
+/// Requests the video like four players. Returns whether one of them got it.
 async fn plays(node: &Node, video: &str) -> bool {
     let client = node.client();
     let players = (0..4).map(|_| {
-        let request = client.raw(Method::GET, video).timeout(PLAYER_PATIENCE);
+        let request = client.raw(Method::GET, video).timeout(PLAYER_TIMEOUT);
         async move {
-            let answer = request.send().await.ok()?;
-            let is_there = answer.status() == StatusCode::OK;
-            answer.bytes().await.ok().filter(|_| is_there)
+            let response = request.send().await.ok()?;
+            let is_there = response.status() == StatusCode::OK;
+            response.bytes().await.ok().filter(|_| is_there)
         }
     });
     join_all(players).await.iter().any(Option::is_some)
@@ -52,14 +52,14 @@ async fn plays(node: &Node, video: &str) -> bool {
 /// Plays until the breaker has changed to `state` more than `before` times.
 async fn play_until_more(node: &Node, video: &str, state: &str, before: f64) {
     let what = format!("the breaker to be {state} again");
-    wait::until(&what, PATIENCE, || async {
+    wait::until(&what, TIMEOUT, || async {
         plays(node, video).await;
         (changes_to(node, state).await > before).then_some(())
     })
     .await;
 }
 
-/// Asks for the feed, with its one video, until `is_over`. Returns how long half of the answers took at most.
+/// Requests the feed, with its one video, until `is_over`. Returns how long half of the responses took at most.
 async fn feeds_go_on(client: Client, is_over: Arc<AtomicBool>) -> Duration {
     let mut times = Vec::new();
     while !is_over.load(Ordering::Relaxed) {
@@ -90,7 +90,7 @@ async fn replace_bucket(cluster: &mut Cluster, faults: &FaultInjector) -> Server
     bucket.await.expect("the bucket is back")
 }
 
-// The bucket runs in this process, and must go on while the test waits for a command.
+// The bucket runs in this process, and must continue while the test waits for a command.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_bucket_is_left_alone_until_it_is_back() {
     let mut cluster = Cluster::start_configured(1, "media_cache_bytes = 0\n").await;
@@ -98,7 +98,7 @@ async fn a_slow_bucket_is_left_alone_until_it_is_back() {
     let client = cluster.nodes[0].client();
     let author = client.register("author").await;
     let published = client.publish(&author, "a clip", clip()).await;
-    answered("publish", published);
+    expect_response("publish", published);
 
     let faults = FaultInjector::default();
     let bucket = replace_bucket(&mut cluster, &faults).await;
@@ -114,7 +114,7 @@ async fn a_slow_bucket_is_left_alone_until_it_is_back() {
     let feed = node.client().get("/douyin/feed/", &[]).await;
     let video = feed["video_list"][0]["play_url"].as_str().expect("a url");
     let video = video.strip_prefix(&node.url()).expect("of this node");
-    wait::until("the video", PATIENCE, || async {
+    wait::until("the video", TIMEOUT, || async {
         plays(node, video).await.then_some(())
     })
     .await;
@@ -123,10 +123,10 @@ async fn a_slow_bucket_is_left_alone_until_it_is_back() {
     let feeds = tokio::spawn(feeds_go_on(node.client(), Arc::clone(&is_over)));
     faults.always(InjectedFault::Hang);
     play_until_more(node, video, "open", changes_to(node, "open").await).await;
-    let status = node.ask("status").expect("status answers");
+    let status = node.admin("status").expect("status responses");
     assert_ne!(status["breakers"]["bucket"], "closed", "{status:#}");
 
-    // Now it answers, but too late: one request tries, and the breaker opens again.
+    // Now it responds, but too late: one request tries, and the breaker opens again.
     faults.clear();
     faults.always(InjectedFault::Delay(Duration::from_millis(200)));
     let tried = changes_to(node, "half-open").await;
@@ -134,15 +134,15 @@ async fn a_slow_bucket_is_left_alone_until_it_is_back() {
     play_until_more(node, video, "open", changes_to(node, "open").await).await;
 
     faults.clear();
-    wait::until("the breaker to close", PATIENCE, || async {
+    wait::until("the breaker to close", TIMEOUT, || async {
         let is_there = plays(node, video).await;
-        let state = figure(node, "yin_breaker_state", "").await;
+        let state = metric_value(node, "yin_breaker_state", "").await;
         (is_there && state == 0.0).then_some(())
     })
     .await;
     assert!(changes_to(node, "closed").await >= 1.0);
     is_over.store(true, Ordering::Relaxed);
-    let usual = feeds.await.expect("every feed is answered");
+    let usual = feeds.await.expect("every feed is served");
     assert!(usual < AT_ONCE, "feeds wait for the bucket: {usual:?}");
     cluster.kill(0);
     bucket.shutdown().await;
@@ -155,7 +155,7 @@ fn limit_node(node: &Node, flag: &str) {
     assert!(status.success(), "{errors}");
 }
 
-/// Sends a request a few times, until one answer came at once.
+/// Sends a request a few times, until one response came at once.
 async fn at_once(client: &Client, request: impl Fn() -> RequestBuilder) -> Outcome {
     for _ in 0..5 {
         let began = Instant::now();
@@ -168,7 +168,7 @@ async fn at_once(client: &Client, request: impl Fn() -> RequestBuilder) -> Outco
 }
 
 #[tokio::test]
-async fn without_a_leader_a_node_answers_at_once_what_it_can() {
+async fn without_a_leader_a_node_responds_at_once_what_it_can() {
     let mut cluster = Cluster::start(2).await;
     has_risen(&cluster.nodes[0]).await;
     let leader = cluster.leader().await;
@@ -186,19 +186,19 @@ async fn without_a_leader_a_node_answers_at_once_what_it_can() {
         let request = request.query(&[("token", &anna.token)]);
         request.header("X-Yin-Consistency", level)
     };
-    wait::until("the breaker of the leader to open", PATIENCE, || async {
+    wait::until("the breaker of the leader to open", TIMEOUT, || async {
         join_all((0..4).map(|_| client.send(profile("linearizable")))).await;
-        let status = node.ask("status").ok()?;
+        let status = node.admin("status").ok()?;
         (status["breakers"]["leader"] == "open").then_some(())
     })
     .await;
 
     let feed = at_once(&client, || client.raw(Method::GET, "/douyin/feed/")).await;
-    assert_eq!(answered("a feed", feed)["status_code"], 0);
+    assert_eq!(expect_response("a feed", feed)["status_code"], 0);
     let own = at_once(&client, || profile("local")).await;
-    assert_eq!(answered("a profile", own)["user"]["name"], "anna");
+    assert_eq!(expect_response("a profile", own)["user"]["name"], "anna");
     let newest = at_once(&client, || profile("linearizable")).await;
-    assert!(!matches!(newest, Outcome::Answered(_)), "{newest:?}");
+    assert!(!matches!(newest, Outcome::Responded(_)), "{newest:?}");
     let follow = || {
         let request = client.raw(Method::POST, "/douyin/relation/action/");
         let (to, token) = (anna.id.to_string(), anna.token.as_str());
@@ -206,20 +206,20 @@ async fn without_a_leader_a_node_answers_at_once_what_it_can() {
     };
     let written = at_once(&client, follow).await;
     assert!(matches!(written, Outcome::NotApplied(_)), "{written:?}");
-    let refused = follow().send().await.expect("an answer");
-    assert_eq!(refused.status(), StatusCode::SERVICE_UNAVAILABLE);
-    assert!(refused.headers().contains_key(RETRY_AFTER));
+    let rejected = follow().send().await.expect("a response");
+    assert_eq!(rejected.status(), StatusCode::SERVICE_UNAVAILABLE);
+    assert!(rejected.headers().contains_key(RETRY_AFTER));
 
     // Without the cluster, an operator can still limit a node that gets too much.
     limit_node(node, "--set=requests=1/1");
     let feeds = (0..10).map(|_| client.raw(Method::GET, "/douyin/feed/").send());
     let feeds = join_all(feeds).await;
-    let is_refused = |feed: &reqwest::Result<Response>| {
-        let feed = feed.as_ref().expect("an answer");
+    let is_rejected = |feed: &reqwest::Result<Response>| {
+        let feed = feed.as_ref().expect("a response");
         feed.status() == StatusCode::SERVICE_UNAVAILABLE
     };
-    assert!(feeds.iter().any(is_refused));
+    assert!(feeds.iter().any(is_rejected));
     limit_node(node, "--reset");
     let feed = client.send(client.raw(Method::GET, "/douyin/feed/")).await;
-    assert_eq!(answered("a feed", feed)["status_code"], 0);
+    assert_eq!(expect_response("a feed", feed)["status_code"], 0);
 }

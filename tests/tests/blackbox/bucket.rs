@@ -1,17 +1,17 @@
-//! Common mistakes in the settings of a bucket. Each gives one line that says what to change.
+//! Common mistakes in the settings of a bucket. Each gives one line that reports what to change.
 use std::path::Path;
 
-use harness::client::{Outcome, answered, clip};
+use harness::client::{Outcome, clip, expect_response};
 use harness::cluster::{Node, command};
 use harness::process::{Process, path, words, yin};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedKey, IsCa, KeyPair};
 use serde_json::json;
 use tests::cluster::Cluster;
 use tests::process::{fatal, run};
 
 use crate::https::PemFiles;
-use crate::stores::refusing_store;
+use crate::stores::rejecting_store;
 
 /// Starts a node with other bucket settings than the cluster's.
 fn serve(cluster: &Cluster, data: &Path, flags: &[&str], environment: &[(&str, &str)]) -> Process {
@@ -25,7 +25,7 @@ fn serve(cluster: &Cluster, data: &Path, flags: &[&str], environment: &[(&str, &
 
 /// Waits until a process fails, and returns why: the last line of its log.
 async fn last_words(mut process: Process) -> String {
-    let status = process.ended(PATIENCE).await.expect("it ends");
+    let status = process.ended(TIMEOUT).await.expect("it ends");
     let printed = process.log().expect("a log");
     assert!(!status.success(), "{printed}");
     fatal(&printed).expect("the last line is the reason")
@@ -90,7 +90,7 @@ async fn a_setting_that_cannot_work_ends_a_first_start_before_it_joins() {
         assert!(line.contains(word), "{word}: {line}");
         assert!(!data.join("identity.json").exists(), "{line}");
     }
-    let status = cluster.nodes[0].ask("status").expect("status answers");
+    let status = cluster.nodes[0].admin("status").expect("status responses");
     assert_eq!(status["learners"], json!([]));
     assert_eq!(status["voters"], json!([1]));
     assert!(!cluster.dir.path().join("s3/yni").exists());
@@ -105,7 +105,7 @@ async fn a_setting_that_cannot_work_ends_a_first_start_before_it_joins() {
 }
 
 #[tokio::test]
-async fn a_later_start_goes_on_without_a_bucket_and_says_why() {
+async fn a_later_start_continues_without_a_bucket_and_reports_why() {
     let mut cluster = Cluster::start(1).await;
     let (http, address) = (cluster.nodes[0].http, cluster.nodes[0].cluster);
     let (http, address) = (http.to_string(), address.to_string());
@@ -127,7 +127,7 @@ async fn a_later_start_goes_on_without_a_bucket_and_says_why() {
     let author = node.client().register("author").await;
     let published = node.client().publish(&author, "nowhere", clip()).await;
     assert!(
-        matches!(&published, Outcome::NotApplied(why) if why.contains("5005")),
+        matches!(&published, Outcome::NotApplied(reason) if reason.contains("5005")),
         "{published:?}"
     );
 
@@ -137,18 +137,18 @@ async fn a_later_start_goes_on_without_a_bucket_and_says_why() {
     cluster.nodes[0].process = Some(serve(&cluster, &data, &flags, &[]));
     let node = &cluster.nodes[0];
     node.ready().await;
-    let named = wait::until("the problem to be named", PATIENCE, || async {
+    let named = wait::until("the problem to be named", TIMEOUT, || async {
         problem(node)
     });
     let named = named.await;
     assert!(named.contains("s3.bucket"), "{named}");
-    node.says("there is no bucket").await;
+    node.run_command("there is no bucket").await;
     let (_, table, _) = run(&words(&["status", "--data", path(&node.data)]));
     assert!(table.contains(&format!("warning: {named}")), "{table}");
     std::fs::create_dir(cluster.dir.path().join("s3/late")).expect("the bucket is made");
     no_problem(node).await;
     let published = node.client().publish(&author, "here", clip()).await;
-    assert_eq!(answered("publish", published)["status_code"], 0);
+    assert_eq!(expect_response("publish", published)["status_code"], 0);
 }
 
 #[tokio::test]
@@ -168,14 +168,14 @@ async fn a_bucket_that_is_only_down_ends_no_start() {
     no_problem(node).await;
     let author = node.client().register("author").await;
     let published = node.client().publish(&author, "here", clip()).await;
-    assert_eq!(answered("publish", published)["status_code"], 0);
+    assert_eq!(expect_response("publish", published)["status_code"], 0);
 
     // The bucket goes away again while the node runs. A failed request makes the node check it.
     cluster.s3.kill();
     let node = &cluster.nodes[new];
-    wait::until("the problem to be named", PATIENCE, || async {
+    wait::until("the problem to be named", TIMEOUT, || async {
         let published = node.client().publish(&author, "nowhere", clip()).await;
-        assert!(!matches!(published, Outcome::Answered(_)), "{published:?}");
+        assert!(!matches!(published, Outcome::Responded(_)), "{published:?}");
         problem(node)
     })
     .await;
@@ -183,7 +183,7 @@ async fn a_bucket_that_is_only_down_ends_no_start() {
 
 /// Returns the bucket's problem as `yin status` shows it.
 fn problem(node: &Node) -> Option<String> {
-    let status = node.ask("status").expect("status answers");
+    let status = node.admin("status").expect("status responses");
     let problem = status["bucket_problem"].as_str()?;
     let warnings = status["warnings"].as_array().expect("a list");
     assert!(warnings.contains(&problem.into()), "{status:#}");
@@ -191,15 +191,15 @@ fn problem(node: &Node) -> Option<String> {
 }
 
 async fn no_problem(node: &Node) {
-    wait::until("the bucket to answer", PATIENCE, || async {
+    wait::until("the bucket to answer", TIMEOUT, || async {
         problem(node).is_none().then_some(())
     })
     .await;
 }
 
-/// Refusals as Ceph and versitygw word them, and a certificate as `openssl req -x509` makes it.
+/// Rejections as Ceph and versitygw word them, and a certificate as `openssl req -x509` makes it.
 #[tokio::test]
-async fn what_a_store_refuses_is_told_in_plain_words() {
+async fn what_a_store_rejects_is_reported_in_plain_words() {
     let cluster = Cluster::start_with(1, |folder, node| {
         let signing_key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::new(["localhost".to_owned()]).expect("a name");
@@ -210,14 +210,14 @@ async fn what_a_store_refuses_is_told_in_plain_words() {
         node.extra = files.flags();
     })
     .await;
-    let silent = refusing_store(404, "<Code>NoSuchThing</Code><Message/>").await;
+    let silent = rejecting_store(404, "<Code>NoSuchThing</Code><Message/>").await;
     let escaped = "<Code>Odd</Code><Message>not &#34;this&#34;</Message>";
-    let escaped = refusing_store(400, escaped).await;
+    let escaped = rejecting_store(400, escaped).await;
     let tls = format!("https://localhost:{}", cluster.nodes[0].http.port());
     let data = cluster.dir.path().join("new");
     let (status, _, errors) = run(&words(&["init", "--data", path(&data)]));
     assert!(status.success(), "{errors}");
-    for (endpoint, told) in [
+    for (endpoint, output) in [
         (format!("http://{silent}"), "(404): check the endpoint"),
         (format!("http://{escaped}"), "(400): not \"this\""),
         (tls, "CA:FALSE"),
@@ -230,6 +230,6 @@ async fn what_a_store_refuses_is_told_in_plain_words() {
         ]
         .concat();
         let line = last_words(serve(&cluster, &data, &flags, &[])).await;
-        assert!(line.contains(told), "{told}: {line}");
+        assert!(line.contains(output), "{output}: {line}");
     }
 }

@@ -2,9 +2,9 @@
 //! log flooding.
 use std::time::{Duration, Instant};
 
-use harness::client::{Login, Outcome, answered, clip};
+use harness::client::{Login, Outcome, clip, expect_response};
 use harness::cluster::Node;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use reqwest::Method;
 use tests::cluster::Cluster;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -18,23 +18,23 @@ async fn what_repeats_is_one_line_of_the_log() {
     let client = node.client();
     let poll = [("token", "yin1.1.old"), ("to_user_id", "1")];
     for _ in 0..200 {
-        let refused = client.get("/douyin/message/chat/", &poll).await;
-        assert_eq!(refused["status_code"], 2002, "{refused}");
+        let rejected = client.get("/douyin/message/chat/", &poll).await;
+        assert_eq!(rejected["status_code"], 2002, "{rejected}");
     }
     // A proxy that the node does not trust.
     for _ in 0..2 {
         let feed = client.raw(Method::GET, "/douyin/feed/");
         let proxied = feed.header("X-Forwarded-Proto", "https");
-        answered("feed", client.send(proxied).await);
+        expect_response("feed", client.send(proxied).await);
     }
     client.get("/douyin/publish/list/", &[]).await;
     // Lines are written in order.
-    wait::until("the line of the last failure", PATIENCE, || async {
+    wait::until("the line of the last failure", TIMEOUT, || async {
         node.log().contains("/douyin/publish/list").then_some(())
     })
     .await;
     let log = node.log();
-    // A busy machine may add a line about a slow answer, which has another code.
+    // A busy machine may add a line about a slow response, which has another code.
     let lines = log
         .lines()
         .filter(|line| line.contains("/douyin/message/chat") && line.contains("\"code\":2002"));
@@ -45,16 +45,16 @@ async fn what_repeats_is_one_line_of_the_log() {
     assert_eq!(hints.count(), 1, "{log}");
 }
 
-/// Sends a request, and reads the answer, which has no body.
-async fn ask(connection: &mut TcpStream) {
+/// Sends a request, and reads the response, which has no body.
+async fn send_request(connection: &mut TcpStream) {
     let request = b"HEAD /healthz HTTP/1.1\r\nHost: x\r\n\r\n";
     connection.write_all(request).await.expect("it is open");
-    let mut answer = Vec::new();
-    while !answer.ends_with(b"\r\n\r\n") {
-        let read = connection.read_buf(&mut answer).await;
+    let mut response = Vec::new();
+    while !response.ends_with(b"\r\n\r\n") {
+        let read = connection.read_buf(&mut response).await;
         assert!(read.expect("it is open") > 0, "it was closed");
     }
-    assert!(answer.starts_with(b"HTTP/1.1 200"), "{answer:?}");
+    assert!(response.starts_with(b"HTTP/1.1 200"), "{response:?}");
 }
 
 /// Balancers close idle connections after 60 s. A node that is quicker breaks their next request off.
@@ -65,7 +65,7 @@ async fn after_a_minute_a_connection_is_still_open_and_failures_are_one_count() 
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
     let mut connection = TcpStream::connect(node.http).await.expect("connected");
-    ask(&mut connection).await;
+    send_request(&mut connection).await;
     let client = node.client();
     let old = [("token", "yin1.1.old"), ("to_user_id", "1")];
     for _ in 0..50 {
@@ -74,8 +74,8 @@ async fn after_a_minute_a_connection_is_still_open_and_failures_are_one_count() 
     let mut byte = [0];
     let closed = tokio::time::timeout(LONGER_THAN_BALANCERS, connection.read(&mut byte)).await;
     assert!(closed.is_err(), "it was closed: {closed:?}");
-    ask(&mut connection).await;
-    node.says("repeated within the last minute").await;
+    send_request(&mut connection).await;
+    node.run_command("repeated within the last minute").await;
     let log = node.log();
     assert!(log.contains("\"times\":49"), "{log}");
 }
@@ -87,7 +87,7 @@ async fn links_begin(node: &Node, headers: &[(&str, &str)], start: &str) {
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
-    let feed = answered("feed", client.send(request).await);
+    let feed = expect_response("feed", client.send(request).await);
     for link in ["play_url", "cover_url"] {
         let link = feed["video_list"][0][link].as_str().expect("a link");
         assert!(link.starts_with(start), "{headers:?}: {link}");
@@ -99,7 +99,7 @@ async fn links_begin_with_the_address_that_clients_of_a_proxy_use() {
     let mut cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let author = client.register("anna").await;
-    answered("publish", client.publish(&author, "a clip", clip()).await);
+    expect_response("publish", client.publish(&author, "a clip", clip()).await);
     let own = format!("{}/", cluster.nodes[0].url());
     let (outer, outer_host) = (("Host", "yin.example"), ("X-Forwarded-Host", "yin.example"));
     let https = ("X-Forwarded-Proto", "https");
@@ -130,7 +130,8 @@ async fn links_begin_with_the_address_that_clients_of_a_proxy_use() {
         links_begin(node, &[], &own).await;
     }
     for header in ["X-Forwarded-Proto", "X-Forwarded-Host", "X-Forwarded-For"] {
-        node.says(&format!("configure it to send {header}")).await;
+        node.run_command(&format!("configure it to send {header}"))
+            .await;
         let log = node.log();
         let named = log.lines().filter(|line| line.contains(header));
         assert_eq!(named.count(), 1, "{header}: {log}");
@@ -156,10 +157,10 @@ async fn a_long_poll_does_not_outlast_its_client() {
     );
     for tries_left in (0..5).rev() {
         let begun = Instant::now();
-        let answer = async { impatient.get(&poll).send().await?.json().await };
-        let body: serde_json::Value = match answer.await {
+        let response = async { impatient.get(&poll).send().await?.json().await };
+        let body: serde_json::Value = match response.await {
             Ok(body) => body,
-            // A machine that stands still may use up the client's patience, but not each time.
+            // A machine that stands still may use up the client's timeout, but not each time.
             Err(error) if error.is_timeout() && tries_left > 0 => continue,
             Err(error) => panic!("the client gave up: {error:?}"),
         };
@@ -176,10 +177,10 @@ async fn a_bucket_that_restarts_costs_no_upload_and_no_player() {
     let mut cluster = Cluster::start_configured(1, "media_cache_bytes = 0\n").await;
     let client = cluster.nodes[0].client();
     let login = client.register("oscar").await;
-    answered("publish", client.publish(&login, "before", clip()).await);
+    expect_response("publish", client.publish(&login, "before", clip()).await);
     let feed = client.get("/douyin/feed/", &[]).await;
     let url = feed["video_list"][0]["play_url"].as_str().expect("a url");
-    let get = async || reqwest::get(url).await.expect("the answer begins");
+    let get = async || reqwest::get(url).await.expect("the response begins");
     let whole = get().await.bytes().await.expect("the video");
 
     cluster.s3.kill();
@@ -189,7 +190,7 @@ async fn a_bucket_that_restarts_costs_no_upload_and_no_player() {
     assert!(playing.status().is_success(), "{}", playing.status());
     cluster.start_s3().await;
     assert!(playing.bytes().await.expect("the rest") == whole);
-    let published = answered("publish", upload.await.expect("no panic"));
+    let published = expect_response("publish", upload.await.expect("no panic"));
     assert_eq!(published["status_code"], 0, "{published}");
     an_outage_fails_requests_at_once(&mut cluster, &login, url).await;
 }
@@ -222,7 +223,7 @@ async fn stalled_clients_do_not_delay_a_shutdown() {
         .expect("it is sent");
     // Connections are accepted in order.
     node.ready().await;
-    node.told_operators("metrics").await;
+    node.admin_output("metrics").await;
     let mut trickling = stalled.pop().expect("an upload");
     let trickle = tokio::spawn(async move {
         while trickling.write_all(b"x").await.is_ok() {
@@ -241,7 +242,7 @@ async fn stalled_clients_do_not_delay_a_shutdown() {
 
 async fn an_outage_fails_requests_at_once(cluster: &mut Cluster, author: &Login, url: &str) {
     let count = async |node: &Node, series: &str| {
-        let metrics = node.told_operators("metrics").await;
+        let metrics = node.admin_output("metrics").await;
         let series = series.replace("ROUTE", r#"route="/media/{kind}/{file}""#);
         let value = metrics.lines().find_map(|line| line.strip_prefix(&series));
         value.expect("the series").trim().to_owned()
@@ -256,7 +257,7 @@ async fn an_outage_fails_requests_at_once(cluster: &mut Cluster, author: &Login,
     assert!(broken.bytes().await.is_err());
     assert_eq!(count(node, failures).await, "1");
     assert_eq!(count(node, successes).await, "2");
-    node.says("a response was interrupted").await;
+    node.run_command("a response was interrupted").await;
 
     let began = Instant::now();
     let rejected = get().await;
@@ -264,14 +265,14 @@ async fn an_outage_fails_requests_at_once(cluster: &mut Cluster, author: &Login,
     assert!(rejected.headers().contains_key("retry-after"));
     let published = node.client().publish(author, "nowhere", clip()).await;
     assert!(
-        matches!(&published, Outcome::NotApplied(why) if why.contains("5005")),
+        matches!(&published, Outcome::NotApplied(reason) if reason.contains("5005")),
         "{published:?}"
     );
     harness::tier::assert_fast(began.elapsed(), Duration::from_secs(5));
 
     cluster.start_s3().await;
     // The breaker may stay open for 3 s.
-    wait::until("the video", PATIENCE, || async {
+    wait::until("the video", TIMEOUT, || async {
         get().await.error_for_status().ok()?.bytes().await.ok()
     })
     .await;

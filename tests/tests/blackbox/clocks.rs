@@ -2,11 +2,11 @@
 //! report which clock is wrong.
 use std::time::{Duration, Instant};
 
-use harness::client::{Login, Outcome, answered, clip, login_of};
+use harness::client::{Login, Outcome, clip, expect_response, login_of};
 use harness::clock::Clock;
 use harness::cluster::Node;
 use harness::process::{path, words};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use serde_json::Value;
 use tests::cluster::Cluster;
 use tests::process::run;
@@ -32,8 +32,8 @@ async fn with_clocks(count: usize) -> (Cluster, Vec<Clock>) {
 }
 
 async fn status_when(node: &Node, what: &str, is_so: impl Fn(&Value) -> bool) -> Value {
-    wait::until(what, PATIENCE, || async {
-        node.ask("status").ok().filter(|status| is_so(status))
+    wait::until(what, TIMEOUT, || async {
+        node.admin("status").ok().filter(|status| is_so(status))
     })
     .await
 }
@@ -51,7 +51,7 @@ async fn writes_pass(node: &Node, old: &Login, name: &str) {
     let parameters = [("username", name), ("password", "secret-1")];
     let body = client.post("/douyin/user/login/", &parameters).await;
     assert_eq!(login_of(&body).id, new.id, "{body}");
-    let published = answered("publish", client.publish(old, name, clip()).await);
+    let published = expect_response("publish", client.publish(old, name, clip()).await);
     assert_eq!(published["status_code"], 0, "{name}: {published}");
     let user = old.id.to_string();
     let list = [("user_id", user.as_str()), ("token", &old.token)];
@@ -63,7 +63,7 @@ async fn writes_pass(node: &Node, old: &Login, name: &str) {
         ("follow", client.follow(old, new.id, true).await),
         ("message", client.message(old, new.id, name).await),
     ] {
-        let body = answered(what, outcome);
+        let body = expect_response(what, outcome);
         assert_eq!(body["status_code"], 0, "{name}, {what}: {body}");
     }
     let token = words(&["token", "--data", path(&node.data)]);
@@ -73,7 +73,7 @@ async fn writes_pass(node: &Node, old: &Login, name: &str) {
 
 /// Reports R3 (8 hours fast for a while, then right) and R7 (2 hours fast for good).
 #[tokio::test]
-async fn one_node_takes_writes_while_its_clock_is_wrong_and_after() {
+async fn one_node_accepts_writes_while_its_clock_is_wrong_and_after() {
     let (cluster, clocks) = with_clocks(1).await;
     let (node, clock) = (&cluster.nodes[0], &clocks[0]);
     let login = node.client().register("anna").await;
@@ -86,7 +86,7 @@ async fn one_node_takes_writes_while_its_clock_is_wrong_and_after() {
         status.await;
         writes_pass(node, &login, &format!("after-{number}")).await;
     }
-    node.says("yin clock --accept").await;
+    node.run_command("yin clock --accept").await;
 }
 
 /// Report R5: the clock of one machine is wrong.
@@ -116,8 +116,8 @@ async fn writes_enter_at_a_node_whose_clock_is_wrong() {
             writes_pass(node, &login, &name).await;
         }
         let measured = format!("the offset by {minutes} minutes to be measured");
-        wait::until(&measured, PATIENCE, || async {
-            let members = cluster.nodes[wrong].ask("members").ok()?;
+        wait::until(&measured, TIMEOUT, || async {
+            let members = cluster.nodes[wrong].admin("members").ok()?;
             let mut others = members.as_array()?.iter();
             let other = others.find(|member| member["node"] != wrong as u64 + 1)?;
             let off_ms = other["clock_offset_ms"].as_i64()? + minutes * 60_000;
@@ -127,22 +127,22 @@ async fn writes_enter_at_a_node_whose_clock_is_wrong() {
         clocks[wrong].set_ahead(0).unwrap();
     }
     let node = &cluster.nodes[leader];
-    node.says("this machine's clock is wrong").await;
-    let metrics = node.told_operators("metrics").await;
+    node.run_command("this machine's clock is wrong").await;
+    let metrics = node.admin_output("metrics").await;
     assert!(metrics.contains("yin_clock_offset_seconds"), "{metrics}");
     cluster.verify().await;
 }
 
 /// All nodes were off for a weekend, then for a month.
 #[tokio::test]
-async fn a_cluster_that_was_off_takes_writes_within_ten_seconds() {
+async fn a_cluster_that_was_off_accepts_writes_within_ten_seconds() {
     let (mut cluster, clocks) = with_clocks(3).await;
     let login = cluster.nodes[0].client().register("anna").await;
     let friend = cluster.nodes[0].client().register("ben").await;
     for (days, is_named) in [(3, false), (33, true)] {
         for (node, clock) in cluster.nodes.iter_mut().zip(&clocks) {
             let process = node.process.take().expect("it runs");
-            process.terminate(PATIENCE).await.expect("it stops");
+            process.terminate(TIMEOUT).await.expect("it stops");
             clock.set_ahead(days * DAY_S).expect("it is set");
         }
         for n in 0..3 {
@@ -153,7 +153,7 @@ async fn a_cluster_that_was_off_takes_writes_within_ten_seconds() {
         let client = node.client();
         wait::until("a first write", Duration::from_secs(10), || async {
             let sent = client.message(&login, friend.id, "back").await;
-            matches!(sent, Outcome::Answered(body) if body["status_code"] == 0).then_some(())
+            matches!(sent, Outcome::Responded(body) if body["status_code"] == 0).then_some(())
         })
         .await;
         println!("{days} days off: first write after {:?}", began.elapsed());

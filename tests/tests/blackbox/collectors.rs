@@ -5,19 +5,19 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use harness::client::answered;
+use harness::client::expect_response;
 use harness::cluster::Node;
 use harness::ports::free_address;
 use harness::process::{Process, path};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use serde_json::Value;
 use tempfile::TempDir;
 use tests::cluster::Cluster;
 
 use crate::monitoring;
-use crate::traces::{Collector, SentSpan, figure, trace_three_nodes};
+use crate::traces::{Collector, SentSpan, metric_value, trace_three_nodes};
 
-/// How often each node is asked for one median.
+/// How often each node is requested one median.
 const TIMED: usize = 300;
 /// A node with a bad collector may take so much of the time of a node without one. Medians of the same node differ
 /// by some hundredths.
@@ -113,7 +113,7 @@ async fn the_opentelemetry_collector_gets_one_trace_of_three_nodes() {
     trace_three_nodes(&client, |trace| collector.spans_of(trace)).await;
 }
 
-/// Asks all nodes in turn, for a feed and for a write. Returns the medians of each node, in this order.
+/// Queries all nodes in turn, for a feed and for a write. Returns the medians of each node, in this order.
 async fn medians(nodes: &[&Node], round: usize) -> Vec<[Duration; 2]> {
     let mut sides = Vec::new();
     for node in nodes {
@@ -130,7 +130,7 @@ async fn medians(nodes: &[&Node], round: usize) -> Vec<[Duration; 2]> {
             let began = Instant::now();
             let followed = client.follow(fan, *star, number % 2 == 0).await;
             times[1].push(began.elapsed());
-            answered("a follow", followed);
+            expect_response("a follow", followed);
         }
     }
     let medians = sides.into_iter().map(|(.., times)| {
@@ -164,13 +164,13 @@ async fn flood(node: &Node) -> u64 {
 
 /// Returns how many traces this node has lost on their way to the collector.
 async fn lost_traces(node: &Node) -> f64 {
-    let metrics = node.told_operators("metrics").await;
+    let metrics = node.admin_output("metrics").await;
     let names = [
-        "yin_traces_lost_total{why=\"collector\"}",
-        "yin_traces_lost_total{why=\"queue\"}",
+        "yin_traces_lost_total{reason=\"collector\"}",
+        "yin_traces_lost_total{reason=\"queue\"}",
         "yin_http_traces_dropped_total",
     ];
-    names.iter().map(|name| figure(&metrics, name)).sum()
+    names.iter().map(|name| metric_value(&metrics, name)).sum()
 }
 
 #[tokio::test]
@@ -205,7 +205,7 @@ async fn a_dead_or_hanging_collector_costs_neither_time_nor_memory() {
         println!("{name}: {full} bytes after {FLOOD} requests, {again} after twice as many");
         assert!(again < full + GROWTH_MAX, "{name}: {full}, then {again}");
         let all = 2.0 * FLOOD as f64;
-        wait::until("each lost trace to be counted", PATIENCE, || async {
+        wait::until("each lost trace to be counted", TIMEOUT, || async {
             (lost_traces(node).await >= all).then_some(())
         })
         .await;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use harness::client::{Login, answered, clip};
+use harness::client::{Login, clip, expect_response};
 use harness::cluster::Node;
 use harness::process::path;
 use harness::tier;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use parking_lot::Mutex;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -95,7 +95,7 @@ async fn admit_one(nodes: &[Node]) -> Login {
     let attempts = (0..50).map(|n| async move {
         let body = json!({"name": format!("guest{n}"), "password": "password", "invite": invite});
         // Few passwords are hashed concurrently.
-        wait::until("a decision", PATIENCE, || async {
+        wait::until("a decision", TIMEOUT, || async {
             let response = v1(&nodes[n % 3], "", "POST /users", body.clone()).await;
             (!matches!(response["status"].as_u64(), Some(429 | 503))).then_some(response)
         })
@@ -117,7 +117,7 @@ async fn admit_one(nodes: &[Node]) -> Login {
 async fn fill_the_quota(nodes: &[Node], user: &Login) {
     let upload = async |n: usize| {
         let outcome = nodes[n % 3].client().publish(user, "a clip", clip()).await;
-        answered("an upload", outcome)["status_code"]
+        expect_response("an upload", outcome)["status_code"]
             .as_u64()
             .expect("a code")
     };
@@ -140,10 +140,10 @@ async fn a_public_site_enforces_its_limits_and_delivers_every_event() {
     let mut cluster = Cluster::start(3).await;
     let first = &cluster.nodes[0];
     let is_suggested = || {
-        let suggestions = first.ask("status").ok()?["suggestions"].to_string();
+        let suggestions = first.admin("status").ok()?["suggestions"].to_string();
         Some(suggestions.contains("preset public"))
     };
-    wait::until("the suggestion", PATIENCE, || async {
+    wait::until("the suggestion", TIMEOUT, || async {
         is_suggested()?.then_some(())
     })
     .await;
@@ -185,17 +185,17 @@ async fn a_public_site_enforces_its_limits_and_delivers_every_event() {
     )
     .await;
     let attempted = || async { (receiver.lock().rejected.len() == 2).then_some(()) };
-    wait::until("an attempt of each webhook", PATIENCE, attempted).await;
+    wait::until("an attempt of each webhook", TIMEOUT, attempted).await;
 
     let old_leader = cluster.leader().await;
     cluster.kill(old_leader);
     let leader = &cluster.nodes[cluster.leader().await];
     if tier::is_long() {
         let is_long_enough = || async { (receiver.lock().outage.as_secs() >= 60).then_some(()) };
-        wait::until("a minute of failed attempts", 3 * PATIENCE, is_long_enough).await;
+        wait::until("a minute of failed attempts", 3 * TIMEOUT, is_long_enough).await;
     }
     receiver.lock().is_up = true;
-    wait::until("empty queues", 2 * PATIENCE, || async {
+    wait::until("empty queues", 2 * TIMEOUT, || async {
         let list = yin(leader, &["webhook", "list", "--output", "json"]).await;
         (list.matches("\"queued\": 0").count() == 2).then_some(())
     })

@@ -1,40 +1,40 @@
 //! `yin config` changes a setting on all nodes, including one that was offline at the time.
 use std::time::{Duration, Instant};
 
-use harness::client::{Login, Outcome, answered, clip};
+use harness::client::{Login, Outcome, clip, expect_response};
 use harness::cluster::{Node, command};
 use harness::process::{Process, path, yin};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use model::level::LATEST;
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::replacing::{is_warned, status_when, told};
+use crate::replacing::{is_warned, output_of, status_when};
 
 const ITEMS: &str = "api.list_items_max";
 const WRITES: &str = "api.limits.write_per_user";
 /// How long a change may take until all nodes use it.
-const EVERYWHERE_WITHIN: Duration = Duration::from_secs(2);
-/// Values that no node accepts, and what the refusal says.
+const EVERYWHERE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Values that no node accepts, and what the rejection says.
 const INVALID: [(&str, &str, &str); 8] = [
     (ITEMS, "0", "1 to 10000000"),
     (ITEMS, "many", "1 to 10000000"),
     (WRITES, "20", "each 0 to 1000000"),
     ("cluster.voters", "4", "1, 3 or 5"),
     ("token.lifetime_days", "0", "1 to 3650"),
-    ("api.words.comments", "hide", "pass, mask or refuse"),
+    ("api.words.comments", "hide", "pass, mask or reject"),
     ("log.filter", "loud", "error, warn, info"),
     ("breaker.bucket.slow_percent", "101", "1 to 100"),
 ];
 
 /// Runs `yin config` at this node. Returns its JSON, or what it printed when it failed.
 pub(crate) fn config(node: &Node, words: &[&str]) -> Result<Value, String> {
-    let mut asking = command(yin());
-    asking.arg("config").args(words);
-    asking.args(["--output", "json", "--data", path(&node.data)]);
-    let output = asking.output().expect("yin can be started");
+    let mut pending = command(yin());
+    pending.arg("config").args(words);
+    pending.args(["--output", "json", "--data", path(&node.data)]);
+    let output = pending.output().expect("yin can be started");
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
     if !output.status.success() {
         return Err(errors);
@@ -54,7 +54,7 @@ async fn listed(node: &Node, of: &Login) -> usize {
 /// Waits until this node lists so many.
 async fn lists(node: &Node, of: &Login, count: usize) {
     let what = format!("{} to list {count} followers", node.url());
-    wait::until(&what, PATIENCE, || async {
+    wait::until(&what, TIMEOUT, || async {
         (listed(node, of).await == count).then_some(())
     })
     .await;
@@ -62,8 +62,8 @@ async fn lists(node: &Node, of: &Login, count: usize) {
 
 /// Waits until the cluster accepts changes of settings.
 pub(crate) async fn has_risen(node: &Node) {
-    wait::until("the latest feature level", PATIENCE, || async {
-        (node.ask("status").ok()?["level"] == LATEST).then_some(())
+    wait::until("the latest feature level", TIMEOUT, || async {
+        (node.admin("status").ok()?["level"] == LATEST).then_some(())
     })
     .await;
 }
@@ -76,7 +76,7 @@ fn is_current(node: &Value) -> bool {
 pub(crate) async fn set_everywhere(node: &Node, name: &str, value: &str) -> Duration {
     let began = Instant::now();
     let mut spread = config(node, &["set", name, value]).expect("it is set");
-    wait::until("all nodes to use a setting", PATIENCE, || {
+    wait::until("all nodes to use a setting", TIMEOUT, || {
         let nodes = spread["nodes"].as_array().expect("a list");
         let is_everywhere = nodes.iter().all(is_current);
         if !is_everywhere && let Ok(newer) = config(node, &["status"]) {
@@ -88,12 +88,12 @@ pub(crate) async fn set_everywhere(node: &Node, name: &str, value: &str) -> Dura
     began.elapsed()
 }
 
-/// Returns whether a limit of this node refuses one of ten writes in a row.
+/// Returns whether a limit of this node rejects one of ten writes in a row.
 async fn is_limited(node: &Node, fan: &Login, star: &Login) -> bool {
     let client = node.client();
     for _ in 0..10 {
         let followed = client.follow(fan, star.id, true).await;
-        if matches!(followed, Outcome::NotApplied(why) if why.starts_with("429")) {
+        if matches!(followed, Outcome::NotApplied(reason) if reason.starts_with("429")) {
             return true;
         }
     }
@@ -113,11 +113,11 @@ async fn a_limit_is_in_force_everywhere(cluster: &Cluster, fan: &Login, star: &L
         for node in nodes {
             assert!(is_limited(node, fan, star).await, "{value}: {}", node.url());
         }
-        if quickest < EVERYWHERE_WITHIN {
+        if quickest < EVERYWHERE_TIMEOUT {
             break;
         }
     }
-    assert!(quickest < EVERYWHERE_WITHIN, "{quickest:?}");
+    assert!(quickest < EVERYWHERE_TIMEOUT, "{quickest:?}");
     set_everywhere(&nodes[0], WRITES, "200/4000").await;
     for node in nodes {
         assert!(!is_limited(node, fan, star).await, "{}", node.url());
@@ -125,14 +125,17 @@ async fn a_limit_is_in_force_everywhere(cluster: &Cluster, fan: &Login, star: &L
 }
 
 /// Tries values that are not allowed at one node.
-fn invalid_values_are_refused(node: &Node) {
+fn invalid_values_are_rejected(node: &Node) {
     for (name, value, range) in INVALID {
-        let refused = config(node, &["set", name, value]).expect_err("not allowed");
-        assert!(refused.contains(range), "{name}: {refused}");
+        let rejected = config(node, &["set", name, value]).expect_err("not allowed");
+        assert!(rejected.contains(range), "{name}: {rejected}");
     }
-    let refused = config(node, &["set", "chat.friends_only", "true", "--canary", "2"]);
-    let refused = refused.expect_err("commands read it");
-    assert!(refused.contains("cannot be set for one node"), "{refused}");
+    let rejected = config(node, &["set", "chat.friends_only", "true", "--canary", "2"]);
+    let rejected = rejected.expect_err("commands read it");
+    assert!(
+        rejected.contains("cannot be set for one node"),
+        "{rejected}"
+    );
 }
 
 /// Sets a list of sensitive words at one node, and writes texts at the others.
@@ -143,8 +146,8 @@ async fn words_are_filtered(cluster: &Cluster, star: &Login) {
     };
     let client = writer.client();
     let fan = client.register("fan-4").await;
-    let told = client.message(&fan, star.id, "这是敏感词 and ｓｐａｍ");
-    answered("message", told.await);
+    let output = client.message(&fan, star.id, "这是敏感词 and ｓｐａｍ");
+    expect_response("message", output.await);
     let id = fan.id.to_string();
     let parameters = [("token", star.token.as_str()), ("to_user_id", &id)];
     let path = "/douyin/message/chat/";
@@ -154,8 +157,8 @@ async fn words_are_filtered(cluster: &Cluster, star: &Login) {
         "{chat}"
     );
     let parameters = [("username", "s p a m"), ("password", "secret")];
-    let refused = client.try_post("/douyin/user/register/", &parameters);
-    assert!(matches!(refused.await, Outcome::Answered(body) if body["status_code"] == 1010));
+    let rejected = client.try_post("/douyin/user/register/", &parameters);
+    assert!(matches!(rejected.await, Outcome::Responded(body) if body["status_code"] == 1010));
 }
 
 #[tokio::test]
@@ -166,14 +169,14 @@ async fn a_setting_holds_on_all_nodes_and_after_an_absence() {
     let star = client.register("star").await;
     for name in ["fan-1", "fan-2", "fan-3"] {
         let fan = client.register(name).await;
-        answered("follow", client.follow(&fan, star.id, true).await);
+        expect_response("follow", client.follow(&fan, star.id, true).await);
     }
 
     let set = ["set", ITEMS, "2", "--author", "anna", "--reason", "a test"];
     config(&cluster.nodes[0], &set).expect("it is set");
     for node in &cluster.nodes {
         lists(node, &star, 2).await;
-        invalid_values_are_refused(node);
+        invalid_values_are_rejected(node);
         let setting = config(node, &["get", ITEMS]).expect("it is there");
         assert_eq!(setting["value"], "2", "{setting:#}");
         assert_eq!(setting["origin"], "cluster", "{setting:#}");
@@ -194,12 +197,15 @@ async fn a_setting_holds_on_all_nodes_and_after_an_absence() {
         "once it is ready"
     );
 
-    config(&cluster.nodes[2], &["rollback"]).expect("it is taken back");
+    config(&cluster.nodes[2], &["rollback"]).expect("it is revoked");
     for node in &cluster.nodes {
         lists(node, &star, 2).await;
     }
-    let said = told(&cluster.nodes[1], &["config", "rollback"]);
-    assert!(said.contains(&format!("{ITEMS}: 2 -> default")), "{said}");
+    let output = output_of(&cluster.nodes[1], &["config", "rollback"]);
+    assert!(
+        output.contains(&format!("{ITEMS}: 2 -> default")),
+        "{output}"
+    );
     config(&cluster.nodes[1], &["rollback"]).expect_err("no change is left");
     config(&cluster.nodes[1], &["rollback", "0"]).expect("all is as at the start");
     for node in &cluster.nodes {
@@ -208,7 +214,7 @@ async fn a_setting_holds_on_all_nodes_and_after_an_absence() {
     let fan = client.register("fan-5").await;
     a_limit_is_in_force_everywhere(&cluster, &fan, &star).await;
     words_are_filtered(&cluster, &star).await;
-    wait::until("all nodes to use the latest settings", PATIENCE, || async {
+    wait::until("all nodes to use the latest settings", TIMEOUT, || async {
         let status = config(&cluster.nodes[1], &["status"]).ok()?;
         status["nodes"]
             .as_array()?
@@ -234,7 +240,7 @@ async fn a_value_is_tried_on_one_node_compared_watched_and_edited() {
     has_risen(first).await;
     let tried = ["set", ITEMS, "20", "--canary", "2"];
     config(first, &tried).expect("it is set");
-    wait::until("node 2 to try it", PATIENCE, || async {
+    wait::until("node 2 to try it", TIMEOUT, || async {
         (value_and_origin(second) == ["20", "canary"]).then_some(())
     })
     .await;
@@ -249,7 +255,7 @@ async fn a_value_is_tried_on_one_node_compared_watched_and_edited() {
     watching.args(["config", "watch", "--data", path(&second.data)]);
     let watching = Process::start(watching, &log).expect("it can be started");
     let mut value = 30;
-    wait::until("a change to be seen", PATIENCE, || {
+    wait::until("a change to be seen", TIMEOUT, || {
         value += 1;
         config(first, &["set", ITEMS, &value.to_string()]).expect("it is set");
         let seen = watching.log().expect("a log");
@@ -264,7 +270,7 @@ async fn a_value_is_tried_on_one_node_compared_watched_and_edited() {
     let edited = editing.output().expect("it can be started");
     let errors = String::from_utf8_lossy(&edited.stderr);
     assert!(edited.status.success(), "{errors}");
-    wait::until("the edited value", PATIENCE, || async {
+    wait::until("the edited value", TIMEOUT, || async {
         (value_and_origin(first) == ["50", "cluster"]).then_some(())
     })
     .await;
@@ -282,8 +288,8 @@ async fn values_without_effect_are_named_on_any_node(cluster: &mut Cluster) {
     std::fs::remove_file(&file).expect("removed");
     cluster.run(1);
     cluster.nodes[1].ready().await;
-    told(&cluster.nodes[1], &["config", "status"]);
-    told(&cluster.nodes[1], &["log-level", "warn"]);
+    output_of(&cluster.nodes[1], &["config", "status"]);
+    output_of(&cluster.nodes[1], &["log-level", "warn"]);
     status_when(&cluster.nodes[0], "warnings about node 2", |it| {
         is_warned(it, "api.words.file on node 2: the value is not in use")
             && is_warned(it, "log.filter on node 2: `yin log-level` overrides it")
@@ -292,7 +298,7 @@ async fn values_without_effect_are_named_on_any_node(cluster: &mut Cluster) {
 }
 
 #[tokio::test]
-async fn a_change_keeps_earlier_promises_or_says_so() {
+async fn a_change_keeps_earlier_promises_or_reports_it() {
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
     has_risen(node).await;
@@ -313,7 +319,7 @@ async fn a_change_keeps_earlier_promises_or_says_so() {
     let mut upload = TcpStream::connect(node.http).await.expect("connected");
     let start = [head.as_bytes(), start].concat();
     upload.write_all(&start).await.expect("sent");
-    wait::until("the upload to begin", PATIENCE, || async {
+    wait::until("the upload to begin", TIMEOUT, || async {
         let mut spooled = std::fs::read_dir(node.data.join("spool")).ok()?;
         spooled.next().map(drop)
     })
@@ -324,15 +330,15 @@ async fn a_change_keeps_earlier_promises_or_says_so() {
     upload.read_to_string(&mut response).await.expect("read");
     assert!(response.contains("\"status_code\":0"), "{response}");
 
-    let said = told(node, &["config", "set", "token.lifetime_days", "1"]);
+    let output = output_of(node, &["config", "set", "token.lifetime_days", "1"]);
     assert!(
-        said.contains("default -> 1") && said.contains("new logins only"),
-        "{said}"
+        output.contains("default -> 1") && output.contains("new logins only"),
+        "{output}"
     );
-    let said = told(node, &["limits", "--set", "write_per_user=900/9000"]);
-    assert!(said.contains("200/4000"), "{said}");
+    let output = output_of(node, &["limits", "--set", "write_per_user=900/9000"]);
+    assert!(output.contains("200/4000"), "{output}");
     // The only voter can be drained.
-    told(node, &["drain", "--wait-s", "0"]);
+    output_of(node, &["drain", "--wait-s", "0"]);
 }
 
 #[tokio::test]
@@ -341,10 +347,10 @@ async fn words_stay_in_force_while_their_file_is_away_and_a_late_file_is_read() 
     let node = &cluster.nodes[0];
     has_risen(node).await;
     let client = node.client();
-    let is_refused = async |name: &str| {
+    let is_rejected = async |name: &str| {
         let parameters = [("username", name), ("password", "secret")];
-        let answer = client.try_post("/douyin/user/register/", &parameters);
-        matches!(answer.await, Outcome::Answered(body) if body["status_code"] == 1010)
+        let response = client.try_post("/douyin/user/register/", &parameters);
+        matches!(response.await, Outcome::Responded(body) if body["status_code"] == 1010)
     };
     let has_problem = || {
         let status = config(node, &["status"]).expect("a status");
@@ -355,19 +361,19 @@ async fn words_stay_in_force_while_their_file_is_away_and_a_late_file_is_read() 
     set_everywhere(node, "api.words.file", path(&file)).await;
     std::fs::remove_file(&file).expect("removed");
     config(node, &["set", ITEMS, "20"]).expect("it is set");
-    wait::until("the node to miss the file", PATIENCE, || async {
+    wait::until("the node to miss the file", TIMEOUT, || async {
         has_problem().then_some(())
     })
     .await;
-    assert!(is_refused("spam").await);
+    assert!(is_rejected("spam").await);
     // The list is loaded together with the file, so it has to wait for it.
     set_everywhere(node, "api.words.list", "ham").await;
 
     std::fs::write(&file, "spam").expect("written");
-    wait::until("the node to find the file", PATIENCE, || async {
+    wait::until("the node to find the file", TIMEOUT, || async {
         (!has_problem()).then_some(())
     })
     .await;
-    assert!(is_refused("ham").await);
-    assert!(is_refused("spam").await);
+    assert!(is_rejected("ham").await);
+    assert!(is_rejected("spam").await);
 }

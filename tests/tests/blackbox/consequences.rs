@@ -1,11 +1,11 @@
 //! Tests that commands which act on nodes check their preconditions, such as keeping a quorum.
 use harness::cluster::Node;
 use harness::process::{path, words};
-use harness::wait::PATIENCE;
+use harness::wait::TIMEOUT;
 use tests::cluster::Cluster;
 use tests::process::run;
 
-use crate::replacing::told;
+use crate::replacing::output_of;
 
 /// Runs a command that must fail, and returns its error.
 fn rejected(node: &Node, command: &[&str]) -> String {
@@ -39,18 +39,21 @@ async fn no_drain_or_transfer_stops_the_writes_unless_it_is_forced() {
     // Gossip has not noticed it yet.
     let (node, number) = (&cluster.nodes[0], (gone + 1).to_string());
     let silent = format!("node {number} does not respond");
-    let why = rejected(node, &drain);
-    assert!(why.contains(&silent) && why.contains("--force"), "{why}");
-    let why = rejected(node, &["transfer", "--to", &number]);
-    assert!(why.contains(&silent), "{why}");
+    let reason = rejected(node, &drain);
+    assert!(
+        reason.contains(&silent) && reason.contains("--force"),
+        "{reason}"
+    );
+    let reason = rejected(node, &["transfer", "--to", &number]);
+    assert!(reason.contains(&silent), "{reason}");
     node.client().register("anna").await;
     let other = (3 - gone + 1).to_string();
-    let said = told(node, &["transfer", "--to", &other]);
-    assert_eq!(said.trim(), format!("node {other} is the leader"));
+    let output = output_of(node, &["transfer", "--to", &other]);
+    assert_eq!(output.trim(), format!("node {other} is the leader"));
 
-    told(node, &[&drain[..], &["--force"]].concat());
+    output_of(node, &[&drain[..], &["--force"]].concat());
     let process = cluster.nodes[0].process.as_mut().expect("it was started");
-    assert!(process.ended(PATIENCE).await.expect("it ends").success());
+    assert!(process.ended(TIMEOUT).await.expect("it ends").success());
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Runs the whole client contract on three nodes. Each request goes to a different node, and every write
 //! must be visible there immediately.
-use harness::client::{Client, Login, answered, clip};
+use harness::client::{Client, Login, clip, expect_response};
 use serde_json::Value;
 use tests::cluster::Cluster;
 
@@ -91,7 +91,7 @@ async fn one_round(roaming: &Roaming, round: usize) {
     assert_eq!(roaming.user(&ann).await["name"], format!("ann{round}"));
 
     let title = format!("clip {round}");
-    ok(&answered(
+    ok(&expect_response(
         "publish",
         roaming.hop().publish(&ann, &title, clip()).await,
     ));
@@ -113,16 +113,20 @@ async fn one_round(roaming: &Roaming, round: usize) {
 pub(crate) async fn media_is_reachable(video: &Value) {
     for (field, kind) in [("play_url", "video/"), ("cover_url", "image/")] {
         let url = video[field].as_str().expect("a url");
-        let answer = reqwest::get(url).await.expect("reachable");
-        assert!(answer.status().is_success(), "{url}: {}", answer.status());
-        let sent = answer.headers()["content-type"].to_str().expect("text");
+        let response = reqwest::get(url).await.expect("reachable");
+        assert!(
+            response.status().is_success(),
+            "{url}: {}",
+            response.status()
+        );
+        let sent = response.headers()["content-type"].to_str().expect("text");
         assert!(sent.starts_with(kind), "{url} is {sent}");
     }
 }
 
 async fn like_and_comment(roaming: &Roaming, ann: &Login, bob: &Login, video: u64) {
     for likes in [true, true, false, false, true] {
-        ok(&answered(
+        ok(&expect_response(
             "like",
             roaming.hop().favorite(bob, video, likes).await,
         ));
@@ -137,8 +141,8 @@ async fn like_and_comment(roaming: &Roaming, ann: &Login, bob: &Login, video: u6
     assert_eq!(liked[0]["id"], video);
     assert_eq!(roaming.user(ann).await["total_favorited"], 1);
 
-    let said = answered("comment", roaming.hop().comment(bob, video, "nice").await);
-    assert_eq!(ok(&said)["comment"]["user"]["id"], bob.id);
+    let output = expect_response("comment", roaming.hop().comment(bob, video, "nice").await);
+    assert_eq!(ok(&output)["comment"]["user"]["id"], bob.id);
     let comments = roaming
         .list("/douyin/comment/list/", "comment_list", ann, video)
         .await;
@@ -159,7 +163,7 @@ async fn like_and_comment(roaming: &Roaming, ann: &Login, bob: &Login, video: u6
 
 async fn follow(roaming: &Roaming, ann: &Login, bob: &Login) {
     for _ in 0..2 {
-        ok(&answered(
+        ok(&expect_response(
             "follow",
             roaming.hop().follow(ann, bob.id, true).await,
         ));
@@ -168,7 +172,7 @@ async fn follow(roaming: &Roaming, ann: &Login, bob: &Login) {
         .list("/douyin/relation/follower/list/", "user_list", bob, bob.id)
         .await;
     assert_eq!(followers[0]["id"], ann.id);
-    ok(&answered(
+    ok(&expect_response(
         "follow",
         roaming.hop().follow(bob, ann.id, true).await,
     ));
@@ -183,7 +187,7 @@ async fn chat(roaming: &Roaming, ann: &Login, bob: &Login) {
     for n in 0..6 {
         let (from, to) = if n % 2 == 0 { (ann, bob) } else { (bob, ann) };
         let text = format!("message {n}");
-        ok(&answered(
+        ok(&expect_response(
             "send",
             roaming.hop().message(from, to.id, &text).await,
         ));

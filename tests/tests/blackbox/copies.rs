@@ -2,9 +2,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use harness::client::{Client, Login, Outcome, answered};
+use harness::client::{Client, Login, Outcome, expect_response};
 use harness::process::path;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use rustix::process::Signal;
 use serde_json::Value;
 use tests::cluster::Cluster;
@@ -12,13 +12,13 @@ use tests::cluster::Cluster;
 const MESSAGES: usize = 50;
 
 /// A cluster of three nodes, and two users that chat.
-struct Talk {
+struct ChatFixture {
     cluster: Cluster,
     anna: Login,
     ben: Login,
 }
 
-impl Talk {
+impl ChatFixture {
     async fn start() -> Self {
         let cluster = Cluster::start(3).await;
         let client = cluster.nodes[0].client();
@@ -35,7 +35,7 @@ impl Talk {
         for number in 0..MESSAGES {
             let text = number.to_string();
             let sent = client.message(&self.anna, self.ben.id, &text).await;
-            let body = answered("a message", sent);
+            let body = expect_response("a message", sent);
             assert_eq!(body["status_code"], 0, "{body}");
         }
     }
@@ -55,8 +55,8 @@ impl Talk {
     async fn comes_back_as_another(&self, n: usize) {
         let old = Value::from(n + 1);
         let node = &self.cluster.nodes[n];
-        wait::until("a new voter in the place of the copy", PATIENCE, || async {
-            let status = node.ask("status").ok()?;
+        wait::until("a new voter in the place of the copy", TIMEOUT, || async {
+            let status = node.admin("status").ok()?;
             let voters = status["voters"].as_array()?;
             let votes = voters.len() == 3 && voters.contains(&status["node"]);
             (votes && !voters.contains(&old)).then_some(())
@@ -79,8 +79,8 @@ fn copy(from: &Path, to: &Path) {
 /// Report R12: two of three nodes are started first. They are a majority without the acknowledged
 /// messages, but one of them is only an old copy.
 #[tokio::test]
-async fn an_older_copy_of_a_node_takes_no_acknowledged_message_with_it() {
-    let mut talk = Talk::start().await;
+async fn an_older_copy_of_a_node_loses_no_acknowledged_message() {
+    let mut talk = ChatFixture::start().await;
     let kept = talk.cluster.dir.path().join("copy");
     talk.cluster.stop(2).await;
     copy(&talk.data(2), &kept);
@@ -94,7 +94,7 @@ async fn an_older_copy_of_a_node_takes_no_acknowledged_message_with_it() {
     copy(&kept, &talk.data(2));
     talk.cluster.run(1);
     talk.cluster.run(2);
-    wait::until("the copy to be recognised", PATIENCE, || async {
+    wait::until("the copy to be recognised", TIMEOUT, || async {
         let log = talk.cluster.nodes[2].log();
         log.contains("this is an older copy of the node's data")
             .then_some(())
@@ -112,10 +112,10 @@ async fn an_older_copy_of_a_node_takes_no_acknowledged_message_with_it() {
 /// snapshot.
 #[tokio::test]
 async fn a_machine_that_is_set_back_does_not_end_its_leader() {
-    let mut talk = Talk::start().await;
+    let mut talk = ChatFixture::start().await;
     let back = (talk.cluster.leader().await + 1) % 3;
     let kept = talk.cluster.dir.path().join("copy");
-    let signal = |talk: &mut Talk, signal| {
+    let signal = |talk: &mut ChatFixture, signal| {
         let process = talk.cluster.nodes[back].process.as_mut();
         let sent = process.expect("it runs").signal(signal);
         sent.expect("it runs");
@@ -140,7 +140,7 @@ async fn a_machine_that_is_set_back_does_not_end_its_leader() {
 /// Report R27: two of three nodes are gone, and the last one was restarted.
 #[tokio::test]
 async fn a_node_that_comes_back_alone_shows_what_it_has() {
-    let mut talk = Talk::start().await;
+    let mut talk = ChatFixture::start().await;
     talk.send(&talk.cluster.nodes[0].client()).await;
     talk.has_all(0).await;
     for n in 0..3 {
@@ -148,15 +148,15 @@ async fn a_node_that_comes_back_alone_shows_what_it_has() {
     }
     talk.cluster.run(0);
     let client = talk.cluster.nodes[0].client();
-    let ask = |consistency: &str| {
+    let send = |consistency: &str| {
         let request = client.raw(reqwest::Method::GET, "/douyin/message/chat/");
         let to = talk.ben.id.to_string();
         let request = request.query(&[("token", talk.anna.token.as_str()), ("to_user_id", &to)]);
         client.send(request.header("X-Yin-Consistency", consistency))
     };
-    let body = wait::until("a local read", PATIENCE, || async {
-        match ask("local").await {
-            Outcome::Answered(body) if body["status_code"] == 0 => Some(body),
+    let body = wait::until("a local read", TIMEOUT, || async {
+        match send("local").await {
+            Outcome::Responded(body) if body["status_code"] == 0 => Some(body),
             _ => None,
         }
     })
@@ -164,6 +164,6 @@ async fn a_node_that_comes_back_alone_shows_what_it_has() {
     // Without a leader the node cannot know whether the last entries of its log are committed.
     let messages = body["message_list"].as_array().map_or(0, Vec::len);
     assert!(messages + 3 >= MESSAGES, "{messages}: {body}");
-    let fresh = ask("linearizable").await;
-    assert!(!matches!(fresh, Outcome::Answered(_)), "{fresh:?}");
+    let fresh = send("linearizable").await;
+    assert!(!matches!(fresh, Outcome::Responded(_)), "{fresh:?}");
 }

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
-use harness::client::answered;
+use harness::client::expect_response;
 use harness::clock::Clock;
 use harness::cluster::Node;
 use harness::process::{path, words};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use serde_json::Value;
 use tests::cluster::Cluster;
 use tests::process::run;
@@ -52,10 +52,10 @@ fn impostor(identity: &NodeIdentity) -> Arc<Endpoint> {
     bound.expect("bound")
 }
 
-async fn asks(thief: &Endpoint, node: &Node, number: u64) -> Result<Bytes, Error> {
+async fn send_request(thief: &Endpoint, node: &Node, number: u64) -> Result<Bytes, Error> {
     thief.set_address(PeerId(number), node.cluster);
-    let asked = thief.request(PeerId(number), PEEK, Bytes::new(), PATIENCE);
-    asked.await
+    let requested = thief.request(PeerId(number), PEEK, Bytes::new(), TIMEOUT);
+    requested.await
 }
 
 fn command(node: &Node, command: &[&str]) -> (bool, String) {
@@ -65,7 +65,7 @@ fn command(node: &Node, command: &[&str]) -> (bool, String) {
 }
 
 #[tokio::test]
-async fn a_revoked_node_is_refused_by_every_other() {
+async fn a_revoked_node_is_rejected_by_every_other() {
     let mut cluster = Cluster::start(3).await;
     let gone = (cluster.leader().await + 1) % 3;
     let identity = stolen(&cluster.nodes[gone]);
@@ -73,37 +73,47 @@ async fn a_revoked_node_is_refused_by_every_other() {
     let others: Vec<usize> = (0..3).filter(|n| *n != gone).collect();
     let thief = impostor(&identity);
     for n in &others {
-        let answer = asks(&thief, &cluster.nodes[*n], *n as u64 + 1).await;
-        assert!(answer.is_ok(), "still a member: {answer:?}");
+        let response = send_request(&thief, &cluster.nodes[*n], *n as u64 + 1).await;
+        assert!(response.is_ok(), "still a member: {response:?}");
     }
-    let (asked, number) = (&cluster.nodes[others[0]], (gone + 1).to_string());
-    let (is_done, told) = command(asked, &["revoke", &number]);
-    assert!(is_done, "{told}");
+    let (requested, number) = (&cluster.nodes[others[0]], (gone + 1).to_string());
+    let (is_done, output) = command(requested, &["revoke", &number]);
+    assert!(is_done, "{output}");
     // The stolen machine has the token with which it joined.
-    assert_eq!(asked.ask("tokens"), Ok(Value::Array(Vec::new())), "{told}");
-    assert!(
-        told.contains("It was a voter") && told.contains("keys of the bucket"),
-        "{told}"
+    assert_eq!(
+        requested.admin("tokens"),
+        Ok(Value::Array(Vec::new())),
+        "{output}"
     );
-    let token = asked.ask("token").expect("a token");
+    assert!(
+        output.contains("It was a voter") && output.contains("keys of the bucket"),
+        "{output}"
+    );
+    let token = requested.admin("token").expect("a token");
     let withdraw = format!("--withdraw {}", token["id"].as_str().expect("an id"));
-    let (is_done, told) = command(asked, &["revoke", &number, "--keep-tokens"]);
-    assert!(!is_done && told.contains(&withdraw), "{told}");
-    let (is_done, told) = command(asked, &["revoke", "77"]);
-    assert!(!is_done && told.contains("never been a member"), "{told}");
-    assert_eq!(asked.ask("tokens").expect("a list")[0]["id"], token["id"]);
+    let (is_done, output) = command(requested, &["revoke", &number, "--keep-tokens"]);
+    assert!(!is_done && output.contains(&withdraw), "{output}");
+    let (is_done, output) = command(requested, &["revoke", "77"]);
+    assert!(
+        !is_done && output.contains("never been a member"),
+        "{output}"
+    );
+    assert_eq!(
+        requested.admin("tokens").expect("a list")[0]["id"],
+        token["id"]
+    );
     for n in &others {
         // The log entry may reach a follower a little later.
-        wait::until("the thief to be refused", PATIENCE, || async {
-            let answer = asks(&thief, &cluster.nodes[*n], *n as u64 + 1).await;
-            matches!(answer, Err(Error::Refused { why, .. }) if why.contains("retired"))
+        wait::until("the thief to be refused", TIMEOUT, || async {
+            let response = send_request(&thief, &cluster.nodes[*n], *n as u64 + 1).await;
+            matches!(response, Err(Error::Rejected { reason, .. }) if reason.contains("retired"))
                 .then_some(())
         })
         .await;
     }
     // The revoked machine itself is told what to do.
     cluster.run(gone);
-    wait::until("the revoked node to end", PATIENCE, || async {
+    wait::until("the revoked node to end", TIMEOUT, || async {
         let log = cluster.nodes[gone].log();
         log.contains("this node was retired").then_some(())
     })
@@ -113,7 +123,7 @@ async fn a_revoked_node_is_refused_by_every_other() {
 
 /// Waits until the node's certificate was renewed at least `times` times.
 pub(crate) async fn renewed(node: &Node, times: u64) {
-    wait::until(&format!("renewal {times}"), PATIENCE, || async {
+    wait::until(&format!("renewal {times}"), TIMEOUT, || async {
         let renewals = renewals_of(&stolen(node).certificate);
         renewals
             .is_ok_and(|renewals| renewals >= times)
@@ -123,7 +133,7 @@ pub(crate) async fn renewed(node: &Node, times: u64) {
 }
 
 #[tokio::test]
-async fn certificates_renew_themselves_and_old_ones_are_refused() {
+async fn certificates_renew_themselves_and_old_ones_are_rejected() {
     let mut clocks = Vec::new();
     let mut cluster = Cluster::start_with(3, |dir, node| {
         let dir = dir.join(format!("clock{}", clocks.len()));
@@ -147,16 +157,16 @@ async fn certificates_renew_themselves_and_old_ones_are_refused() {
         for node in &cluster.nodes {
             node.ready().await;
         }
-        let (is_done, told) = command(&cluster.nodes[0], &["clock", "--accept"]);
-        assert!(is_done, "{told}");
+        let (is_done, output) = command(&cluster.nodes[0], &["clock", "--accept"]);
+        assert!(is_done, "{output}");
         for node in &cluster.nodes {
             renewed(node, times).await;
         }
     }
     let thief = impostor(&first);
-    wait::until("the first certificate to be refused", PATIENCE, || async {
-        let answer = asks(&thief, &cluster.nodes[0], 1).await;
-        matches!(answer, Err(error) if error.to_string().contains("renewed twice")).then_some(())
+    wait::until("the first certificate to be refused", TIMEOUT, || async {
+        let response = send_request(&thief, &cluster.nodes[0], 1).await;
+        matches!(response, Err(error) if error.to_string().contains("renewed twice")).then_some(())
     })
     .await;
     let friend = cluster.nodes[1].client().register("ben").await;
@@ -164,24 +174,24 @@ async fn certificates_renew_themselves_and_old_ones_are_refused() {
         .client()
         .message(&login, friend.id, "hello")
         .await;
-    answered("a message", sent);
+    expect_response("a message", sent);
     cluster.verify().await;
 }
 
 #[tokio::test]
 async fn join_tokens_admit_one_node_are_listed_and_withdrawn() {
     let mut cluster = Cluster::start(1).await;
-    wait::until("the feature level to rise", PATIENCE, || async {
-        let status = cluster.nodes[0].ask("status").ok()?;
+    wait::until("the feature level to rise", TIMEOUT, || async {
+        let status = cluster.nodes[0].admin("status").ok()?;
         (status["level"].as_u64()? >= 2).then_some(())
     })
     .await;
     let listed = |cluster: &Cluster| {
-        let listed = cluster.nodes[0].ask("tokens").expect("a list");
+        let listed = cluster.nodes[0].admin("tokens").expect("a list");
         listed.as_array().expect("a list").clone()
     };
     let others = listed(&cluster).len();
-    let made = cluster.nodes[0].ask("token").expect("a token");
+    let made = cluster.nodes[0].admin("token").expect("a token");
     let ours = |cluster: &Cluster| {
         let mut tokens = listed(cluster).into_iter();
         tokens.find(|it| it["id"] == made["id"])
@@ -191,28 +201,28 @@ async fn join_tokens_admit_one_node_are_listed_and_withdrawn() {
     let left_s = ticket["expires_in_s"].as_u64().expect("a number");
     assert!((3_500..=3_600).contains(&left_s), "{ticket}");
     let id = made["id"].as_str().expect("an id");
-    let (is_done, told) = command(&cluster.nodes[0], &["tokens", "--withdraw", id]);
-    assert!(is_done && !told.contains(id), "{told}");
+    let (is_done, output) = command(&cluster.nodes[0], &["tokens", "--withdraw", id]);
+    assert!(is_done && !output.contains(id), "{output}");
     assert_eq!(listed(&cluster).len(), others);
-    let (is_done, told) = command(&cluster.nodes[0], &["tokens", "--withdraw", id]);
-    assert!(!is_done && told.contains("yin tokens"), "{told}");
-    let second = cluster.nodes[0].ask("token").expect("a token");
+    let (is_done, output) = command(&cluster.nodes[0], &["tokens", "--withdraw", id]);
+    assert!(!is_done && output.contains("yin tokens"), "{output}");
+    let second = cluster.nodes[0].admin("token").expect("a token");
     let second = second["id"].as_str().expect("an id");
     let both = ["tokens", "--withdraw", "mistyped", "--withdraw", second];
-    let (is_done, told) = command(&cluster.nodes[0], &both);
-    assert!(!is_done && listed(&cluster).len() == others, "{told}");
+    let (is_done, output) = command(&cluster.nodes[0], &both);
+    assert!(!is_done && listed(&cluster).len() == others, "{output}");
 
     made["token"]
         .as_str()
         .expect("a token")
         .clone_into(&mut cluster.token);
     let new = cluster.add();
-    wait::until("the join to be refused", PATIENCE, || async {
+    wait::until("the join to be refused", TIMEOUT, || async {
         let log = cluster.nodes[new].log();
         log.contains("the join token is unknown").then_some(())
     })
     .await;
     for words in ["a join token was created", "a join token was withdrawn"] {
-        cluster.nodes[0].says(words).await;
+        cluster.nodes[0].run_command(words).await;
     }
 }

@@ -4,10 +4,10 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use harness::client::{Client, answered, clip};
+use harness::client::{Client, clip, expect_response};
 use harness::cluster::Node;
 use harness::process::words;
-use harness::wait::PATIENCE;
+use harness::wait::TIMEOUT;
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use tests::cluster::Cluster;
 use tokio::io::AsyncWriteExt as _;
@@ -18,11 +18,11 @@ use transport::token::PlainJoinToken;
 
 /// The most connections that a node accepts.
 pub(crate) const CONNECTIONS: usize = 10_000;
-const STRANGER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 9));
+const OUTSIDER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 9));
 
 async fn connect(to: SocketAddr) -> std::io::Result<TcpStream> {
     let socket = TcpSocket::new_v4()?;
-    socket.bind((STRANGER, 0).into())?;
+    socket.bind((OUTSIDER, 0).into())?;
     socket.connect(to).await
 }
 
@@ -37,12 +37,12 @@ async fn slowest(client: &Client, name: &str) -> Duration {
     };
     let login = client.register(name).await;
     lap();
-    answered("an upload", client.publish(&login, name, clip()).await);
+    expect_response("an upload", client.publish(&login, name, clip()).await);
     lap();
     let feed = client.get("/douyin/feed/", &[]).await;
     lap();
     let video = feed["video_list"][0]["id"].as_u64().expect("a video");
-    answered("a like", client.favorite(&login, video, true).await);
+    expect_response("a like", client.favorite(&login, video, true).await);
     lap()
 }
 
@@ -62,7 +62,7 @@ pub(crate) fn allow_open_files() {
 
 /// The kernel drops a connection that finds the listener's queue full, and the client tries again after a second.
 #[tokio::test]
-async fn a_burst_of_connections_waits_for_a_node_that_stands_still() {
+async fn a_burst_of_connections_waits_for_a_node_that_stalls() {
     allow_open_files();
     let mut cluster = Cluster::start(1).await;
     let address = cluster.nodes[0].http;
@@ -70,16 +70,16 @@ async fn a_burst_of_connections_waits_for_a_node_that_stands_still() {
     process.signal(Signal::STOP).expect("it stands still");
     let mut burst = Vec::new();
     while burst.len() < 1_000
-        && let Ok(stream) = tokio::time::timeout(PATIENCE / 6, connect(address)).await
+        && let Ok(stream) = tokio::time::timeout(TIMEOUT / 6, connect(address)).await
     {
         burst.push(stream.expect("connected"));
     }
-    process.signal(Signal::CONT).expect("it goes on");
+    process.signal(Signal::CONT).expect("it continues");
     assert_eq!(burst.len(), 1_000);
 }
 
 #[tokio::test]
-async fn ten_thousand_connections_of_one_client_shut_nobody_out() {
+async fn ten_thousand_connections_of_one_client_block_nobody() {
     allow_open_files();
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
@@ -128,14 +128,17 @@ async fn wrong_join_tokens_leave_nothing_in_the_log() {
     let token: PlainJoinToken = cluster.token.parse().expect("a token");
     let addresses = [cluster.nodes[0].cluster.to_string()];
     let applied = |cluster: &Cluster| {
-        let status = cluster.nodes[0].ask("status").expect("status");
+        let status = cluster.nodes[0].admin("status").expect("status");
         status["applied_index"].as_u64().expect("a number")
     };
     let before = applied(&cluster);
     for number in 0..WRONG {
         let wrong = request([number; 32], number);
-        let refused = join(&addresses, &token, wrong, PATIENCE).await;
-        assert!(matches!(refused, Err(JoinError::Refused(_))), "{refused:?}");
+        let rejected = join(&addresses, &token, wrong, TIMEOUT).await;
+        assert!(
+            matches!(rejected, Err(JoinError::Rejected(_))),
+            "{rejected:?}"
+        );
     }
     // A cluster adds some entries of its own, such as the mark in the bucket: the more, the longer this takes.
     let added = applied(&cluster) - before;
@@ -171,7 +174,7 @@ async fn a_data_directory_is_for_its_owner_only() {
     let mut cluster = Cluster::start_with(1, |_, node| node.under = lax.clone()).await;
     let client = cluster.nodes[0].client();
     let login = client.register("anna").await;
-    answered("an upload", client.publish(&login, "one", clip()).await);
+    expect_response("an upload", client.publish(&login, "one", clip()).await);
     let data = cluster.nodes[0].data.clone();
     assert!(data.join("state").is_dir());
     assert_eq!(open(&data), Vec::<PathBuf>::new());

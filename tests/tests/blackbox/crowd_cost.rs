@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use harness::client::{Client, Login, answered, clip};
+use harness::client::{Client, Login, clip, expect_response};
 use harness::cluster::Node;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use reqwest::{Method, Url};
 use tests::processors::PinnedNode;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 
 use crate::crowd::{CONNECTIONS, allow_open_files};
 
-const STRANGER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 10);
+const OUTSIDER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 10);
 const LOGIN: &str = "/douyin/user/login/";
 /// The measured user uploads more often than a person does.
 const MANY_UPLOADS: &str = "[api.limits]\nupload_per_user = { per_second = 0, burst = 0 }\n";
@@ -51,7 +51,7 @@ fn get(target: &str) -> String {
 /// Publishes a video of 20 MB that differs from those with other numbers. Returns its path.
 async fn publish_large(client: &Client, author: &Login, number: u8) -> String {
     let video = harness::clip::with_filler(&clip(), &vec![number; VIDEO_BYTES as usize]);
-    answered(
+    expect_response(
         "a large video",
         client.publish(author, "large", video).await,
     );
@@ -77,7 +77,7 @@ async fn median(mut work: impl AsyncFnMut(usize)) -> Duration {
 
 async fn log_in(client: &Client, name: &str) {
     let parameters = [("username", name), ("password", "secret-1")];
-    answered("a login", client.try_post(LOGIN, &parameters).await);
+    expect_response("a login", client.try_post(LOGIN, &parameters).await);
 }
 
 /// Returns the medians of a feed, a like, a login and an upload of the user anna.
@@ -88,9 +88,9 @@ async fn medians(client: &Client, anna: &Login) -> [Duration; 4] {
     let upload = || client.publish(anna, "small", clip());
     [
         median(async |_| drop(client.get("/douyin/feed/", &[]).await)).await,
-        median(async |number| drop(answered("a like", like(number).await))).await,
+        median(async |number| drop(expect_response("a like", like(number).await))).await,
         median(async |_| log_in(client, "anna").await).await,
-        median(async |_| drop(answered("an upload", upload().await))).await,
+        median(async |_| drop(expect_response("an upload", upload().await))).await,
     ]
 }
 
@@ -101,7 +101,7 @@ async fn slowest_health_check(node: &Node) -> Duration {
         let check = async {
             let mut stream = send_and_stop(node, Ipv4Addr::LOCALHOST, &get("/healthz")).await;
             let mut begins = [0; 12];
-            stream.read_exact(&mut begins).await.expect("an answer");
+            stream.read_exact(&mut begins).await.expect("a response");
             assert_eq!(&begins, b"HTTP/1.1 200");
         };
         slowest = slowest.max(time_of(check).await);
@@ -110,8 +110,8 @@ async fn slowest_health_check(node: &Node) -> Duration {
 }
 
 /// Returns what a hostile client sends on each connection before it stops, by kind.
-fn hostile_texts(stranger: &Login, partner: &Login, video: &str) -> [(&'static str, String); 7] {
-    let token = &stranger.token;
+fn hostile_texts(outsider: &Login, partner: &Login, video: &str) -> [(&'static str, String); 7] {
+    let token = &outsider.token;
     let post = |path: &str, kind: &str, begins: &str| {
         format!(
             "POST {path} HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\nContent-Type: {kind}\r\n\r\n{begins}"
@@ -143,7 +143,7 @@ fn hostile_texts(stranger: &Login, partner: &Login, video: &str) -> [(&'static s
     ]
 }
 
-/// Waits until the node has used next to no processor time for a moment: it has dealt with what came.
+/// Waits until the node has used next to no CPU time for a moment: it has dealt with what came.
 async fn settle(node: &Node) {
     let pid = node.process.as_ref().expect("it runs").pid();
     let ticks = || {
@@ -154,7 +154,7 @@ async fn settle(node: &Node) {
             .map(|it| it.parse::<u64>().expect("a number"))
             .sum::<u64>()
     };
-    wait::until("a node with little to do", 3 * PATIENCE, || async {
+    wait::until("a node with little to do", 3 * TIMEOUT, || async {
         let before = ticks();
         tokio::time::sleep(Duration::from_millis(300)).await;
         (ticks() - before < 10).then_some(())
@@ -181,19 +181,19 @@ async fn beside_ten_thousand_connections_others_are_at_most_twice_as_slow() {
     let node = &pinned.cluster.nodes[0];
     let client = node.client();
     let anna = client.register("anna").await;
-    let stranger = client.register("stranger").await;
+    let outsider = client.register("outsider").await;
     let video = publish_large(&client, &anna, 0).await;
     // Fills the feed, so that each later one is as long.
     for _ in 0..2 {
         medians(&client, &anna).await;
     }
     let mut harmful = Vec::new();
-    for (kind, text) in hostile_texts(&stranger, &anna, &video) {
+    for (kind, text) in hostile_texts(&outsider, &anna, &video) {
         settle(node).await;
         let alone = medians(&client, &anna).await;
         let (mut held, begun) = (Vec::with_capacity(CONNECTIONS), Instant::now());
         for _ in 0..CONNECTIONS {
-            held.push(send_and_stop(node, STRANGER, &text).await);
+            held.push(send_and_stop(node, OUTSIDER, &text).await);
         }
         settle(node).await;
         let arrived = begun.elapsed();
@@ -204,7 +204,7 @@ async fn beside_ten_thousand_connections_others_are_at_most_twice_as_slow() {
             "{kind}, arrived in {arrived:.1?}, {open} still open: feed, like, login, upload {alone:.1?} alone, {beside:.1?} beside; \
              /healthz within {health:.1?}"
         );
-        // The node refuses most logins and uploads of one client, and closes their connections.
+        // The node rejects most logins and uploads of one client, and closes their connections.
         assert!(open > 100, "the crowd was gone before it was measured");
         let is_slow = alone.iter().zip(beside).any(|(one, two)| two > 2 * *one);
         if is_slow || health > Duration::from_millis(100) {
@@ -218,8 +218,12 @@ async fn beside_ten_thousand_connections_others_are_at_most_twice_as_slow() {
 async fn start_of_video(client: &Client, video: &str) -> Duration {
     median(async |_| {
         let request = client.raw(Method::GET, video);
-        let answer = request.header("range", "bytes=0-999999").send().await;
-        let bytes = answer.expect("an answer").bytes().await.expect("its body");
+        let response = request.header("range", "bytes=0-999999").send().await;
+        let bytes = response
+            .expect("a response")
+            .bytes()
+            .await
+            .expect("its body");
         assert_eq!(bytes.len(), 1_000_000);
     })
     .await
@@ -251,7 +255,7 @@ async fn five_thousand_paused_players_take_little_time_and_memory() {
     }
     settle(node).await;
     let beside = start_of_video(&client, &other).await;
-    answered("an upload", client.publish(&anna, "small", clip()).await);
+    expect_response("an upload", client.publish(&anna, "small", clip()).await);
     let each = async || {
         let grown = process
             .memory()
@@ -263,7 +267,7 @@ async fn five_thousand_paused_players_take_little_time_and_memory() {
     let at_first = each().await;
     // An allocator returns free memory after some seconds.
     let is_small = || async { Some(each().await).filter(|bytes| *bytes <= 64_000) };
-    let later = wait::within(PATIENCE, is_small).await;
+    let later = wait::within(TIMEOUT, is_small).await;
     let open = open_connections(node);
     println!(
         "a video starts in {alone:.1?} alone, {beside:.1?} beside {open} connections; bytes for each: \
@@ -278,23 +282,23 @@ async fn a_new_user_logs_in_beside_a_hundred_addresses_that_never_pause() {
     let pinned = start().await;
     let node = &pinned.cluster.nodes[0];
     let at = |address: [u8; 4]| Client::at_address(node.url(), Some(address.into()));
-    for name in ["anna", "stranger"] {
+    for name in ["anna", "outsider"] {
         node.client().register(name).await;
     }
-    let answers = Arc::<AtomicUsize>::default();
+    let responses = Arc::<AtomicUsize>::default();
     let mut crowd = JoinSet::new();
     for network in 1..=100 {
-        let (client, answers) = (at([127, 1, network, 1]), Arc::clone(&answers));
+        let (client, responses) = (at([127, 1, network, 1]), Arc::clone(&responses));
         crowd.spawn(async move {
-            let parameters = [("username", "stranger"), ("password", "secret-1")];
+            let parameters = [("username", "outsider"), ("password", "secret-1")];
             loop {
                 drop(client.try_post(LOGIN, &parameters).await);
-                answers.fetch_add(1, Ordering::Relaxed);
+                responses.fetch_add(1, Ordering::Relaxed);
             }
         });
     }
-    wait::until("two rounds of the crowd", PATIENCE, || async {
-        (answers.load(Ordering::Relaxed) >= 200).then_some(())
+    wait::until("two rounds of the crowd", TIMEOUT, || async {
+        (responses.load(Ordering::Relaxed) >= 200).then_some(())
     })
     .await;
     let mut slowest = Duration::ZERO;

@@ -2,10 +2,10 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use harness::client::{Client, Login, answered, clip};
+use harness::client::{Client, Login, clip, expect_response};
 use harness::cluster::Node;
 use harness::process::path;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use model::command::{Command as LogCommand, RequestId};
 use model::id::UserId;
 use model::import::{Import, OldRecord, OldUser};
@@ -20,8 +20,8 @@ use storage::state::StateStore as _;
 use tests::cluster::Cluster;
 
 use crate::accounts::call;
-use crate::backups::{run, says};
-use crate::renditions::{ask, assert_nothing_is_missing, restore, sweep, until_backlog};
+use crate::backups::{run, send_message};
+use crate::renditions::{admin, assert_nothing_is_missing, restore, sweep, until_backlog};
 use crate::verify::open_state;
 
 const MARKER: &str = "zebrafinch";
@@ -29,7 +29,7 @@ const LIKES: u64 = 100_000;
 
 /// Publishes a video, and returns its id.
 pub(crate) async fn publish(client: &Client, author: &Login, title: &str) -> u64 {
-    answered("publish", client.publish(author, title, clip()).await);
+    expect_response("publish", client.publish(author, title, clip()).await);
     let query = [
         ("user_id", &*author.id.to_string()),
         ("token", &author.token),
@@ -46,11 +46,11 @@ async fn populate(client: &Client) -> (Login, u64) {
     let bens = publish(client, &ben, "stays").await;
     for (one, other, video, text) in [(&user, &ben, bens, MARKER), (&ben, &user, own, "hi")] {
         for is_on in [true, false, true] {
-            answered("like", client.favorite(one, video, is_on).await);
-            answered("follow", client.follow(one, other.id, is_on).await);
+            expect_response("like", client.favorite(one, video, is_on).await);
+            expect_response("follow", client.follow(one, other.id, is_on).await);
         }
-        answered("comment", client.comment(one, video, text).await);
-        says(client, one, other, text).await;
+        expect_response("comment", client.comment(one, video, text).await);
+        send_message(client, one, other, text).await;
     }
     (user, own)
 }
@@ -98,10 +98,10 @@ async fn an_operator_deletes_and_a_backup_with_stubs_is_restored() {
     let node = &cluster.nodes[0];
     let (user, video) = populate(&node.client()).await;
     let delete_video = ["video", "delete", &video.to_string()];
-    assert_eq!(ask(node, &delete_video).await, Ok(json!({"id": video})));
-    let again = ask(node, &delete_video).await.expect_err("it is gone");
+    assert_eq!(admin(node, &delete_video).await, Ok(json!({"id": video})));
+    let again = admin(node, &delete_video).await.expect_err("it is gone");
     assert!(again.contains("no such video"), "{again}");
-    let deleted = ask(node, &["user", "delete", MARKER]).await;
+    let deleted = admin(node, &["user", "delete", MARKER]).await;
     assert_eq!(deleted, Ok(json!({"id": user.id})));
     call(node, &user.token, "GET /me", Value::Null, 401).await;
     until_purged(node).await;
@@ -184,7 +184,7 @@ async fn insert_likes(cluster: &mut Cluster, video: u64) {
 }
 
 async fn stored_likes(node: &Node, video: u64) -> u64 {
-    let shown = ask(node, &["show", "video", &video.to_string()]).await;
+    let shown = admin(node, &["show", "video", &video.to_string()]).await;
     // The read fails while there is no leader.
     shown.map_or(LIKES, |it| {
         it["video"]["favorite_count"].as_u64().expect("a count")
@@ -197,7 +197,7 @@ async fn like(client: &Client, fans: &[Login], video: u64) -> Vec<Duration> {
         let mut latencies = Vec::new();
         for round in 0..200 {
             let started = Instant::now();
-            let body = answered("like", client.favorite(fan, video, round % 2 == 0).await);
+            let body = expect_response("like", client.favorite(fan, video, round % 2 == 0).await);
             assert_eq!(body["status_code"], 0, "{body}");
             latencies.push(started.elapsed());
         }
@@ -262,12 +262,12 @@ async fn a_video_with_100000_likes_is_deleted_under_load_and_the_purge_survives_
     }
     cluster.kill(leader);
     let node = &cluster.nodes[survivor];
-    let left = wait::until("a new leader", PATIENCE, || async {
+    let left = wait::until("a new leader", TIMEOUT, || async {
         Some(stored_likes(node, video).await).filter(|left| *left < LIKES)
     });
     let left = left.await;
     assert!(left > 0, "the purge ended before the kill");
-    wait::until("the purge", 30 * PATIENCE, || async {
+    wait::until("the purge", 30 * TIMEOUT, || async {
         like(&client, &fans, other).await;
         (stored_likes(node, video).await == 0).then_some(())
     })

@@ -1,6 +1,6 @@
 //! Recommendations on three nodes, and on a fourth that joins from a snapshot.
 use harness::cluster::Node;
-use harness::wait::{PATIENCE, until};
+use harness::wait::{TIMEOUT, until};
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
 
@@ -43,7 +43,7 @@ async fn taste_groups_are_found_and_a_node_from_a_snapshot_agrees() {
     for node in nodes {
         let counts = || list(node, "", "/feeds/latest?limit=100", "view_count");
         let is_counted = async || (counts().await == [4; 42]).then_some(());
-        until("the view counts", PATIENCE, is_counted).await;
+        until("the view counts", TIMEOUT, is_counted).await;
     }
     for ((node, taste), videos) in nodes.iter().zip(TASTES).zip(&groups) {
         let newcomer = client.register(&taste[1..]).await;
@@ -56,19 +56,19 @@ async fn taste_groups_are_found_and_a_node_from_a_snapshot_agrees() {
     let new = json!(publish(&client, &fans[0], "new").await.to_string());
     let page = || list(&nodes[1], "", "/feeds/for-you", "id");
     let is_shown = async || page().await.contains(&new).then_some(());
-    until("an impression", PATIENCE, is_shown).await;
+    until("an impression", TIMEOUT, is_shown).await;
 
     let fourth = cluster.add();
     let (first, fourth) = (&cluster.nodes[0], &cluster.nodes[fourth]);
     fourth.ready().await;
-    fourth.says("snapshot installed").await;
+    fourth.run_command("snapshot installed").await;
     for path in ["/search/videos?q=ca", "/feeds/trending?limit=100"] {
         // Without the index, the new video would be trending first.
         let agree = async || {
             let page = list(fourth, "", path, "id").await;
             (*page.first()? != new && page == list(first, "", path, "id").await).then_some(())
         };
-        until(path, PATIENCE, agree).await;
+        until(path, TIMEOUT, agree).await;
     }
     cluster.verify().await;
 }

@@ -1,14 +1,14 @@
 //! Every node reports the nearest nodes to clients, and stops recommending a failed node.
 use std::time::Duration;
 
-use harness::client::{Client, answered};
-use harness::wait::{self, PATIENCE};
+use harness::client::{Client, expect_response};
+use harness::wait::{self, TIMEOUT};
 use reqwest::Method;
 use serde_json::Value;
 use tests::cluster::Cluster;
 
 /// A dead node is named no longer than this, and a new one is named after this time.
-const KNOWN_WITHIN: Duration = Duration::from_secs(30);
+const KNOWN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the nodes in the order in which `client` should use them.
 async fn nearest(client: &Client) -> Vec<u64> {
@@ -20,7 +20,7 @@ async fn nearest(client: &Client) -> Vec<u64> {
 /// Waits until a client gets these nodes, in any order.
 async fn names(client: &Client, ids: &[u64]) {
     let what = format!("{} to name {ids:?}", client.base);
-    wait::until(&what, KNOWN_WITHIN, || async {
+    wait::until(&what, KNOWN_TIMEOUT, || async {
         let mut named = nearest(client).await;
         named.sort_unstable();
         (named == ids).then_some(())
@@ -31,7 +31,7 @@ async fn names(client: &Client, ids: &[u64]) {
 /// Waits until a client gets these nodes in this order.
 async fn prefers(client: &Client, ids: &[u64]) {
     let what = format!("{} to name {ids:?} in this order", client.base);
-    wait::until(&what, PATIENCE, || async {
+    wait::until(&what, TIMEOUT, || async {
         (nearest(client).await == ids).then_some(())
     })
     .await;
@@ -39,7 +39,7 @@ async fn prefers(client: &Client, ids: &[u64]) {
 
 async fn report(client: &Client, times: &'static str) {
     let request = client.raw(Method::POST, "/edge/probe").body(times);
-    let body: Value = answered("reporting round trips", client.send(request).await);
+    let body: Value = expect_response("reporting round trips", client.send(request).await);
     assert_eq!(body["status_code"], 0, "{body}");
 }
 
@@ -50,12 +50,12 @@ async fn every_node_names_the_living_ones_and_what_clients_measured_counts() {
     for client in &clients {
         names(client, &[1, 2, 3]).await;
         let probe = client.raw(Method::GET, "/edge/probe").send().await;
-        assert_eq!(probe.expect("an answer").status(), 204);
+        assert_eq!(probe.expect("a response").status(), 204);
     }
 
     // The client itself is believed at once, at each node. A busy machine may make a node seem dead for a
     // moment.
-    wait::until("a report to count at once", PATIENCE, || async {
+    wait::until("a report to count at once", TIMEOUT, || async {
         report(&clients[0], r#"{"1": 90, "2": 40, "3": 5}"#).await;
         (nearest(&clients[0]).await == [3, 2, 1]).then_some(())
     })
@@ -101,10 +101,10 @@ async fn nodes_without_a_public_address_stay_private() {
             vec!["http://balancer.example", FIRST]
         };
         let what = format!("{} to name {expected:?}", client.base);
-        wait::until(&what, KNOWN_WITHIN, || async {
+        wait::until(&what, KNOWN_TIMEOUT, || async {
             let request = client.raw(Method::GET, "/edge/nearest");
             let request = request.header("Host", "balancer.example");
-            let body = answered("asking for nodes", client.send(request).await);
+            let body = expect_response("asking for nodes", client.send(request).await);
             let nodes = body["nodes"].as_array().expect("a list").iter();
             let mut urls: Vec<&str> = nodes.filter_map(|node| node["url"].as_str()).collect();
             let private = urls.iter().find(|url| url.contains("127.0.0.1"));

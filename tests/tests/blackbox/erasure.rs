@@ -5,19 +5,19 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use harness::client::{Login, answered, clip};
+use harness::client::{Login, clip, expect_response};
 use harness::clip::with_filler;
 use harness::cluster::Node;
 use harness::process::path;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use memchr::memmem;
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
 
 use crate::accounts::call;
-use crate::backups::{files_below, run, said, says, start};
+use crate::backups::{files_below, messages, run, send_message, start};
 use crate::config::{config, has_risen};
-use crate::traces::figure;
+use crate::traces::metric_value;
 
 const DEADLINE_S: u64 = 40;
 // These have no repetitions, so LZ4 leaves them as they are.
@@ -52,7 +52,7 @@ fn markers_in(place: &Path) -> BTreeSet<&'static str> {
 }
 
 fn erasure_warnings(node: &Node) -> Vec<String> {
-    let status = node.ask("status").expect("a status");
+    let status = node.admin("status").expect("a status");
     let all = status["warnings"].as_array().expect("warnings").iter();
     let all = all.map(Value::to_string);
     all.filter(|it| it.contains("erasure.deadline_s")).collect()
@@ -63,15 +63,15 @@ async fn write_markers(node: &Node) -> [Login; 2] {
     let client = node.client();
     let [gone, ben] = [client.register(NAME).await, client.register("ben").await];
     let film = with_filler(&clip(), IN_VIDEO.as_bytes());
-    answered("publish", client.publish(&gone, TITLE, film).await);
-    answered("publish", client.publish(&ben, "film", clip()).await);
+    expect_response("publish", client.publish(&gone, TITLE, film).await);
+    expect_response("publish", client.publish(&ben, "film", clip()).await);
     let feed = client.get("/douyin/feed/", &[("token", &ben.token)]).await;
     let bens = feed["video_list"][0]["id"].as_u64().expect("a video");
-    answered("comment", client.comment(&gone, bens, COMMENT).await);
-    says(&client, &gone, &ben, MESSAGE).await;
+    expect_response("comment", client.comment(&gone, bens, COMMENT).await);
+    send_message(&client, &gone, &ben, MESSAGE).await;
     let carl = client.register("carl").await;
-    says(&client, &ben, &carl, KEPT).await;
-    assert_eq!(said(&client, &carl, &ben).await, [KEPT]);
+    send_message(&client, &ben, &carl, KEPT).await;
+    assert_eq!(messages(&client, &carl, &ben).await, [KEPT]);
     [gone, ben]
 }
 
@@ -79,14 +79,14 @@ async fn write_markers(node: &Node) -> [Login; 2] {
 async fn assert_restored(cluster: &Cluster, words: &[&str], index: u64, user: &Login, status: u16) {
     let (new, index) = (cluster.dir.path().join("new"), index.to_string());
     let restore = ["restore", "--data", path(&new), "--index", &index];
-    let told = run(&[&restore[..], words].concat())
+    let output = run(&[&restore[..], words].concat())
         .await
         .expect("restored");
-    assert!(told.contains("all counters are correct"), "{told}");
+    assert!(output.contains("all counters are correct"), "{output}");
     let mut node = start(cluster, &new, &[]).await;
     call(&node, &user.token, "GET /me", Value::Null, status).await;
     // The new cluster has the same `backup.to`.
-    let id = node.ask("status").expect("a status")["cluster_id"].take();
+    let id = node.admin("status").expect("a status")["cluster_id"].take();
     node.process.take().expect("it runs").kill();
     let folder = backups(cluster).join(id.as_str().expect("an id"));
     for folder in [new, folder].into_iter().filter(|it| it.exists()) {
@@ -111,7 +111,7 @@ async fn a_deleted_account_is_in_no_file_after_the_deadline_and_is_not_restored(
     let [gone, ben] = write_markers(node).await;
     let backup = ["backup", "--data", path(&node.data)];
     run(&backup).await.expect("a backup");
-    let before = node.ask("status").expect("a status")["applied_index"].as_u64();
+    let before = node.admin("status").expect("a status")["applied_index"].as_u64();
     let before = before.expect("an index");
     let password = json!({"password": "secret-1"});
     call(node, &gone.token, "POST /me/deletion", password, 202).await;
@@ -122,13 +122,13 @@ async fn a_deleted_account_is_in_no_file_after_the_deadline_and_is_not_restored(
     let texts = BTreeSet::from([NAME, TITLE, COMMENT, MESSAGE, KEPT]);
     for node in &cluster.nodes {
         let is_uncached = || async { (markers_in(&node.data) == texts).then_some(()) };
-        wait::until("the video to leave the media cache", PATIENCE, is_uncached).await;
+        wait::until("the video to leave the media cache", TIMEOUT, is_uncached).await;
     }
     assert_eq!(markers_in(&place), &texts | &[IN_VIDEO].into());
     assert_eq!(markers_in(&bucket), [IN_VIDEO].into());
-    let damaged = node.data.join("damaged-1");
-    fs::create_dir(&damaged).expect("created");
-    fs::write(damaged.join("log"), COMMENT).expect("written");
+    let corrupted = node.data.join("damaged-1");
+    fs::create_dir(&corrupted).expect("created");
+    fs::write(corrupted.join("log"), COMMENT).expect("written");
 
     cluster.kill(2);
     let from = ["--from", path(&place), "--exact"];
@@ -148,11 +148,8 @@ async fn a_deleted_account_is_in_no_file_after_the_deadline_and_is_not_restored(
         !harness::tier::is_long() || took.as_secs() <= DEADLINE_S,
         "{took:?}"
     );
-    wait::until("a warning about node 3", PATIENCE, || async {
-        let count = figure(
-            &node.told_operators("metrics").await,
-            "yin_erasure_warnings",
-        );
+    wait::until("a warning about node 3", TIMEOUT, || async {
+        let count = metric_value(&node.admin_output("metrics").await, "yin_erasure_warnings");
         (count > 0.0 && erasure_warnings(node).concat().contains("node 3 has not")).then_some(())
     })
     .await;
@@ -161,7 +158,7 @@ async fn a_deleted_account_is_in_no_file_after_the_deadline_and_is_not_restored(
     cluster.run(2);
     let node = &cluster.nodes[0];
     until_erased(node, &ben, &[cluster.dir.path().to_owned()]).await;
-    wait::until("the warnings to end", PATIENCE, || async {
+    wait::until("the warnings to end", TIMEOUT, || async {
         erasure_warnings(node).is_empty().then_some(())
     })
     .await;
@@ -183,8 +180,8 @@ async fn assert_rest_is_intact(cluster: &Cluster) {
         "--data",
         path(&node.data),
     ];
-    let told = run(&restore).await.expect("the backups are still usable");
-    assert!(told.contains("all counters are correct"), "{told}");
+    let output = run(&restore).await.expect("the backups are still usable");
+    assert!(output.contains("all counters are correct"), "{output}");
 }
 
 /// Waits until only [`KEPT`] is left in `places`. Writes meanwhile, because that advances the cluster's time.
@@ -205,7 +202,7 @@ async fn until_erased(node: &Node, user: &Login, places: &[PathBuf]) -> Duration
             return begun.elapsed();
         }
         assert!(
-            begun.elapsed() < 3 * PATIENCE,
+            begun.elapsed() < 3 * TIMEOUT,
             "{left:?}: {:?}",
             erasure_warnings(node)
         );

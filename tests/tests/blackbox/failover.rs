@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use harness::tier;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use tests::cluster::Cluster;
 
 use crate::load::Load;
@@ -53,14 +53,10 @@ async fn kill_the_leader_then_each_in_turn_under_load() {
 
 /// Waits until `count` writes were acknowledged.
 pub(crate) async fn acknowledged(load: &Load, count: usize) {
-    wait::until(
-        &format!("{count} acknowledged writes"),
-        PATIENCE,
-        || async {
-            let ledger = load.ledger.lock();
-            (ledger.acknowledged_at.len() >= count).then_some(())
-        },
-    )
+    wait::until(&format!("{count} acknowledged writes"), TIMEOUT, || async {
+        let ledger = load.ledger.lock();
+        (ledger.acknowledged_at.len() >= count).then_some(())
+    })
     .await;
 }
 

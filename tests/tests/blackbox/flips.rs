@@ -8,12 +8,12 @@ use std::time::Duration;
 use harness::client::{Client, Login};
 use harness::cluster::Node;
 use harness::tier;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use parking_lot::Mutex;
 use reqwest::Method;
 use serde_json::Value;
 use tests::cluster::Cluster;
-use tests::damage::try_flip_bit;
+use tests::corruption::try_flip_bit;
 use tokio::net::TcpStream;
 
 use crate::load::Load;
@@ -28,10 +28,10 @@ keep_entries = 20
 ";
 /// How often each node is asked.
 const READ_EVERY: Duration = Duration::from_millis(20);
-/// Number of users that the readers ask for.
+/// Number of users that the readers request.
 const USERS: usize = 12;
 
-/// The files to damage, one after another: every kind that a state and its log have, without the
+/// The files to corruption, one after another: every kind that a state and its log have, without the
 /// digits in their names.
 const FILES: [&str; 20] = [
     "db/.sst",
@@ -55,11 +55,11 @@ const FILES: [&str; 20] = [
     "snapshots/manifest",
     "db/.sst",
 ];
-/// Offset of the damaged byte. A checksum covers it.
+/// Offset of the corrupt byte. A checksum covers it.
 const BIT_AT: u64 = 8;
-/// The most files of one kind to damage until a read finds one.
+/// The most files of one kind to corruption until a read finds one.
 const HITS_MAX: usize = 10;
-/// How many of [`FILES`] are damaged without `YIN_LONG=1`.
+/// How many of [`FILES`] are corrupt without `YIN_LONG=1`.
 const FILES_SHORT: usize = 4;
 
 fn hits() -> &'static [&'static str] {
@@ -102,7 +102,7 @@ impl Readers {
                     if stop.load(Ordering::Relaxed) {
                         return;
                     }
-                    match judge(&client, user, name).await {
+                    match evaluate(&client, user, name).await {
                         Ok(true) => {
                             right.fetch_add(1, Ordering::Relaxed);
                         }
@@ -131,23 +131,23 @@ impl Readers {
     }
 }
 
-/// Returns whether a node answered. An error means a wrong answer; a node that cannot serve is
+/// Returns whether a node responded. An error means a wrong response; a node that cannot serve is
 /// fine.
-async fn judge(client: &Client, user: &Login, name: &str) -> Result<bool, String> {
+async fn evaluate(client: &Client, user: &Login, name: &str) -> Result<bool, String> {
     let id = user.id.to_string();
     let request = client
         .raw(Method::GET, "/douyin/user/")
         .query(&[("user_id", id.as_str()), ("token", &user.token)]);
-    let Ok(answer) = request.send().await else {
+    let Ok(response) = request.send().await else {
         let address = client.base.trim_start_matches("http://");
-        wait::until("the node to be back", PATIENCE, || async {
+        wait::until("the node to be back", TIMEOUT, || async {
             TcpStream::connect(address).await.ok()
         })
         .await;
         return Ok(false);
     };
-    let status = answer.status().as_u16();
-    let Ok(text) = answer.text().await else {
+    let status = response.status().as_u16();
+    let Ok(text) = response.text().await else {
         return Ok(false);
     };
     let body: Value = serde_json::from_str(&text).unwrap_or_default();
@@ -182,7 +182,7 @@ pub(crate) fn files(data: &Path, kind: &str) -> Vec<PathBuf> {
             let below = below.strip_prefix("state/").unwrap_or(&below);
             let folder = below.split_once('/').map_or("", |(folder, _)| folder);
             let file = below.rsplit('/').next().expect("a last part");
-            let file = file.trim_matches(|letter: char| letter.is_ascii_digit());
+            let file = file.trim_matches(|character: char| character.is_ascii_digit());
             if format!("{folder}/{file}").trim_start_matches('/') == kind {
                 found.push(path);
             }
@@ -194,7 +194,7 @@ pub(crate) fn files(data: &Path, kind: &str) -> Vec<PathBuf> {
 /// Flips a bit in the largest file of a kind, as soon as there is one. Returns that file.
 async fn flip(data: &Path, kind: &str) -> PathBuf {
     let length = |path: &PathBuf| path.metadata().map_or(0, |metadata| metadata.len());
-    wait::until(kind, PATIENCE, || async {
+    wait::until(kind, TIMEOUT, || async {
         let path = files(data, kind).into_iter().max_by_key(length)?;
         // Every kind of file has important data near its beginning.
         try_flip_bit(&path, BIT_AT).ok().map(|()| path)
@@ -208,9 +208,9 @@ async fn hit(node: &Node, kind: &str) -> bool {
     for _ in 0..HITS_MAX {
         let file = flip(&node.data, kind).await;
         let built = node.snapshots_built();
-        // One snapshot may have been under way. Two snapshots later the whole state was read at
+        // One snapshot may have been in progress. Two snapshots later the whole state was read at
         // least once.
-        let has_noticed = wait::until("three snapshots, or a new id", PATIENCE, || async {
+        let has_noticed = wait::until("three snapshots, or a new id", TIMEOUT, || async {
             let is_new = id(node).is_some_and(|new| new != old);
             (is_new || node.snapshots_built() > built + 2).then_some(is_new)
         })
@@ -242,14 +242,14 @@ async fn a_flipped_bit_in_a_running_nodes_state_heals() {
         let old = id(node).expect("an identity");
         let has_noticed = hit(node, kind).await;
         if !has_noticed {
-            // The next start finds damage that a running node never reads.
+            // The next start finds corruption that a running node never reads.
             cluster.kill(victim);
             cluster.run(victim);
         }
         cluster.nodes[victim].ready().await;
         let healed = "three voters, the healed node among them";
-        let new = wait::until(healed, PATIENCE, || async {
-            let status = cluster.nodes[victim].ask("status").ok()?;
+        let new = wait::until(healed, TIMEOUT, || async {
+            let status = cluster.nodes[victim].admin("status").ok()?;
             let (new, voters) = (id(&cluster.nodes[victim])?, status["voters"].as_array()?);
             (voters.len() == 3 && voters.contains(&new.into())).then_some(new)
         })

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use harness::client::{Client, Login, Outcome, answered, clip};
+use harness::client::{Client, Login, Outcome, clip, expect_response};
 use harness::cluster::Node;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use parking_lot::Mutex;
 use tests::cluster::Cluster;
 use tests::processors::PinnedNode;
@@ -16,7 +16,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 
 /// The floods come from another address than the usual requests.
-const STRANGER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 9));
+const OUTSIDER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 9));
 /// Requests of a flood that are always on their way.
 const AT_ONCE: usize = 64;
 const LOGIN: &str = "/douyin/user/login/";
@@ -58,7 +58,7 @@ impl CheapClient {
         Self { node, from, idle }
     }
 
-    /// Sends a request like `GET /path?query`. Returns whether all of an answer with the code 0 came.
+    /// Sends a request like `GET /path?query`. Returns whether all of a response with the code 0 came.
     async fn succeeds(&self, request: &str) -> bool {
         self.exchange(request).await.unwrap_or(false)
     }
@@ -106,11 +106,11 @@ impl CheapClient {
 /// What all requests of a test are about.
 #[derive(Clone)]
 struct Stage {
-    stranger: Client,
+    outsider: Client,
     anna: Login,
     /// A video with many comments.
     video: u64,
-    /// The stranger asks for long lists with this one.
+    /// The outsider requests long lists with this one.
     lists: CheapClient,
     others: CheapClient,
     /// Requests of floods that have ended, and those of them that succeeded.
@@ -122,13 +122,13 @@ impl Stage {
     async fn new(node: &Node, comments: usize) -> Self {
         let client = node.client();
         let anna = client.register("anna").await;
-        answered("an upload", client.publish(&anna, "one", clip()).await);
+        expect_response("an upload", client.publish(&anna, "one", clip()).await);
         let feed = client.get("/douyin/feed/", &[]).await;
         let video = feed["video_list"][0]["id"].as_u64().expect("a video");
         let stage = Self {
-            stranger: Client::at_address(node.url(), Some(STRANGER)),
+            outsider: Client::at_address(node.url(), Some(OUTSIDER)),
             video,
-            lists: CheapClient::new(node.http, STRANGER),
+            lists: CheapClient::new(node.http, OUTSIDER),
             others: CheapClient::new(node.http, Ipv4Addr::LOCALHOST.into()),
             ended: Arc::default(),
             served: Arc::default(),
@@ -140,7 +140,7 @@ impl Stage {
             writers.spawn(async move {
                 for number in (writer..comments).step_by(16) {
                     let text = format!("comment number {number}");
-                    answered("a comment", client.comment(&anna, video, &text).await);
+                    expect_response("a comment", client.comment(&anna, video, &text).await);
                 }
             });
         }
@@ -150,23 +150,23 @@ impl Stage {
         stage
     }
 
-    /// Sends one request of a flood, and waits for all of its answer. Counts the answer, which may be a refusal.
+    /// Sends one request of a flood, and waits for all of its response. Counts the response, which may be a rejection.
     async fn flood_once(&self, kind: FloodKind) {
         let is_done =
-            |outcome| matches!(outcome, Outcome::Answered(body) if body["status_code"] == 0);
+            |outcome| matches!(outcome, Outcome::Responded(body) if body["status_code"] == 0);
         let is_served = match kind {
             FloodKind::LongLists => self.long_list().await,
             FloodKind::Logins => {
                 let parameters = [("username", "anna"), ("password", "secret-1")];
-                is_done(self.stranger.try_post(LOGIN, &parameters).await)
+                is_done(self.outsider.try_post(LOGIN, &parameters).await)
             }
-            FloodKind::Uploads => is_done(self.stranger.publish(&self.anna, "flood", clip()).await),
+            FloodKind::Uploads => is_done(self.outsider.publish(&self.anna, "flood", clip()).await),
         };
         self.ended.fetch_add(1, Ordering::Relaxed);
         self.served.fetch_add(is_served.into(), Ordering::Relaxed);
     }
 
-    /// Asks for all comments of the video. Returns whether all of them came.
+    /// Requests all comments of the video. Returns whether all of them came.
     async fn long_list(&self) -> bool {
         let request = format!("GET {COMMENTS}?video_id={}", self.video);
         self.lists.succeeds(&request).await
@@ -191,8 +191,8 @@ impl Stage {
         f64::from(counts.iter().sum::<u32>()) / begun.elapsed().as_secs_f64()
     }
 
-    /// Asks for the long list so often, however long the answers take, until the result is dropped.
-    fn ask_for_lists(&self, per_second: f64) -> JoinSet<()> {
+    /// Requests the long list so often, however long the responses take, until the result is dropped.
+    fn request_lists(&self, per_second: f64) -> JoinSet<()> {
         let stage = self.clone();
         let mut flood = JoinSet::new();
         flood.spawn(async move {
@@ -208,7 +208,7 @@ impl Stage {
         flood
     }
 
-    /// Floods the node until the result is dropped. Returns when some requests were answered.
+    /// Floods the node until the result is dropped. Returns when some requests were served.
     async fn flood(&self, kind: FloodKind) -> JoinSet<()> {
         let before = self.ended.load(Ordering::Relaxed);
         let mut flood = JoinSet::new();
@@ -220,7 +220,7 @@ impl Stage {
                 }
             });
         }
-        wait::until("the flood to be answered", PATIENCE, || async {
+        wait::until("the flood to be answered", TIMEOUT, || async {
             (self.ended.load(Ordering::Relaxed) > before + 2).then_some(())
         })
         .await;
@@ -241,7 +241,7 @@ impl Stage {
     }
 
     /// Starts `per_second` of the usual requests a second, however long they take. Returns how long each
-    /// answered one took, sorted, and how many were not answered.
+    /// responded to one took, sorted, and how many were not served.
     async fn measure(&self, per_second: f64, time: Duration) -> (Vec<Duration>, usize) {
         let begun = Instant::now();
         let mut requests = JoinSet::new();
@@ -254,18 +254,18 @@ impl Stage {
             tokio::time::sleep_until((begun + due).into()).await;
             let stage = self.clone();
             requests.spawn(async move {
-                let is_answered = stage.usual(number).await;
-                is_answered.then(|| begun.elapsed().saturating_sub(due))
+                let is_responded = stage.usual(number).await;
+                is_responded.then(|| begun.elapsed().saturating_sub(due))
             });
         }
-        let answers = requests.join_all().await;
-        let mut times: Vec<Duration> = answers.iter().copied().flatten().collect();
+        let responses = requests.join_all().await;
+        let mut times: Vec<Duration> = responses.iter().copied().flatten().collect();
         times.sort();
-        let failed = answers.len() - times.len();
+        let failed = responses.len() - times.len();
         (times, failed)
     }
 
-    /// Returns how many of the usual requests the node answers in a second.
+    /// Returns how many of the usual requests the node responds in a second.
     async fn capacity(&self, time: Duration) -> f64 {
         let begun = Instant::now();
         let mut clients = JoinSet::new();
@@ -287,7 +287,7 @@ impl Stage {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_flood_of_one_kind_leaves_the_others_answering() {
+async fn a_flood_of_one_kind_leaves_the_others_responding() {
     let cluster = Cluster::start_configured(1, "[api]\nlists_max = 4\n").await;
     let node = &cluster.nodes[0];
     let stage = Stage::new(node, 300).await;
@@ -295,7 +295,7 @@ async fn a_flood_of_one_kind_leaves_the_others_answering() {
         let flood = stage.flood(kind).await;
         for number in 0..16 {
             let what = format!("an answer beside {kind:?}");
-            wait::until(&what, PATIENCE, || async {
+            wait::until(&what, TIMEOUT, || async {
                 stage.usual(number).await.then_some(())
             })
             .await;
@@ -303,9 +303,9 @@ async fn a_flood_of_one_kind_leaves_the_others_answering() {
         drop(flood);
     }
     // The operator sees which client it was.
-    wait::until("the refused client", PATIENCE, || async {
-        let refused = node.ask("limits").ok()?;
-        let clients = refused.as_array()?.iter();
+    wait::until("the refused client", TIMEOUT, || async {
+        let rejected = node.admin("limits").ok()?;
+        let clients = rejected.as_array()?.iter();
         let mut clients =
             clients.filter(|it| it["limit"] == "lists" && it["client"] == "127.0.0.9");
         clients.next()?["refused"].as_u64()
@@ -329,7 +329,7 @@ async fn beside_a_flood_the_others_are_at_most_three_times_slower() {
     let mut slow = Vec::new();
     for kind in FLOODS {
         let flood = match kind {
-            FloodKind::LongLists => stage.ask_for_lists(10.0 * lists),
+            FloodKind::LongLists => stage.request_lists(10.0 * lists),
             FloodKind::Logins | FloodKind::Uploads => stage.flood(kind).await,
         };
         let take = || [&stage.ended, &stage.served].map(|it| it.swap(0, Ordering::Relaxed));
@@ -340,16 +340,16 @@ async fn beside_a_flood_the_others_are_at_most_three_times_slower() {
         println!("beside {kind:?}, of which {ended} ended and {served} succeeded:");
         show(&beside, failed);
         assert!(served >= time.as_secs(), "the flood broke off, or starved");
-        let is_answered = failed * 100 <= beside.len() + failed;
+        let is_responded = failed * 100 <= beside.len() + failed;
         let is_quick = |percent| of(&beside, percent) <= 3 * of(&alone, percent);
-        if !is_answered || !is_quick(50) || !is_quick(90) {
+        if !is_responded || !is_quick(50) || !is_quick(90) {
             slow.push(kind);
         }
     }
     assert!(slow.is_empty(), "{slow:?} kept others waiting");
 }
 
-/// Returns the time within which so many percent of the answers came.
+/// Returns the time within which so many percent of the responses came.
 fn of(times: &[Duration], percent: usize) -> Duration {
     let place = times.len().saturating_sub(1) * percent / 100;
     times.get(place).copied().unwrap_or(Duration::MAX)

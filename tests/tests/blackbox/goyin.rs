@@ -54,12 +54,12 @@ fn counts(report: &Value) -> Vec<(String, [u64; 4])> {
     let tallies = report["tallies"].as_array().expect("a list");
     let count = |tally: &Value| {
         let number = |name: &str| tally[name].as_u64().expect("a number");
-        let refused = tally["refused"].as_object().expect("reasons");
-        let refused = refused.values().filter_map(Value::as_u64).sum();
+        let rejected = tally["refused"].as_object().expect("reasons");
+        let rejected = rejected.values().filter_map(Value::as_u64).sum();
         let noun = tally["noun"].as_str().expect("a noun").to_owned();
         (
             noun,
-            [number("read"), number("taken"), number("known"), refused],
+            [number("read"), number("taken"), number("known"), rejected],
         )
     };
     tallies.iter().map(count).collect()
@@ -72,7 +72,7 @@ async fn log_in(client: &Client, name: &str, password: &str) -> Login {
     login_of(&body)
 }
 
-/// Returns the field `name` of each element of the list `list` in an answer.
+/// Returns the field `name` of each element of the list `list` in a response.
 async fn listed(client: &Client, login: &Login, path: &str, list: &str, name: &str) -> Vec<String> {
     let user = login.id.to_string();
     let parameters = [("token", login.token.as_str()), ("user_id", &user)];
@@ -131,19 +131,20 @@ async fn a_dump_is_imported_once_however_often_it_is_read() {
     assert!(notes.contains("José") && notes.contains("jose"), "{notes}");
     let left_out = report["tallies"][1]["left_out"].as_array();
     let left_out = left_out.expect("a list of videos");
-    for (title, why) in [
+    for (title, reason) in [
         ("without an author", "no such user"),
         ("without a file", "14.mp4: its file is missing"),
         ("no video", "15.mp4: "),
         ("without URLs", "neither URL"),
     ] {
         let mut lines = left_out.iter().filter_map(Value::as_str);
-        let is_named = lines.any(|line| line.contains(title) && line.contains(why));
+        let is_named = lines.any(|line| line.contains(title) && line.contains(reason));
         assert!(is_named, "{title}: {left_out:?}");
     }
 
     let again = import(&cluster, &sources);
-    let known = expected.map(|(noun, [read, taken, _, refused])| (noun, [read, 0, taken, refused]));
+    let known =
+        expected.map(|(noun, [read, taken, _, rejected])| (noun, [read, 0, taken, rejected]));
     assert_eq!(counts(&again), known, "{again:#}");
     cluster.verify().await;
 
@@ -157,7 +158,7 @@ async fn a_dump_is_imported_once_however_often_it_is_read() {
     shows_what_was_taken(&client, &ann, &bob).await;
 }
 
-/// Checks the answers that an app gets after the short test's import.
+/// Checks the responses that an app gets after the short test's import.
 async fn shows_what_was_taken(client: &Client, ann: &Login, bob: &Login) {
     let feed = client.get_newest("/douyin/feed/", &[]).await;
     let videos = feed["video_list"].as_array().expect("a list").iter();

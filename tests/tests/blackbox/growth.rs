@@ -1,6 +1,6 @@
 //! Another node joins a loaded cluster with one command and serves correct reads.
 use harness::process::{Process, path, words};
-use harness::wait::PATIENCE;
+use harness::wait::TIMEOUT;
 use tests::cluster::Cluster;
 use tests::process::run;
 
@@ -16,21 +16,23 @@ async fn a_fourth_node_joins_under_load() {
     let client = cluster.nodes[fourth].client();
     load.check(&client).await;
     cluster.verify().await;
-    let status = cluster.nodes[fourth].ask("status").expect("status answers");
+    let status = cluster.nodes[fourth]
+        .admin("status")
+        .expect("status responses");
     assert_eq!(status["node"], 4);
     assert_eq!(status["role"], "learner", "three voters are enough");
 }
 
 #[tokio::test]
-async fn strangers_do_not_get_in() {
+async fn outsiders_do_not_get_in() {
     let mut cluster = Cluster::start(1).await;
     let token = cluster.token.clone();
     let (prefix, secret) = token.rsplit_once('-').expect("a token has parts");
     let other_secret: String = secret.chars().rev().collect();
     // A token of another cluster pins another CA.
-    let stranger = cluster.dir.path().join("stranger");
-    let (_, foreign, _) = run(&words(&["init", "--data", path(&stranger)]));
-    for (name, token, says) in [
+    let outsider = cluster.dir.path().join("outsider");
+    let (_, foreign, _) = run(&words(&["init", "--data", path(&outsider)]));
+    for (name, token, message) in [
         ("wrong-secret", format!("{prefix}-{other_secret}"), "token"),
         ("wrong-pin", foreign.trim().to_owned(), ""),
         ("nonsense", "hello".to_owned(), "token"),
@@ -38,22 +40,22 @@ async fn strangers_do_not_get_in() {
         cluster.token = token;
         let n = cluster.add();
         let mut process: Process = cluster.nodes[n].process.take().expect("it was started");
-        let status = process.ended(PATIENCE * 2).await.expect("it ends");
+        let status = process.ended(TIMEOUT * 2).await.expect("it ends");
         assert!(!status.success(), "{name} got in");
         let printed = process.log().expect("a log");
         assert!(
-            printed.contains(says) && printed.contains(r#""level":"ERROR""#),
+            printed.contains(message) && printed.contains(r#""level":"ERROR""#),
             "{name}: {printed}"
         );
         assert!(!cluster.nodes[n].data.join("identity.json").exists());
     }
-    let status = cluster.nodes[0].ask("status").expect("status answers");
+    let status = cluster.nodes[0].admin("status").expect("status responses");
     assert_eq!(status["learners"].as_array().map(Vec::len), Some(0));
 }
 
-/// The cluster remembers a refused request, so the next try has to be a new one.
+/// The cluster remembers a rejected request, so the next try has to be a new one.
 #[tokio::test]
-async fn a_node_that_was_refused_joins_with_a_new_token() {
+async fn a_node_that_was_rejected_joins_with_a_new_token() {
     let mut cluster = Cluster::start(1).await;
     let data = path(&cluster.nodes[0].data).to_owned();
     let token = || {
@@ -69,7 +71,7 @@ async fn a_node_that_was_refused_joins_with_a_new_token() {
         .process
         .as_mut()
         .expect("it was started");
-    let ended = process.ended(PATIENCE).await.expect("it ends");
+    let ended = process.ended(TIMEOUT).await.expect("it ends");
     assert!(!ended.success(), "the token was used up");
     cluster.token = token();
     cluster.run(late);

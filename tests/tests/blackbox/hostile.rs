@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use harness::client::{Client, Login, Outcome, answered, clip};
+use harness::client::{Client, Login, Outcome, clip, expect_response};
 use harness::process::yin;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use reqwest::Method;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use tests::cluster::Cluster;
@@ -28,9 +28,9 @@ fn objects(dir: &Path) -> Vec<PathBuf> {
     found
 }
 
-async fn refused(client: &Client, login: &Login, what: &str, clip: Vec<u8>) {
+async fn rejected(client: &Client, login: &Login, what: &str, clip: Vec<u8>) {
     match client.publish(login, what, clip).await {
-        Outcome::Answered(body) => {
+        Outcome::Responded(body) => {
             assert_ne!(body["status_code"], 0, "{what} was accepted");
             assert!(
                 body["status_msg"]
@@ -39,7 +39,7 @@ async fn refused(client: &Client, login: &Login, what: &str, clip: Vec<u8>) {
             );
         }
         Outcome::NotApplied(_) => {}
-        Outcome::Unknown(why) => panic!("{what}: no clear answer: {why}"),
+        Outcome::Unknown(reason) => panic!("{what}: no clear answer: {reason}"),
     }
 }
 
@@ -75,31 +75,31 @@ async fn hostile_uploads_leave_nothing_behind() {
     let before = objects(&bucket);
 
     let good = clip();
-    refused(
+    rejected(
         &client,
         &login,
         "truncated",
         good[..good.len() / 2].to_vec(),
     )
     .await;
-    refused(
+    rejected(
         &client,
         &login,
         "html named mp4",
         b"<html>hello</html>".repeat(100),
     )
     .await;
-    refused(&client, &login, "empty", Vec::new()).await;
+    rejected(&client, &login, "empty", Vec::new()).await;
     let mut lying = good.clone();
     for byte in lying.iter_mut().skip(40).step_by(7) {
         *byte = byte.wrapping_mul(31).wrapping_add(17);
     }
-    refused(&client, &login, "scrambled", lying).await;
-    let stranger = Login {
+    rejected(&client, &login, "scrambled", lying).await;
+    let outsider = Login {
         id: 1,
         token: "yin1.0.not-a-token".to_owned(),
     };
-    refused(&client, &stranger, "wrong token", good.clone()).await;
+    rejected(&client, &outsider, "wrong token", good.clone()).await;
     broken_multipart(&client, &login).await;
     cut_off(&client, &login, &good).await;
 
@@ -110,9 +110,9 @@ async fn hostile_uploads_leave_nothing_behind() {
         left.extend(objects(&spool));
         left
     };
-    let cleaned = wait::within(PATIENCE, || async { left().is_empty().then_some(()) }).await;
+    let cleaned = wait::within(TIMEOUT, || async { left().is_empty().then_some(()) }).await;
     assert!(cleaned.is_some(), "left behind: {:?}", left());
-    let body = answered("a good one", client.publish(&login, "good", good).await);
+    let body = expect_response("a good one", client.publish(&login, "good", good).await);
     assert_eq!(body["status_code"], 0);
 }
 
@@ -132,7 +132,7 @@ async fn broken_multipart(client: &Client, login: &Login) {
             .query(&query)
             .header("content-type", kind)
             .body(body);
-        let body = answered(kind, client.send(request).await);
+        let body = expect_response(kind, client.send(request).await);
         assert_ne!(body["status_code"], 0, "{kind}: {body}");
     }
 }
@@ -157,18 +157,18 @@ async fn cut_off(client: &Client, login: &Login, clip: &[u8]) {
 }
 
 #[tokio::test]
-async fn without_s3_publishing_fails_clearly_and_the_rest_goes_on() {
+async fn without_s3_publishing_fails_clearly_and_the_rest_continues() {
     let mut cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let login = client.register("oscar").await;
-    answered("publish", client.publish(&login, "before", clip()).await);
+    expect_response("publish", client.publish(&login, "before", clip()).await);
     cluster.s3.kill();
 
     let begun = Instant::now();
     match client.publish(&login, "meanwhile", clip()).await {
-        Outcome::Answered(body) => assert_ne!(body["status_code"], 0, "{body}"),
+        Outcome::Responded(body) => assert_ne!(body["status_code"], 0, "{body}"),
         Outcome::NotApplied(_) => {}
-        Outcome::Unknown(why) => panic!("no clear answer: {why}"),
+        Outcome::Unknown(reason) => panic!("no clear answer: {reason}"),
     }
     assert!(
         begun.elapsed() < Duration::from_secs(20),
@@ -178,15 +178,15 @@ async fn without_s3_publishing_fails_clearly_and_the_rest_goes_on() {
     let feed = client.get("/douyin/feed/", &[]).await;
     assert_eq!(feed["video_list"].as_array().map(Vec::len), Some(1));
     let video = feed["video_list"][0]["id"].as_u64().expect("an id");
-    let liked = answered("like", client.favorite(&login, video, true).await);
+    let liked = expect_response("like", client.favorite(&login, video, true).await);
     assert_eq!(liked["status_code"], 0);
     // A bucket that is down stops no node.
     cluster.nodes[0].ready().await;
 
     cluster.start_s3().await;
-    wait::until("publishing to work again", PATIENCE, || async {
+    wait::until("publishing to work again", TIMEOUT, || async {
         match client.publish(&login, "after", clip()).await {
-            Outcome::Answered(body) if body["status_code"] == 0 => Some(()),
+            Outcome::Responded(body) if body["status_code"] == 0 => Some(()),
             _ => None,
         }
     })

@@ -2,9 +2,9 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use harness::client::{Client, answered, clip};
+use harness::client::{Client, clip, expect_response};
 use harness::process::{path, words};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use rcgen::{CertificateParams, CertifiedKey, KeyPair, date_time_ymd};
 use reqwest::redirect::Policy;
 use reqwest::tls::TlsInfo;
@@ -66,9 +66,9 @@ pub(crate) fn make_certificate(days: u64) -> CertifiedKey<KeyPair> {
 
 /// Returns the certificate that the node shows to this client.
 async fn shown(http: &reqwest::Client, base: &str) -> Vec<u8> {
-    let answer = http.get(format!("{base}/healthz")).send().await;
-    let answer = answer.expect("the node answers");
-    let info = answer.extensions().get::<TlsInfo>();
+    let response = http.get(format!("{base}/healthz")).send().await;
+    let response = response.expect("the node responds");
+    let info = response.extensions().get::<TlsInfo>();
     let certificate = info.expect("it uses TLS").peer_certificate();
     certificate.expect("a certificate").to_vec()
 }
@@ -93,7 +93,7 @@ async fn clients_use_https_and_a_new_certificate_needs_no_restart() {
     let connect = |change: Change| {
         let client = reqwest::Client::builder()
             .no_proxy()
-            .timeout(PATIENCE)
+            .timeout(TIMEOUT)
             .pool_idle_timeout(None::<Duration>)
             .redirect(Policy::none())
             .resolve("yin.example", node.http)
@@ -112,7 +112,7 @@ async fn clients_use_https_and_a_new_certificate_needs_no_restart() {
         let http = connect(change);
         let client = Client::new(base.clone()).over(http.clone());
         let user = client.register(name).await;
-        answered("publish", client.publish(&user, name, clip()).await);
+        expect_response("publish", client.publish(&user, name, clip()).await);
         let token = [("token", user.token.as_str())];
         let feed = client.get("/douyin/feed/", &token).await;
         let url = feed["video_list"][0]["play_url"].as_str();
@@ -122,9 +122,9 @@ async fn clients_use_https_and_a_new_certificate_needs_no_restart() {
         assert_eq!((film.status().as_u16(), film.version()), (200, version));
     }
     let plain = base.replace("https://", "http://") + "/douyin/feed/";
-    let plain = connect(usual).get(plain).send().await.expect("an answer");
+    let plain = connect(usual).get(plain).send().await.expect("a response");
     assert_eq!(plain.status(), 307);
-    let metrics = node.told_operators("metrics").await;
+    let metrics = node.admin_output("metrics").await;
     assert!(metrics.contains("\nyin_https_certificate_expires_seconds "));
 
     let [former, new] = [&first, &second].map(|made| made.cert.der().to_vec());
@@ -132,21 +132,21 @@ async fn clients_use_https_and_a_new_certificate_needs_no_restart() {
     assert_eq!(shown(&early, &base).await, former);
     let other = rcgen::generate_simple_self_signed(["mail.example".to_owned()]);
     files.write_pair(&other.expect("a certificate"));
-    node.says("still serving the previous HTTPS certificate")
+    node.run_command("still serving the previous HTTPS certificate")
         .await;
     let late = connect(usual);
     assert_eq!(shown(&late, &base).await, former);
-    let status = node.ask("status").expect("status answers");
+    let status = node.admin("status").expect("status responses");
     let warnings = status["warnings"].to_string();
     assert!(warnings.contains("not valid for yin.example"), "{warnings}");
 
     files.write_pair(&second);
-    wait::until("the new certificate", PATIENCE, || async {
+    wait::until("the new certificate", TIMEOUT, || async {
         let now = shown(&connect(usual), &base).await;
         (now == new).then_some(())
     })
     .await;
-    // The connection from before goes on.
+    // The connection from before continues.
     assert_eq!(shown(&early, &base).await, former);
 }
 
@@ -162,6 +162,6 @@ fn a_key_of_another_certificate_ends_the_start_with_advice() {
     arguments.extend(files.flags());
     let (status, _, errors) = run(&arguments);
     assert!(!status.success(), "{errors}");
-    let why = fatal(&errors).unwrap_or_else(|| panic!("no reason: {errors}"));
-    assert!(why.contains("https.key_file"), "{why}");
+    let reason = fatal(&errors).unwrap_or_else(|| panic!("no reason: {errors}"));
+    assert!(reason.contains("https.key_file"), "{reason}");
 }

@@ -1,7 +1,7 @@
 //! After a node fails, its client retries on another node with the same `Idempotency-Key`. Each write takes
 //! effect once.
-use harness::client::{Client, Login, answered, clip, upload};
-use harness::wait::{self, PATIENCE};
+use harness::client::{Client, Login, clip, expect_response, upload};
+use harness::wait::{self, TIMEOUT};
 use model::level::LATEST;
 use reqwest::Method;
 use reqwest::multipart::Part;
@@ -21,22 +21,22 @@ async fn write_all(client: &Client, ann: &Login, video: &str, bob: &str) -> u64 
         (COMMENT, vec![token, action, comment, ("video_id", video)]),
         (MESSAGE, vec![token, action, message, ("to_user_id", bob)]),
     ];
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for (path, parameters) in posts {
         let request = client.raw(Method::POST, path).query(&parameters);
-        answers.push(send(client, path, request).await);
+        responses.push(send(client, path, request).await);
     }
     let part = Part::bytes(clip()).file_name("clip.mp4");
     let form = upload(&ann.token, "second", part);
     let request = client.raw(Method::POST, PUBLISH).multipart(form);
     send(client, PUBLISH, request).await;
-    answers[0]["comment"]["id"].as_u64().expect("an id")
+    responses[0]["comment"]["id"].as_u64().expect("an id")
 }
 
 /// The path serves as the key too.
 async fn send(client: &Client, path: &str, request: reqwest::RequestBuilder) -> Value {
     let request = request.header("Idempotency-Key", path);
-    let body = answered(path, client.send(request).await);
+    let body = expect_response(path, client.send(request).await);
     assert_eq!(body["status_code"], 0, "{path}: {body}");
     body
 }
@@ -50,8 +50,8 @@ async fn count(client: &Client, path: &str, name: &str, parameters: &[(&str, &st
 async fn what_is_repeated_after_a_failover_happened_once() {
     let mut cluster = Cluster::start(3).await;
     for node in &cluster.nodes {
-        wait::until("the feature level to rise", PATIENCE, || async {
-            let status = node.ask("status").ok()?;
+        wait::until("the feature level to rise", TIMEOUT, || async {
+            let status = node.admin("status").ok()?;
             (status["level"] == LATEST).then_some(())
         })
         .await;
@@ -59,7 +59,7 @@ async fn what_is_repeated_after_a_failover_happened_once() {
     let leader = cluster.leader().await;
     let client = cluster.nodes[leader].client();
     let (ann, bob) = (client.register("ann").await, client.register("bob").await);
-    answered("publish", client.publish(&ann, "first", clip()).await);
+    expect_response("publish", client.publish(&ann, "first", clip()).await);
     let (token, me, bob) = (ann.token.clone(), ann.id.to_string(), bob.id.to_string());
     let own = [("token", token.as_str()), ("user_id", &me)];
     let published = client.get("/douyin/publish/list/", &own).await;

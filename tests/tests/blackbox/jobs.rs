@@ -1,15 +1,15 @@
 //! Background jobs in `yin jobs` and `yin status`.
 use harness::cluster::Node;
 use harness::process::{path, words};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use serde_json::Value;
 use tests::cluster::Cluster;
 use tests::process::run;
 
 /// Waits until the status of the job `name` satisfies `condition`.
 async fn until_job(node: &Node, name: &str, condition: impl Fn(&Value) -> bool) {
-    wait::until(&format!("the status of {name}"), PATIENCE, || async {
-        let jobs = node.ask("jobs").ok()?;
+    wait::until(&format!("the status of {name}"), TIMEOUT, || async {
+        let jobs = node.admin("jobs").ok()?;
         let job = jobs.as_array()?.iter().find(|job| job["name"] == name)?;
         condition(job).then_some(())
     })

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use harness::client::{Client, Login, Outcome, answered, clip};
+use harness::client::{Client, Login, Outcome, clip, expect_response};
 use parking_lot::Mutex;
 use tests::cluster::Cluster;
 
@@ -13,7 +13,7 @@ const WRITERS: usize = 4;
 
 /// The result of sending a comment or a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum WriteResult {
     Acknowledged,
     NotApplied,
     Unknown,
@@ -22,8 +22,8 @@ pub(crate) enum Fate {
 /// Everything that was sent, by its unique text.
 #[derive(Clone, Default)]
 pub(crate) struct Ledger {
-    pub(crate) comments: BTreeMap<String, Fate>,
-    pub(crate) messages: BTreeMap<String, Fate>,
+    pub(crate) comments: BTreeMap<String, WriteResult>,
+    pub(crate) messages: BTreeMap<String, WriteResult>,
     /// When each acknowledgement arrived.
     pub(crate) acknowledged_at: Vec<Instant>,
 }
@@ -43,7 +43,7 @@ impl Load {
     pub(crate) async fn begin(cluster: &Cluster, name: &str) -> Self {
         let clients = cluster.clients();
         let author = clients[0].register(&format!("{name}-author")).await;
-        answered("publish", clients[0].publish(&author, name, clip()).await);
+        expect_response("publish", clients[0].publish(&author, name, clip()).await);
         let id = author.id.to_string();
         let list = clients[0]
             .get(
@@ -84,12 +84,12 @@ impl Load {
                 } else {
                     (client.message(&login, to, &text).await, false)
                 };
-                let fate = fate(&outcome);
-                if fate == Fate::NotApplied {
+                let result = result(&outcome);
+                if result == WriteResult::NotApplied {
                     // Connection refused: don't spin on a node that is down.
                     tokio::task::yield_now().await;
                 }
-                note(&ledger, text, fate, is_comment);
+                note(&ledger, text, result, is_comment);
             }
         }));
     }
@@ -109,7 +109,7 @@ impl Load {
         longest
     }
 
-    /// Stops the writers and waits for their last answers.
+    /// Stops the writers and waits for their last responses.
     pub(crate) async fn end(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
         for task in self.tasks.drain(..) {
@@ -148,7 +148,7 @@ impl Load {
     }
 }
 
-/// All that `author` got from `peer`, by polling, because one answer has a limited size.
+/// All that `author` got from `peer`, by polling, because one response has a limited size.
 async fn conversation(client: &Client, author: &Login, peer: u64) -> Vec<String> {
     let peer = peer.to_string();
     let (mut all, mut since) = (Vec::new(), 1u64);
@@ -183,29 +183,29 @@ fn texts(list: &serde_json::Value) -> Vec<String> {
         .collect()
 }
 
-fn fate(outcome: &Outcome) -> Fate {
+fn result(outcome: &Outcome) -> WriteResult {
     match outcome {
-        Outcome::Answered(body) if body["status_code"] == 0 => Fate::Acknowledged,
-        Outcome::Answered(body) => panic!("a good write was rejected: {body}"),
-        Outcome::NotApplied(_) => Fate::NotApplied,
-        Outcome::Unknown(_) => Fate::Unknown,
+        Outcome::Responded(body) if body["status_code"] == 0 => WriteResult::Acknowledged,
+        Outcome::Responded(body) => panic!("a good write was rejected: {body}"),
+        Outcome::NotApplied(_) => WriteResult::NotApplied,
+        Outcome::Unknown(_) => WriteResult::Unknown,
     }
 }
 
-fn note(ledger: &Mutex<Ledger>, text: String, fate: Fate, is_comment: bool) {
+fn note(ledger: &Mutex<Ledger>, text: String, result: WriteResult, is_comment: bool) {
     let mut ledger = ledger.lock();
-    if fate == Fate::Acknowledged {
+    if result == WriteResult::Acknowledged {
         ledger.acknowledged_at.push(Instant::now());
     }
     if is_comment {
-        ledger.comments.insert(text, fate);
+        ledger.comments.insert(text, result);
     } else {
-        ledger.messages.insert(text, fate);
+        ledger.messages.insert(text, result);
     }
 }
 
-/// Checks that no acknowledged text is lost, none is there twice, and no refused text is there.
-pub(crate) fn hold_against(what: &str, sent: &BTreeMap<String, Fate>, found: &[String]) {
+/// Checks that no acknowledged text is lost, none is there twice, and no rejected text is there.
+pub(crate) fn hold_against(what: &str, sent: &BTreeMap<String, WriteResult>, found: &[String]) {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for text in found {
         *counts.entry(text).or_default() += 1;
@@ -214,12 +214,16 @@ pub(crate) fn hold_against(what: &str, sent: &BTreeMap<String, Fate>, found: &[S
         assert_eq!(*count, 1, "{what}: {text} is there {count} times");
         assert!(sent.contains_key(*text), "{what}: {text} was never sent");
     }
-    for (text, fate) in sent {
+    for (text, result) in sent {
         let is_there = counts.contains_key(text.as_str());
-        match fate {
-            Fate::Acknowledged => assert!(is_there, "{what}: {text} was acknowledged and is lost"),
-            Fate::NotApplied => assert!(!is_there, "{what}: {text} was refused and is there"),
-            Fate::Unknown => {}
+        match result {
+            WriteResult::Acknowledged => {
+                assert!(is_there, "{what}: {text} was acknowledged and is lost")
+            }
+            WriteResult::NotApplied => {
+                assert!(!is_there, "{what}: {text} was refused and is there")
+            }
+            WriteResult::Unknown => {}
         }
     }
 }
@@ -227,9 +231,9 @@ pub(crate) fn hold_against(what: &str, sent: &BTreeMap<String, Fate>, found: &[S
 #[test]
 fn the_ledger_finds_loss_doubles_and_phantoms() {
     let sent = BTreeMap::from([
-        ("a".to_owned(), Fate::Acknowledged),
-        ("b".to_owned(), Fate::NotApplied),
-        ("c".to_owned(), Fate::Unknown),
+        ("a".to_owned(), WriteResult::Acknowledged),
+        ("b".to_owned(), WriteResult::NotApplied),
+        ("c".to_owned(), WriteResult::Unknown),
     ]);
     let check = |found: &[&str]| {
         let found: Vec<String> = found.iter().map(|text| (*text).to_owned()).collect();

@@ -1,6 +1,6 @@
 //! Guessing a password at all nodes is as slow as at one node, and the owner can still log in.
-use harness::client::{Client, Outcome, answered};
-use harness::wait::{self, PATIENCE};
+use harness::client::{Client, Outcome, expect_response};
+use harness::wait::{self, TIMEOUT};
 use tests::cluster::Cluster;
 use tokio::task::JoinSet;
 
@@ -16,11 +16,15 @@ async fn log_in(client: &Client, password: &str) -> Outcome {
 /// time.
 async fn owner_gets_in(cluster: &Cluster) {
     for client in cluster.clients() {
-        wait::until("the owner to get in", PATIENCE, || async {
+        wait::until("the owner to get in", TIMEOUT, || async {
             match log_in(&client, "secret-1").await {
-                Outcome::NotApplied(why) | Outcome::Unknown(why) if why.contains("5004") => None,
+                Outcome::NotApplied(reason) | Outcome::Unknown(reason)
+                    if reason.contains("5004") =>
+                {
+                    None
+                }
                 outcome => {
-                    let body = answered(LOGIN, outcome);
+                    let body = expect_response(LOGIN, outcome);
                     assert_eq!(body["status_code"], 0, "{body}");
                     Some(())
                 }
@@ -34,13 +38,13 @@ async fn owner_gets_in(cluster: &Cluster) {
 async fn hundreds_of_guesses_at_all_nodes_are_some_ten_and_the_owner_gets_in() {
     let cluster = Cluster::start(3).await;
     cluster.nodes[0].client().register("anna").await;
-    let strangers: Vec<Client> = (1..=6)
+    let unauthenticated: Vec<Client> = (1..=6)
         .map(|last| Client::at_address(String::new(), Some([127, 0, 1, last].into())))
         .collect();
     let mut guesses = JoinSet::new();
     for number in 0..GUESSES {
-        let stranger = &strangers[number / 3 % strangers.len()];
-        let client = stranger.at(&cluster.nodes[number % 3].url());
+        let outsider = &unauthenticated[number / 3 % unauthenticated.len()];
+        let client = outsider.at(&cluster.nodes[number % 3].url());
         guesses.spawn(async move { log_in(&client, &format!("guess-{number}")).await });
     }
     for _ in 0..5 {
@@ -49,25 +53,28 @@ async fn hundreds_of_guesses_at_all_nodes_are_some_ten_and_the_owner_gets_in() {
     let mut checked = 0;
     while let Some(guess) = guesses.join_next().await {
         match guess.expect("no guess panics") {
-            Outcome::Answered(body) => {
+            Outcome::Responded(body) => {
                 assert_eq!(body["status_code"], 2003, "{body}");
                 checked += 1;
             }
-            // Refused, or it waited too long for its password hash.
-            Outcome::NotApplied(why) | Outcome::Unknown(why) => {
-                assert!(why.starts_with("429") || why.contains("5004"), "{why}");
+            // Rejected, or it waited too long for its password hash.
+            Outcome::NotApplied(reason) | Outcome::Unknown(reason) => {
+                assert!(
+                    reason.starts_with("429") || reason.contains("5004"),
+                    "{reason}"
+                );
             }
         }
     }
     println!("{checked} of {GUESSES} guesses were checked");
-    // Some ten at each node: one that gets no answer from the leader in time counts wrong passwords on its own.
-    // A new leader begins to count anew.
+    // Some ten at each node: one that gets no response from the leader in time counts wrong passwords on its own.
+    // A new leader begins to count again.
     assert!(checked <= GUESSES / 5, "{checked}");
     owner_gets_in(&cluster).await;
 
     let log = || cluster.nodes.iter().map(|node| node.log());
-    let guesser = strangers[0].at(&cluster.nodes[0].url());
-    let lines = wait::until("the log to tell of it", PATIENCE, || async {
+    let guesser = unauthenticated[0].at(&cluster.nodes[0].url());
+    let lines = wait::until("the log to tell of it", TIMEOUT, || async {
         // A busy node may have checked too few for a pause.
         drop(log_in(&guesser, "guess-again").await);
         let lines = log().map(|log| log.matches("many wrong passwords").count());

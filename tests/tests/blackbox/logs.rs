@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use harness::cluster::Node;
 use harness::process::{Process, path, words, yin};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use serde_json::Value;
 use tests::cluster::{Cluster, server};
 use tests::process::{fatal, log_lines, run};
@@ -18,7 +18,7 @@ async fn fails(folder: &Path, flags: &[&str], environment: &[(&str, &str)]) -> S
     command.args(flags).envs(environment.iter().copied());
     let process = Process::start(command, &log);
     let mut process = process.expect("it can be started");
-    let status = process.ended(PATIENCE).await.expect("it ends");
+    let status = process.ended(TIMEOUT).await.expect("it ends");
     let printed = process.log().expect("a log");
     process.forget_log().expect("the log can be cut");
     assert!(!status.success(), "{printed}");
@@ -57,8 +57,8 @@ async fn what_ends_a_server_is_a_line_of_its_log() {
         (&[], &[("YIN_LOG", "error,raft=loud")], "raft=loud"),
     ];
     for (flags, environment, word) in cases {
-        let why = fails(folder, &[&serve[..], flags].concat(), environment).await;
-        assert!(why.contains(word), "{word}: {why}");
+        let reason = fails(folder, &[&serve[..], flags].concat(), environment).await;
+        assert!(reason.contains(word), "{word}: {reason}");
         assert!(!data.join("identity.json").exists(), "{word}: it joined");
     }
 }
@@ -77,7 +77,7 @@ async fn the_journal_gets_priorities_and_other_readers_do_not() {
         command.env("JOURNAL_STREAM", stream);
         let process = Process::start(command, &log);
         let mut process = process.expect("it can be started");
-        process.ended(PATIENCE).await.expect("it ends");
+        process.ended(TIMEOUT).await.expect("it ends");
         let printed = process.log().expect("a log");
         process.forget_log().expect("the log can be cut");
         assert!(printed.starts_with(begin), "{stream}: {printed}");
@@ -118,18 +118,18 @@ async fn a_clean_stop_under_load_logs_no_error() {
 }
 
 /// Runs `yin logs` or `yin log-level` at a node. Returns both outputs, or an error with them.
-fn told(node: &Node, command: &str, flags: &[&str]) -> Result<(String, String), String> {
+fn output_of(node: &Node, command: &str, flags: &[&str]) -> Result<(String, String), String> {
     let place = [command, "--data", path(&node.data)];
     let (status, output, errors) = run(&words(&[&place[..], flags].concat()));
-    let told = status.success().then(|| (output.clone(), errors.clone()));
-    told.ok_or_else(|| format!("{command} {flags:?}: {status}: {output}{errors}"))
+    let printed = status.success().then(|| (output.clone(), errors.clone()));
+    printed.ok_or_else(|| format!("{command} {flags:?}: {status}: {output}{errors}"))
 }
 
 /// Waits until `yin logs` at `node` prints lines that `find` accepts.
 async fn logged(node: &Node, flags: &[&str], find: impl Fn(&str, &str) -> bool) -> String {
     let what = format!("lines from `yin logs {}`", flags.join(" "));
-    wait::until(&what, PATIENCE, || async {
-        let (output, errors) = told(node, "logs", flags).expect("it reads the logs");
+    wait::until(&what, TIMEOUT, || async {
+        let (output, errors) = output_of(node, "logs", flags).expect("it reads the logs");
         find(&output, &errors).then_some(output)
     })
     .await
@@ -160,11 +160,11 @@ async fn operators_read_the_logs_of_all_nodes_and_choose_what_is_logged() {
         path(&first.data),
     ]);
     let reader = Process::start(command, &follow).expect("it can be started");
-    let wrong = told(second, "log-level", &["access=loud"]).expect_err("refused");
+    let wrong = output_of(second, "log-level", &["access=loud"]).expect_err("rejected");
     assert!(wrong.contains("access=debug"), "{wrong}");
-    let (filter, _) = told(second, "log-level", &["info,access=debug"]).expect("changed");
+    let (filter, _) = output_of(second, "log-level", &["info,access=debug"]).expect("changed");
     assert!(filter.contains("access=debug"), "{filter}");
-    wait::until("the reader to see a request", PATIENCE, || async {
+    wait::until("the reader to see a request", TIMEOUT, || async {
         // The reader may begin after the first ones.
         second.client().get("/douyin/feed/", &[]).await;
         let seen = reader.log().expect("a log");
@@ -174,7 +174,7 @@ async fn operators_read_the_logs_of_all_nodes_and_choose_what_is_logged() {
     })
     .await;
     reader.kill();
-    let (filter, _) = told(second, "log-level", &["--reset"]).expect("changed");
+    let (filter, _) = output_of(second, "log-level", &["--reset"]).expect("changed");
     assert!(!filter.contains("access=debug"), "{filter}");
 
     third
@@ -182,7 +182,7 @@ async fn operators_read_the_logs_of_all_nodes_and_choose_what_is_logged() {
         .raw(reqwest::Method::GET, "/douyin/user/")
         .send()
         .await
-        .expect("an answer");
+        .expect("a response");
     let failed = |output: &str, _: &str| output.contains("requests to /douyin/user: error");
     logged(first, &["--summary"], failed).await;
 
@@ -195,7 +195,7 @@ async fn operators_read_the_logs_of_all_nodes_and_choose_what_is_logged() {
         output.contains(" node 1 ") && errors.contains("the log of node 3 is unavailable")
     };
     logged(first, &[], is_missed).await;
-    let (own, errors) = told(third, "logs", &["--since", "1d"]).expect("its own lines");
+    let (own, errors) = output_of(third, "logs", &["--since", "1d"]).expect("its own lines");
     let of_another = |line: &str| line.split_whitespace().nth(3) == Some("1");
     assert!(
         own.contains(" node 3 ") && !own.lines().any(of_another),

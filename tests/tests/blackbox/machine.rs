@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::time::Instant;
 
-use harness::client::answered;
+use harness::client::expect_response;
 use harness::clock::Clock;
 use harness::preload;
 use harness::process::{path, words};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use rustix::process::Signal;
 use tests::cluster::Cluster;
 use tests::process::run;
@@ -22,7 +22,7 @@ async fn a_hangup_ends_nothing() {
         for (name, signal) in [("SIGHUP", Signal::HUP), ("SIGUSR1", Signal::USR1)] {
             process.signal(signal).expect("it runs");
             let process = &*process;
-            wait::until("a line about the signal", PATIENCE, || async {
+            wait::until("a line about the signal", TIMEOUT, || async {
                 let log = process.log().expect("a log");
                 log.contains(name).then_some(())
             })
@@ -52,13 +52,13 @@ async fn idle_clients_do_not_take_the_files_that_snapshots_need() {
     let began = Instant::now();
     for number in 0.. {
         let sent = client.message(&from, to.id, &format!("{number}")).await;
-        answered("a message", sent);
+        expect_response("a message", sent);
         if node.snapshots_built() > built + 2 {
             break;
         }
-        assert!(began.elapsed() < PATIENCE, "snapshots are not taken");
+        assert!(began.elapsed() < TIMEOUT, "snapshots are not taken");
     }
-    node.says("open file limit is low").await;
+    node.run_command("open file limit is low").await;
     let log = node.log();
     assert!(!log.contains("the replica failed; restarting"), "{log}");
 }
@@ -95,7 +95,7 @@ int bind(int socket, const struct sockaddr *address, socklen_t bytes) {
 ";
 
 #[tokio::test]
-async fn a_node_founds_its_cluster_and_serves_without_an_admin_socket() {
+async fn a_node_bootstraps_its_cluster_and_serves_without_an_admin_socket() {
     let mut cluster = Cluster::start(1).await;
     cluster.stop(0).await;
     std::fs::remove_dir_all(&cluster.nodes[0].data).expect("a new node");
@@ -108,8 +108,8 @@ async fn a_node_founds_its_cluster_and_serves_without_an_admin_socket() {
     let node = &cluster.nodes[0];
     node.ready().await;
     node.client().register("served").await;
-    assert!(node.ask("status").is_err());
-    node.says("the admin socket is disabled").await;
+    assert!(node.admin("status").is_err());
+    node.run_command("the admin socket is disabled").await;
 }
 
 /// The usual path is too long for a socket, so another one is configured.
@@ -123,7 +123,7 @@ async fn the_admin_socket_may_be_anywhere() {
     cluster.run(0);
     cluster.nodes[0].ready().await;
     assert!(elsewhere.exists());
-    let status = cluster.nodes[0].ask("status");
+    let status = cluster.nodes[0].admin("status");
     assert_eq!(status.expect("found without a flag")["role"], "leader");
 }
 
@@ -136,16 +136,16 @@ async fn a_clock_before_the_certificates_first_day_is_waited_for() {
     cluster.nodes[0].environment = clock.environment();
     cluster.run(0);
     let node = &cluster.nodes[0];
-    wait::until("a line about the clock", PATIENCE, || async {
+    wait::until("a line about the clock", TIMEOUT, || async {
         node.log().contains("set the clock").then_some(())
     })
     .await;
-    let answer = reqwest::get(format!("{}/readyz", node.url())).await;
-    assert_eq!(answer.expect("it answers").status(), 503);
-    let why = node.told_operators("readyz").await;
-    assert!(why.contains("clock"), "{why}");
-    let asked = node.ask("status").expect_err("it does not run yet");
-    assert!(asked.contains("clock"), "{asked}");
+    let response = reqwest::get(format!("{}/readyz", node.url())).await;
+    assert_eq!(response.expect("it responds").status(), 503);
+    let reason = node.admin_output("readyz").await;
+    assert!(reason.contains("clock"), "{reason}");
+    let requested = node.admin("status").expect_err("it does not run yet");
+    assert!(requested.contains("clock"), "{requested}");
     clock.set_ahead(0).expect("it is set");
     node.ready().await;
 }

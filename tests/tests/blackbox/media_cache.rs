@@ -1,13 +1,13 @@
 //! The media cache of real nodes: uploads, warming, crashes, corruption and a full disk.
 use std::path::PathBuf;
 
-use harness::client::{answered, clip};
+use harness::client::{clip, expect_response};
 use harness::cluster::Node;
 use harness::rng::Rng;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use reqwest::Method;
 use tests::cluster::Cluster;
-use tests::damage::flip_bit;
+use tests::corruption::flip_bit;
 
 /// The video has six slices, and its cover one.
 const FILES: usize = 7;
@@ -18,7 +18,7 @@ async fn publish(node: &Node, author: &str) -> (String, Vec<u8>, String) {
     let filler = (0..3_000_000).map(|_| rng.next_u64().to_le_bytes()[0] | 0x80);
     let video = harness::clip::with_filler(&clip(), &filler.collect::<Vec<_>>());
     let login = client.register(author).await;
-    answered("publish", client.publish(&login, "a", video.clone()).await);
+    expect_response("publish", client.publish(&login, "a", video.clone()).await);
     let feed = client.get_newest("/douyin/feed/", &[]).await;
     let url = feed["video_list"][0]["play_url"].as_str().expect("a URL");
     let path = url.strip_prefix(&node.url()).expect("of this node");
@@ -43,7 +43,7 @@ async fn check(node: &Node, path: &str, video: &[u8]) {
 }
 
 async fn await_files(node: &Node, count: usize) -> Vec<PathBuf> {
-    wait::until(&format!("{count} cached slices"), PATIENCE, || async {
+    wait::until(&format!("{count} cached slices"), TIMEOUT, || async {
         let entries = std::fs::read_dir(node.data.join("cache")).expect("a directory");
         let paths = entries.map(|entry| entry.expect("an entry").path());
         Some(paths.collect::<Vec<_>>()).filter(|paths| paths.len() == count)
@@ -75,7 +75,7 @@ async fn cached_videos_stay_correct_after_a_crash_corruption_and_a_full_disk() {
 
     cluster.s3.kill();
     check(&cluster.nodes[0], &path, &video).await;
-    let status = cluster.nodes[0].ask("status").expect("a status");
+    let status = cluster.nodes[0].admin("status").expect("a status");
     assert_eq!(status["media_cache"]["miss_bytes"], 0);
     assert!(status["media_cache"]["hit_bytes"].as_u64() > Some(3_000_000));
     cluster.start_s3().await;
@@ -86,7 +86,7 @@ async fn cached_videos_stay_correct_after_a_crash_corruption_and_a_full_disk() {
     }
     restart(&mut cluster, 0).await;
     check(&cluster.nodes[0], &path, &video).await;
-    cluster.nodes[0].says("checksum mismatch").await;
+    cluster.nodes[0].run_command("checksum mismatch").await;
 
     cluster.kill(0);
     let config = cluster.dir.path().join("yin.toml");
@@ -118,7 +118,7 @@ async fn a_deleted_video_leaves_every_cache() {
     let gone = author.raw(Method::GET, &path).send().await;
     assert_eq!(gone.expect("a response").status(), 404);
     await_files(&cluster.nodes[1], 0).await;
-    // The response breaks off if the blob has already been deleted.
+    // The response is interrupted if the blob has already been deleted.
     drop(playing.bytes().await);
     restart(&mut cluster, 2).await;
     for node in &cluster.nodes {

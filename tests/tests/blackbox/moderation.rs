@@ -4,7 +4,7 @@ use tests::cluster::Cluster;
 
 use crate::accounts::call;
 use crate::deletion::publish;
-use crate::renditions::ask;
+use crate::renditions::admin;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_moderates_before_there_is_an_admin() {
@@ -25,13 +25,13 @@ async fn an_operator_moderates_before_there_is_an_admin() {
         (&["user", "release-hold", &id, "--by-id"], 200),
         (&["user", "role", "anna", "admin"], 200),
     ] {
-        ask(node, command).await.expect("it is applied");
+        admin(node, command).await.expect("it is applied");
         call(node, "", &route, Value::Null, status).await;
     }
-    let again = ask(node, &["video", "restore", &video]).await;
+    let again = admin(node, &["video", "restore", &video]).await;
     assert!(again.expect_err("it is live").contains("does not apply"));
 
-    let issued = ask(node, &["user", "service-token", "robot"])
+    let issued = admin(node, &["user", "service-token", "robot"])
         .await
         .expect("a token");
     let token = issued["token"].as_str().expect("a token");

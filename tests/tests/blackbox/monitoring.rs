@@ -14,10 +14,10 @@ use reqwest::Method;
 use serde_json::Value;
 use tests::cluster::Cluster;
 
-/// Time limit for data in all expressions. Nodes read some figures every 10 s, and a rate needs two of them.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// Time limit for data in all expressions. Nodes read some results every 10 s, and a rate needs two of them.
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// Time limit for the first call, which fetches the tools.
-const FETCH_WITHIN: Duration = Duration::from_secs(600);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(600);
 /// If a program finds data for this, it finds data for everything.
 const MADE_UP: &str = "a_metric_that_no_node_has";
 /// Parts of expressions that a young cluster without HTTPS cannot have data for.
@@ -32,20 +32,20 @@ pub(crate) struct Scraper {
 }
 
 impl Scraper {
-    /// Waits until it takes queries. Prometheus listens before that, and refuses them.
+    /// Waits until it takes queries. Prometheus listens before that, and rejects them.
     async fn ready(&self) {
-        wait::until(&format!("{} to be ready", self.name), PATIENCE, || async {
-            let answer = self.http.get(format!("{}/-/ready", self.url)).send().await;
-            answer.ok()?.status().is_success().then_some(())
+        wait::until(&format!("{} to be ready", self.name), TIMEOUT, || async {
+            let response = self.http.get(format!("{}/-/ready", self.url)).send().await;
+            response.ok()?.status().is_success().then_some(())
         })
         .await;
     }
 
-    /// Returns the answer of its API, which must not be an error.
-    async fn ask(&self, path: &str, query: &[(&str, &str)]) -> Value {
-        let asked = self.http.get(format!("{}{path}", self.url)).query(query);
-        let answer = asked.send().await.expect("it answers");
-        let body: Value = answer.json().await.expect("JSON");
+    /// Returns the response of its API, which must not be an error.
+    async fn send_request(&self, path: &str, query: &[(&str, &str)]) -> Value {
+        let requested = self.http.get(format!("{}{path}", self.url)).query(query);
+        let response = requested.send().await.expect("it responds");
+        let body: Value = response.json().await.expect("JSON");
         assert_eq!(
             body["status"], "success",
             "{}: {query:?}: {body}",
@@ -56,7 +56,9 @@ impl Scraper {
 
     /// Returns whether an expression has a value now.
     pub(crate) async fn has_data(&self, expression: &str) -> bool {
-        let data = self.ask("/api/v1/query", &[("query", expression)]).await;
+        let data = self
+            .send_request("/api/v1/query", &[("query", expression)])
+            .await;
         let mut series = data["result"].as_array().into_iter().flatten();
         series.any(|series| series["value"][1] != "NaN")
     }
@@ -64,7 +66,7 @@ impl Scraper {
     /// Waits until an alert has no value.
     async fn until_silent(&self, alert: &str) {
         let silence = format!("{}: silence of {alert}", self.name);
-        wait::until(&silence, PATIENCE, || async {
+        wait::until(&silence, TIMEOUT, || async {
             (!self.has_data(alert).await).then_some(())
         })
         .await;
@@ -78,7 +80,7 @@ pub(crate) async fn tools(extra: &[&str]) -> Option<PathBuf> {
     let mut command = Command::new(script);
     command.args(extra);
     command.args(tier::is_long().then_some("victoria-metrics"));
-    let fetched = harness::process::run_within(FETCH_WITHIN, command).await;
+    let fetched = harness::process::run_within(FETCH_TIMEOUT, command).await;
     let tools = fetched
         .inspect_err(|error| tier::skip(&format!("needs Prometheus: {error}")))
         .ok()?;
@@ -190,19 +192,19 @@ fn panels() -> Vec<String> {
 /// Returns the metrics in an expression, with their selectors. An alert is silent when all is well, but these
 /// must have data even then.
 fn selectors(expression: &str) -> Vec<String> {
-    let is_name = |letter: char| letter.is_alphanumeric() || letter == '_';
+    let is_name = |character: char| character.is_alphanumeric() || character == '_';
     let mut found = Vec::new();
     let mut rest = expression;
     while let Some(at) = rest.find(is_name) {
         rest = &rest[at..];
-        let after_name = |letter: char| !is_name(letter);
+        let after_name = |character: char| !is_name(character);
         let (name, after) = rest.split_at(rest.find(after_name).unwrap_or(rest.len()));
         let mut bytes = name.len();
         if after.starts_with('{') {
             let mut is_value = false;
-            let end = after.find(|letter: char| {
-                is_value ^= letter == '"';
-                letter == '}' && !is_value
+            let end = after.find(|character: char| {
+                is_value ^= character == '"';
+                character == '}' && !is_value
             });
             bytes += end.expect("it ends") + 1;
         }
@@ -229,11 +231,11 @@ async fn use_cluster(clients: &[Client], round: usize) {
                 .await,
         );
         if let Some(url) = video["play_url"].as_str() {
-            let film = reqwest::get(url).await.expect("it answers");
+            let film = reqwest::get(url).await.expect("it responds");
             film.bytes().await.expect("a film");
         }
         let nothing = client.raw(Method::GET, "/douyin/nothing").send();
-        nothing.await.expect("it answers");
+        nothing.await.expect("it responds");
     }
 }
 
@@ -249,18 +251,18 @@ async fn every_expression_of_dashboards_and_alerts_finds_data() {
         targets.push(address);
     })
     .await;
-    let metrics = cluster.nodes[0].told_operators("metrics").await;
+    let metrics = cluster.nodes[0].admin_output("metrics").await;
     conforms(&tools.join("promtool"), &metrics);
     let alerts = monitoring().join("alerts.yaml");
     let scrapers = start_scrapers(&cluster, &tools, &targets, &alerts).await;
     let prometheus = &scrapers[0];
     // Counters have to be seen at zero first.
-    wait::until("all nodes to be read", PATIENCE, || async {
+    wait::until("all nodes to be read", TIMEOUT, || async {
         prometheus.has_data("sum(up) == 3").await.then_some(())
     })
     .await;
 
-    let rules = prometheus.ask("/api/v1/rules", &[]).await;
+    let rules = prometheus.send_request("/api/v1/rules", &[]).await;
     let groups = rules["groups"].as_array().expect("groups").iter();
     let alerts = groups.flat_map(|group| group["rules"].as_array()).flatten();
     let alerts: Vec<&str> = alerts.filter_map(|alert| alert["query"].as_str()).collect();
@@ -291,7 +293,7 @@ async fn every_expression_of_dashboards_and_alerts_finds_data() {
         }
         let names = missing.iter().map(|(scraper, it)| (scraper.name, *it));
         let names: Vec<_> = names.collect();
-        assert!(began.elapsed() < PATIENCE, "no data: {names:#?}");
+        assert!(began.elapsed() < TIMEOUT, "no data: {names:#?}");
     }
     for scraper in &scrapers {
         assert!(!scraper.has_data(MADE_UP).await, "{}", scraper.name);

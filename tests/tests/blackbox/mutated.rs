@@ -10,15 +10,15 @@ use std::time::{Duration, Instant};
 
 use harness::client::{Client, Outcome, clip, login_of};
 use harness::tier;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use reqwest::Method;
 use serde_json::Value;
 use tests::cluster::Cluster;
 use tests::hostile::frames::{FRAMES, MESSAGES};
 use tests::hostile::record::Record;
-use tests::hostile::strangers::{INTRUSIONS, JOINS, PACKETS};
+use tests::hostile::unauthenticated::{INTRUSIONS, JOINS, PACKETS};
 use tests::hostile::watch::Watch;
-use tests::hostile::{REQUESTS, Storm, VIDEOS, v1};
+use tests::hostile::{Fuzzer, REQUESTS, VIDEOS, v1};
 use tokio::task::JoinHandle;
 
 const ROUNDS_LONG: u64 = 150;
@@ -51,42 +51,42 @@ async fn mutated_input_harms_only_its_sender() {
     println!("YIN_SEED={seed} YIN_FUZZ_ROUNDS={rounds}");
     let cluster = Cluster::start_configured(3, CONFIG).await;
     let mut watch = Watch::begin(&cluster.nodes);
-    let mut storm = Storm::begin(&cluster, seed, rounds).await;
-    let visits = tokio::spawn(keep_visiting(cluster.clients(), storm.record.clone()));
+    let mut fuzzer = Fuzzer::begin(&cluster, seed, rounds).await;
+    let visits = tokio::spawn(keep_visiting(cluster.clients(), fuzzer.record.clone()));
 
-    let record = storm.record.clone();
+    let record = fuzzer.record.clone();
     let sending = async {
         v1::fuzz(&cluster.nodes, &record, seed, rounds).await;
-        storm.end().await;
+        fuzzer.end().await;
     };
     let watching = async {
         let mut looks = tokio::time::interval(LOOK_EVERY);
         while record.faults().is_empty() {
             looks.tick().await;
-            tell(&record, watch.look());
+            print_summary(&record, watch.look());
         }
     };
     tokio::select! {
         () = sending => {}
         () = watching => {}
     }
-    end_visits(visits, &storm.record).await;
-    if storm.record.faults().is_empty() {
+    end_visits(visits, &fuzzer.record).await;
+    if fuzzer.record.faults().is_empty() {
         let last = visit_patiently(&cluster.clients(), "last").await;
-        tell(&storm.record, last.err());
-        tell(&storm.record, disagreement(&cluster).await);
-        tell(&storm.record, watch.look());
+        print_summary(&fuzzer.record, last.err());
+        print_summary(&fuzzer.record, disagreement(&cluster).await);
+        print_summary(&fuzzer.record, watch.look());
     }
     let growth = watch.growth();
-    let counts = storm.record.counts();
+    let counts = fuzzer.record.counts();
     println!("sent and answered: {counts:?}; grown by {growth:?} MiB");
     if growth.iter().any(|mib| *mib > GROWTH_MIB_MAX) {
-        let why = format!("nodes grew by {growth:?} MiB, {GROWTH_MIB_MAX} is the most");
-        storm.record.fault(why);
+        let reason = format!("nodes grew by {growth:?} MiB, {GROWTH_MIB_MAX} is the most");
+        fuzzer.record.fault(reason);
     }
-    let faults = storm.record.faults();
+    let faults = fuzzer.record.faults();
     if !faults.is_empty() {
-        let kept = keep(&storm.record, &cluster, seed);
+        let kept = keep(&fuzzer.record, &cluster, seed);
         panic!(
             "YIN_SEED={seed}: the last inputs and the nodes' logs are in {}\n{}",
             kept.display(),
@@ -97,13 +97,13 @@ async fn mutated_input_harms_only_its_sender() {
     assert!(silent.is_empty(), "no answer to {silent:?}: {counts:?}");
 }
 
-fn tell(record: &Record, faults: impl IntoIterator<Item = String>) {
+fn print_summary(record: &Record, faults: impl IntoIterator<Item = String>) {
     for fault in faults {
         record.fault(fault);
     }
 }
 
-/// Returns the kinds of input that were not answered, or not sent where there is no answer. A generator that no
+/// Returns the kinds of input that were not served, or not sent where there is no response. A generator that no
 /// node listens to finds nothing.
 fn silent_kinds(counts: &BTreeMap<&'static str, (u64, u64)>) -> Vec<&'static str> {
     let of = |kind: &str| counts.get(kind).copied().unwrap_or_default();
@@ -127,14 +127,14 @@ fn keep(record: &Record, cluster: &Cluster, seed: u64) -> PathBuf {
 
 /// Differences between the nodes, or between one node's counters and data.
 async fn disagreement(cluster: &Cluster) -> Option<String> {
-    let reports = wait::until("all nodes to hold the same entries", PATIENCE, || async {
-        let reports = cluster.nodes.iter().map(|node| node.ask("verify").ok());
+    let reports = wait::until("all nodes to hold the same entries", TIMEOUT, || async {
+        let reports = cluster.nodes.iter().map(|node| node.admin("verify").ok());
         let reports: Vec<Value> = reports.collect::<Option<_>>()?;
         let is_same = reports.iter().all(|it| it["index"] == reports[0]["index"]);
         is_same.then_some(reports)
     });
     // A shorter limit than above, so that the inputs are saved.
-    let Ok(mut reports) = tokio::time::timeout(PATIENCE / 2, reports).await else {
+    let Ok(mut reports) = tokio::time::timeout(TIMEOUT / 2, reports).await else {
         return Some("the nodes do not come to hold the same entries".to_owned());
     };
     for report in &mut reports {
@@ -149,8 +149,8 @@ async fn keep_visiting(clients: Vec<Client>, record: Arc<Record>) {
     let mut visits = tokio::time::interval(VISIT_EVERY);
     for number in 0.. {
         visits.tick().await;
-        if let Err(why) = visit_patiently(&clients, &format!("visitor{number}")).await {
-            record.fault(why);
+        if let Err(reason) = visit_patiently(&clients, &format!("visitor{number}")).await {
+            record.fault(reason);
             return;
         }
     }
@@ -175,12 +175,12 @@ async fn visit_patiently(clients: &[Client], name: &str) -> Result<(), String> {
         number += 1;
         match visit(clients, &format!("{name}-{number}")).await {
             Ok(()) => return Ok(()),
-            Err(why) if begun.elapsed() > PATIENCE / 2 => {
+            Err(reason) if begun.elapsed() > TIMEOUT / 2 => {
                 return Err(format!(
-                    "{name} was not served, {number} times in a row: {why}"
+                    "{name} was not served, {number} times in a row: {reason}"
                 ));
             }
-            Err(why) => println!("{name} tries again: {why}"),
+            Err(reason) => println!("{name} tries again: {reason}"),
         }
     }
 }
@@ -219,7 +219,7 @@ async fn visit(clients: &[Client], name: &str) -> Result<(), String> {
 
 fn done(what: &str, outcome: Outcome) -> Result<Value, String> {
     match outcome {
-        Outcome::Answered(body) if body["status_code"] == 0 => Ok(body),
+        Outcome::Responded(body) if body["status_code"] == 0 => Ok(body),
         other => Err(format!("{what}: {other:?}")),
     }
 }

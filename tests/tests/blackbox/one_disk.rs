@@ -6,14 +6,14 @@ use std::fs;
 use std::path::Path;
 
 use harness::process::{path, words};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use reqwest::Method;
 use serde_json::json;
-use tests::damage::flip_bit;
+use tests::corruption::flip_bit;
 
 use self::site::{Site, copies, files, send};
 use crate::app;
-use crate::damage::lock_mounts;
+use crate::corruption::lock_mounts;
 use crate::up::sign_up;
 
 #[tokio::test]
@@ -43,8 +43,8 @@ async fn unknown_files_are_kept_and_reported() {
             .unwrap();
     }
     site.start().await.unwrap();
-    wait::until("a sweep", PATIENCE, || async {
-        let jobs = site.node.ask("jobs").ok()?;
+    wait::until("a sweep", TIMEOUT, || async {
+        let jobs = site.node.admin("jobs").ok()?;
         let jobs = jobs.get("jobs").unwrap_or(&jobs).as_array()?;
         jobs.iter()
             .find(|job| job["name"] == "sweep-blobs" && !interrupted.exists())?["last_success_ms"]
@@ -224,7 +224,7 @@ async fn each_copy_of_a_video_repairs_the_other() {
     site.start().await.unwrap();
     assert!(site.healthy().await.contains("are on the same disk"));
     fs::write(&original, "").unwrap();
-    wait::until("a repair", PATIENCE, || async {
+    wait::until("a repair", TIMEOUT, || async {
         site.plays(&video).await?.then_some(())
     })
     .await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use harness::cluster::{KEYS, Node};
 use harness::process::words;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use reqwest::header::{ETAG, IF_NONE_MATCH};
 use reqwest::{Method, StatusCode};
 use serde_json::Value;
@@ -21,7 +21,7 @@ const PICTURES: &str = "YIN_PAGE_PICTURES";
 /// How often the page asks its node.
 const EVERY: Duration = Duration::from_secs(5);
 /// How often it asks while its cost is measured: for a minute.
-const QUESTIONS: u32 = 12;
+const REQUESTS: u32 = 12;
 /// The unit of processor times in `/proc`.
 const CLOCK_TICK: Duration = Duration::from_millis(10);
 
@@ -37,7 +37,7 @@ async fn cluster() -> Cluster {
 
 /// Returns the address and the password of a node's page, as `yin status` tells them.
 fn page_of(node: &Node) -> (String, String) {
-    let status = node.ask("status").expect("a status");
+    let status = node.admin("status").expect("a status");
     let text = |name: &str| {
         let text = status["page"][name].as_str();
         text.expect("the admin port is open").to_owned()
@@ -47,15 +47,15 @@ fn page_of(node: &Node) -> (String, String) {
 }
 
 #[tokio::test]
-async fn the_page_says_what_to_do_when_a_node_dies() {
+async fn the_page_reports_what_to_do_when_a_node_dies() {
     let cluster = cluster().await;
     let (_, token) = page_of(&cluster.nodes[0]);
-    let overview = wait::until("all nodes to tell their part", PATIENCE, || async {
-        let text = cluster.nodes[0].told_operators("overview").await;
+    let overview = wait::until("all nodes to tell their part", TIMEOUT, || async {
+        let text = cluster.nodes[0].admin_output("overview").await;
         let overview: Value = serde_json::from_str(&text).expect("JSON");
         let nodes = overview["nodes"].as_array()?;
-        let is_told = nodes.len() == 3 && nodes.iter().all(|node| node["requests"].is_u64());
-        is_told.then_some(text)
+        let is_reported = nodes.len() == 3 && nodes.iter().all(|node| node["requests"].is_u64());
+        is_reported.then_some(text)
     })
     .await;
     for secret in [token.as_str(), &cluster.token, KEYS[1].1] {
@@ -72,7 +72,7 @@ async fn the_page_says_what_to_do_when_a_node_dies() {
     ))
     .await;
     let victim = &cluster.nodes[2];
-    let number = victim.ask("status").expect("a status")["node"].to_string();
+    let number = victim.admin("status").expect("a status")["node"].to_string();
     let pid = victim.process.as_ref().expect("it runs").pid();
     let mut looking = Command::new("node");
     looking
@@ -86,7 +86,7 @@ async fn the_page_says_what_to_do_when_a_node_dies() {
     println!("{}", app::run(&mut looking).await);
 }
 
-/// Returns the processor time that a node has used.
+/// Returns the CPU time that a node has used.
 fn processor_time(node: &Node) -> Duration {
     let pid = node.process.as_ref().expect("it runs").pid();
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("it runs");
@@ -97,7 +97,7 @@ fn processor_time(node: &Node) -> Duration {
     CLOCK_TICK * ticks
 }
 
-/// Returns the processor time that a node uses in a minute. With `is_open`, it is asked as an open page does.
+/// Returns the CPU time that a node uses in a minute. With `is_open`, it is asked as an open page does.
 async fn time_of_a_minute(node: &Node, is_open: bool) -> Duration {
     let (url, token) = page_of(node);
     let page = node.client().at(url.trim_end_matches('/'));
@@ -105,21 +105,21 @@ async fn time_of_a_minute(node: &Node, is_open: bool) -> Duration {
     let mut ticks = interval(EVERY);
     ticks.tick().await;
     let before = processor_time(node);
-    for _ in 0..QUESTIONS {
+    for _ in 0..REQUESTS {
         if is_open {
-            let mut asked = page.raw(Method::GET, "/overview");
+            let mut requested = page.raw(Method::GET, "/overview");
             if let Some(tag) = tag {
-                asked = asked.header(IF_NONE_MATCH, tag);
+                requested = requested.header(IF_NONE_MATCH, tag);
             }
-            let answer = asked.basic_auth("anna", Some(&token)).send().await;
-            let answer = answer.expect("answered");
-            let status = answer.status();
+            let response = requested.basic_auth("anna", Some(&token)).send().await;
+            let response = response.expect("responded");
+            let status = response.status();
             assert!(
                 status == StatusCode::OK || status == StatusCode::NOT_MODIFIED,
                 "{status}"
             );
-            tag = answer.headers().get(ETAG).cloned();
-            answer.bytes().await.expect("a whole answer");
+            tag = response.headers().get(ETAG).cloned();
+            response.bytes().await.expect("a whole response");
         }
         ticks.tick().await;
     }
@@ -134,6 +134,6 @@ async fn the_page_costs_a_node_at_most_a_hundredth_of_a_core() {
     let closed = time_of_a_minute(node, false).await;
     let open = time_of_a_minute(node, true).await;
     println!("processor time in a minute: {closed:?}, and {open:?} with the page");
-    let most = EVERY * QUESTIONS / 100;
+    let most = EVERY * REQUESTS / 100;
     assert!(open.saturating_sub(closed) <= most, "{closed:?}, {open:?}");
 }

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use bytes::Bytes;
-use harness::client::{Client, Login, answered};
+use harness::client::{Client, Login, expect_response};
 use harness::tier;
 use serde::Deserialize;
 use tests::cluster::Cluster;
@@ -20,7 +20,7 @@ use crate::browser;
 use crate::publish::resident_kib;
 
 /// Time limit for a program that a test runs, and for an upload of 2 GiB.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 /// Length of the clip that is played.
 const CLIP_S: f64 = 120.0;
 /// Network delay in each direction.
@@ -131,7 +131,7 @@ async fn run(program: &Path, arguments: &str, folder: &Path) -> String {
         .env_remove("http_proxy")
         .stdin(Stdio::null())
         .kill_on_drop(true);
-    let output = tokio::time::timeout(PATIENCE, command.output()).await;
+    let output = tokio::time::timeout(TIMEOUT, command.output()).await;
     let output = output.expect("it ends").expect("it can be started");
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{command:?}: {errors}");
@@ -140,7 +140,7 @@ async fn run(program: &Path, arguments: &str, folder: &Path) -> String {
 
 /// Publishes a clip and returns its URL.
 async fn published(client: &Client, author: &Login, title: &str, clip: Vec<u8>) -> String {
-    let body = answered(title, client.publish(author, title, clip).await);
+    let body = expect_response(title, client.publish(author, title, clip).await);
     assert_eq!(body["status_code"], 0, "{title}: {body}");
     let id = author.id.to_string();
     let parameters = [("user_id", id.as_str()), ("token", &author.token)];
@@ -159,16 +159,20 @@ async fn upload(client: &Client, author: &Login, title: &str, file: &Path) {
         .part("data", part.expect("ffmpeg made it"));
     let request = client
         .raw(reqwest::Method::POST, "/douyin/publish/action/")
-        .timeout(PATIENCE)
+        .timeout(TIMEOUT)
         .multipart(form);
-    let body = answered(title, client.send(request).await);
+    let body = expect_response(title, client.send(request).await);
     assert_eq!(body["status_code"], 0, "{title}: {body}");
 }
 
 async fn fetched(url: &str) -> Bytes {
-    let answer = reqwest::get(url).await.expect("answered");
-    assert!(answer.status().is_success(), "{url}: {}", answer.status());
-    answer.bytes().await.expect("a body")
+    let response = reqwest::get(url).await.expect("responded");
+    assert!(
+        response.status().is_success(),
+        "{url}: {}",
+        response.status()
+    );
+    response.bytes().await.expect("a body")
 }
 
 /// The names of an MP4's top-level boxes, up to the first with samples.
@@ -230,10 +234,12 @@ async fn in_chromium(urls: [&str; 2], folder: &Path) -> Vec<Start> {
     let urls = (0..2 * ROUNDS).map(|n| format!("{}?{n}", urls[n % 2]));
     let urls: Vec<String> = urls.collect();
     let page = include_str!("playing.html").replace("URLS = []", &format!("URLS = {urls:?}"));
-    let answers = browser::ask(page, folder, urls.len()).await;
-    let starts = answers.iter().map(|answer| serde_json::from_str(answer));
+    let responses = browser::send_request(page, folder, urls.len()).await;
+    let starts = responses
+        .iter()
+        .map(|response| serde_json::from_str(response));
     let starts: Result<Vec<Start>, serde_json::Error> = starts.collect();
-    starts.unwrap_or_else(|error| panic!("{error}: {answers:?}"))
+    starts.unwrap_or_else(|error| panic!("{error}: {responses:?}"))
 }
 
 async fn in_mpv(mpv: &Path, urls: [&str; 2], folder: &Path) -> Vec<Start> {
@@ -257,13 +263,13 @@ async fn in_mpv(mpv: &Path, urls: [&str; 2], folder: &Path) -> Vec<Start> {
         starts.push(Start {
             start_ms: times[0],
             seek_ms: times[1],
-            length_s: length.expect("mpv says how long it is"),
+            length_s: length.expect("mpv reports how long it is"),
         });
     }
     starts
 }
 
-/// Returns an address at which the server answers as if far away.
+/// Returns an address at which the server responds as if far away.
 async fn far_away(server: SocketAddr) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await;
     let listener = listener.expect("a free port");

@@ -7,28 +7,28 @@ use harness::client::Client;
 use harness::ports::free_address;
 use harness::process::{path, words};
 use harness::tier;
-use harness::wait::PATIENCE;
+use harness::wait::TIMEOUT;
 use reqwest::Method;
 use tests::cluster::Cluster;
 
 /// Where passwords are hashed, which takes most of the time of a registration.
 const BUSY: &str = "api::service::password";
 
-/// Asks for a profile and returns the status and the file.
+/// Requests a profile and returns the status and the file.
 async fn get(client: &Client, profile: &str, token: &str) -> (u16, Vec<u8>) {
     let request = client.raw(Method::GET, &format!("/debug/pprof/{profile}"));
-    let request = request.bearer_auth(token).timeout(PATIENCE);
-    let answer = request.send().await.expect("answered");
-    let status = answer.status().as_u16();
-    (status, answer.bytes().await.expect("a body").into())
+    let request = request.bearer_auth(token).timeout(TIMEOUT);
+    let response = request.send().await.expect("responded");
+    let status = response.status().as_u16();
+    (status, response.bytes().await.expect("a body").into())
 }
 
-fn assert_refused(answer: &(u16, Vec<u8>), status: u16, why: &str) {
-    let text = String::from_utf8_lossy(&answer.1);
+fn assert_rejected(response: &(u16, Vec<u8>), status: u16, reason: &str) {
+    let text = String::from_utf8_lossy(&response.1);
     assert!(
-        answer.0 == status && text.contains(why),
+        response.0 == status && text.contains(reason),
         "{}: {text}",
-        answer.0
+        response.0
     );
 }
 
@@ -78,11 +78,11 @@ async fn a_profile_names_the_busy_functions_for_clients_with_its_token() {
     let token = std::fs::read_to_string(node.data.join("pprof.token")).expect("a token");
     let token = token.trim();
     for wrong in ["", &token[1..]] {
-        let refused = get(&pprof, "profile?seconds=1", wrong).await;
-        assert_refused(&refused, 401, "pprof token");
+        let rejected = get(&pprof, "profile?seconds=1", wrong).await;
+        assert_rejected(&rejected, 401, "pprof token");
     }
     let too_long = get(&pprof, "profile?seconds=61", token).await;
-    assert_refused(&too_long, 400, "1 to 60");
+    assert_rejected(&too_long, 400, "1 to 60");
 
     let load = async {
         for n in 0_u32.. {
@@ -99,12 +99,12 @@ async fn a_profile_names_the_busy_functions_for_clients_with_its_token() {
         both = profiles => both,
         () = load => unreachable!("it goes on for ever"),
     };
-    let (made, refused) = if one.0 == 200 {
+    let (made, rejected) = if one.0 == 200 {
         (one, other)
     } else {
         (other, one)
     };
-    assert_refused(&refused, 409, "another profile");
+    assert_rejected(&rejected, 409, "another profile");
     assert_eq!(made.0, 200, "{}", String::from_utf8_lossy(&made.1));
     let names = unpacked(&made.1);
     // On a busy machine, a short profile may lack a sample of any particular function.
@@ -130,6 +130,6 @@ async fn a_profile_names_the_busy_functions_for_clients_with_its_token() {
             "{names}"
         );
     } else {
-        assert_refused(&(status, heap), 501, "`make release`");
+        assert_rejected(&(status, heap), 501, "`make release`");
     }
 }

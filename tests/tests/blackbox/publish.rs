@@ -3,9 +3,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt as _;
-use harness::client::{answered, clip};
+use harness::client::{clip, expect_response};
 use harness::tier;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use tests::cluster::Cluster;
 
 /// Returns a valid clip of about `bytes`.
@@ -44,7 +44,7 @@ async fn a_large_upload_needs_no_large_memory() {
     let cluster = Cluster::start_without_transcoding().await;
     let client = cluster.nodes[0].client();
     let author = client.register("large").await;
-    answered("warm up", client.publish(&author, "small", clip()).await);
+    expect_response("warm up", client.publish(&author, "small", clip()).await);
 
     let pid = cluster.nodes[0].process.as_ref().expect("it runs").pid();
     let before = resident_kib(pid);
@@ -60,7 +60,7 @@ async fn a_large_upload_needs_no_large_memory() {
         .raw(reqwest::Method::POST, "/douyin/publish/action/")
         .timeout(Duration::from_secs(300))
         .multipart(form);
-    let body = answered("a large upload", client.send(request).await);
+    let body = expect_response("a large upload", client.send(request).await);
     assert_eq!(body["status_code"], 0, "{body}");
     let grown = (resident_kib(pid).saturating_sub(before)) / 1024;
     println!(
@@ -73,12 +73,12 @@ async fn a_large_upload_needs_no_large_memory() {
 
 /// What Chromium's recorder writes for H.264, and a file type that pages send by mistake.
 #[tokio::test]
-async fn a_recording_of_a_browser_is_taken_and_a_refusal_says_what_to_do() {
+async fn a_recording_of_a_browser_is_accepted_and_a_rejection_reports_what_to_do() {
     let cluster = Cluster::start_without_transcoding().await;
     let client = cluster.nodes[0].client();
     let author = client.register("recorder").await;
     let recorded = include_bytes!("../../fixtures/recorded.mkv").to_vec();
-    let body = answered("publish", client.publish(&author, "live", recorded).await);
+    let body = expect_response("publish", client.publish(&author, "live", recorded).await);
     assert_eq!(body["status_code"], 0, "{body}");
     let feed = client.get("/douyin/feed/", &[]).await;
     let url = feed["video_list"][0]["play_url"].as_str().expect("a url");
@@ -86,13 +86,13 @@ async fn a_recording_of_a_browser_is_taken_and_a_refusal_says_what_to_do() {
     assert_eq!(video.headers()["content-type"], "video/x-matroska");
 
     let avi = b"RIFF\0\x10\0\0AVI LIST".repeat(20);
-    let body = answered("publish", client.publish(&author, "old", avi).await);
+    let body = expect_response("publish", client.publish(&author, "old", avi).await);
     assert_eq!(body["status_msg"], "this is an AVI file: export it as MP4");
 }
 
 async fn nothing_left_in_the_spool(cluster: &Cluster) {
     let spool = cluster.nodes[0].data.join("spool");
-    wait::until("an empty spool", PATIENCE, || async {
+    wait::until("an empty spool", TIMEOUT, || async {
         std::fs::read_dir(&spool)
             .ok()?
             .next()

@@ -2,7 +2,7 @@
 use harness::client::{Outcome, clip};
 use harness::cluster::Node;
 use harness::process::{path, words};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use tests::cluster::Cluster;
 use tests::process::run;
 
@@ -15,7 +15,7 @@ fn status(node: &Node, flags: &[&str]) -> (i32, String) {
 
 /// Waits until `yin status` ends with this code, and the end of what it prints.
 async fn status_becomes(node: &Node, flags: &[&str], code: i32, end: &str) {
-    wait::until(&format!("{code} and {end:?}"), PATIENCE, || async {
+    wait::until(&format!("{code} and {end:?}"), TIMEOUT, || async {
         let (now, text) = status(node, flags);
         (now == code && text.ends_with(end)).then_some(())
     })
@@ -23,13 +23,13 @@ async fn status_becomes(node: &Node, flags: &[&str], code: i32, end: &str) {
 }
 
 /// Returns the HTTP status, or `None` if the node does not listen.
-async fn answer(node: &Node, question: &str) -> Option<u16> {
-    let answer = reqwest::get(format!("{}{question}", node.url())).await;
-    answer.ok().map(|answer| answer.status().as_u16())
+async fn respond(node: &Node, request: &str) -> Option<u16> {
+    let response = reqwest::get(format!("{}{request}", node.url())).await;
+    response.ok().map(|response| response.status().as_u16())
 }
 
 #[tokio::test]
-async fn the_exit_code_of_status_says_whether_all_is_well() {
+async fn the_exit_code_of_status_reports_whether_all_is_well() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.nodes[0].client();
     let author = client.register("author").await;
@@ -42,9 +42,9 @@ async fn the_exit_code_of_status_says_whether_all_is_well() {
     assert!(ffmpeg.is_some_and(is_known), "{text}");
 
     cluster.s3.kill();
-    wait::until("the bucket to be missed", PATIENCE, || async {
+    wait::until("the bucket to be missed", TIMEOUT, || async {
         let published = client.publish(&author, "nowhere", clip()).await;
-        assert!(!matches!(published, Outcome::Answered(_)), "{published:?}");
+        assert!(!matches!(published, Outcome::Responded(_)), "{published:?}");
         let (code, text) = status(&cluster.nodes[0], &["--output", "json"]);
         (code == 3 && text.contains("s3.endpoint")).then_some(())
     })
@@ -55,17 +55,17 @@ async fn the_exit_code_of_status_says_whether_all_is_well() {
     cluster.kill(1);
     cluster.kill(2);
     let node = &cluster.nodes[0];
-    wait::until("the quorum to be missed", PATIENCE, || async {
+    wait::until("the quorum to be missed", TIMEOUT, || async {
         let (code, text) = status(node, &[]);
         (code == 3 && text.contains("no quorum")).then_some(())
     })
     .await;
     let (code, text) = status(node, &["--ready"]);
     assert!(code == 3 && text.contains("no quorum"), "{code}: {text}");
-    assert_eq!(answer(node, "/readyz").await, Some(503));
-    for question in ["/readyz?for=reads", "/douyin/feed/"] {
-        wait::until(question, PATIENCE, || async {
-            (answer(node, question).await == Some(200)).then_some(())
+    assert_eq!(respond(node, "/readyz").await, Some(503));
+    for request in ["/readyz?for=reads", "/douyin/feed/"] {
+        wait::until(request, TIMEOUT, || async {
+            (respond(node, request).await == Some(200)).then_some(())
         })
         .await;
     }
@@ -82,12 +82,12 @@ async fn a_dead_member_is_named_even_if_gossip_does_not_know_it() {
     cluster.kill(0);
     cluster.run(0);
     let node = &cluster.nodes[0];
-    wait::until("the dead node to be named", PATIENCE, || async {
+    wait::until("the dead node to be named", TIMEOUT, || async {
         let (code, text) = status(node, &[]);
         (code == 3 && text.contains("node 2 is down")).then_some(())
     })
     .await;
-    let members = node.ask("members").expect("members answers");
+    let members = node.admin("members").expect("members responds");
     assert_eq!(members.as_array().map(Vec::len), Some(2), "{members:#}");
 }
 
@@ -98,14 +98,14 @@ async fn a_stopping_node_serves_until_balancers_have_noticed() {
     let mut cluster = Cluster::start_configured(1, "[http]\ndrain_s = 2\n").await;
     for _ in 0..5 {
         let mut process = cluster.nodes[0].process.take().expect("it runs");
-        process.ask_to_end().expect("it runs");
+        process.request_exit().expect("it runs");
         let node = &cluster.nodes[0];
-        wait::until("the node to be not ready", PATIENCE, || async {
-            (answer(node, "/readyz").await != Some(200)).then_some(())
+        wait::until("the node to be not ready", TIMEOUT, || async {
+            (respond(node, "/readyz").await != Some(200)).then_some(())
         })
         .await;
-        let feed = answer(node, "/douyin/feed/").await;
-        let status = process.ended(PATIENCE).await.expect("it ends");
+        let feed = respond(node, "/douyin/feed/").await;
+        let status = process.ended(TIMEOUT).await.expect("it ends");
         assert!(status.success(), "{status}");
         if feed == Some(200) {
             return;

@@ -1,11 +1,11 @@
 //! Media jobs with real processes: transcoding under failures, and replaced files in backups.
 use std::time::Instant;
 
-use harness::client::{Login, answered, clip};
+use harness::client::{Login, clip, expect_response};
 use harness::cluster::Node;
 use harness::process::{path, words};
 use harness::tier;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use reqwest::Method;
 use serde_json::Value;
 use tests::cluster::Cluster;
@@ -17,7 +17,7 @@ const JOBS: usize = 20;
 /// Lets a sweep delete a replaced file at once, unless a backup holds it.
 const NO_GRACE: &str = "orphan_age_s = 0\n";
 
-pub(crate) async fn ask(node: &Node, command: &[&str]) -> Result<Value, String> {
+pub(crate) async fn admin(node: &Node, command: &[&str]) -> Result<Value, String> {
     let printed =
         run(&[command, &["--output", "json", "--data", path(&node.data)]].concat()).await?;
     Ok(serde_json::from_str(&printed).expect("JSON"))
@@ -28,8 +28,8 @@ pub(crate) async fn until_backlog(
     what: &str,
     condition: impl Fn(&Value) -> bool,
 ) -> Value {
-    wait::until(what, 3 * PATIENCE, || async {
-        ask(node, &["jobs", "--backlog"])
+    wait::until(what, 3 * TIMEOUT, || async {
+        admin(node, &["jobs", "--backlog"])
             .await
             .ok()
             .filter(&condition)
@@ -78,12 +78,12 @@ pub(crate) fn contains(file: &[u8], text: &str) -> bool {
 }
 
 pub(crate) async fn publish(node: &Node, author: &Login, file: Vec<u8>) {
-    let body = answered("publish", node.client().publish(author, "film", file).await);
+    let body = expect_response("publish", node.client().publish(author, "film", file).await);
     assert_eq!(body["status_code"], 0, "{body}");
 }
 
 pub(crate) async fn assert_nothing_is_missing(node: &Node) -> Value {
-    let report = ask(node, &["verify", "--blobs"])
+    let report = admin(node, &["verify", "--blobs"])
         .await
         .expect("no blob is missing");
     assert_eq!(report["missing_count"], 0, "{report}");
@@ -104,8 +104,8 @@ pub(crate) async fn sweep(cluster: &mut Cluster) -> Value {
     .expect("written");
     cluster.run(0);
     let node = &cluster.nodes[0];
-    wait::until("a sweep", PATIENCE, || async {
-        let jobs = node.ask("jobs").ok()?;
+    wait::until("a sweep", TIMEOUT, || async {
+        let jobs = node.admin("jobs").ok()?;
         let job = jobs
             .as_array()?
             .iter()
@@ -249,7 +249,7 @@ async fn a_replaced_cover_is_swept_after_the_last_backup_that_names_it() {
     restore(&cluster, path(&location)).await;
 
     // The times of backups are whole seconds, so one in the second of the replacement would still hold the file.
-    wait::until("the next second", PATIENCE, || async {
+    wait::until("the next second", TIMEOUT, || async {
         (replaced.elapsed().as_secs() > 0).then_some(())
     })
     .await;

@@ -7,17 +7,17 @@ use harness::cluster::Node;
 use harness::ports::free_address;
 use harness::process::{path, words};
 use harness::tier;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
 use tests::process::run;
 
-use crate::damage::lock_mounts;
+use crate::corruption::lock_mounts;
 use crate::failover::{RESUME_MAX, acknowledged};
 use crate::load::Load;
 
 /// Runs a command that must succeed, and returns its output.
-pub(crate) fn told(node: &Node, command: &[&str]) -> String {
+pub(crate) fn output_of(node: &Node, command: &[&str]) -> String {
     let arguments = [command, &["--data", path(&node.data)]].concat();
     let (status, output, errors) = run(&words(&arguments));
     assert!(status.success(), "{command:?}: {output}{errors}");
@@ -25,13 +25,13 @@ pub(crate) fn told(node: &Node, command: &[&str]) -> String {
 }
 
 pub(crate) async fn status_when(node: &Node, what: &str, is_so: impl Fn(&Value) -> bool) -> Value {
-    wait::until(what, PATIENCE, || async {
-        node.ask("status").ok().filter(|status| is_so(status))
+    wait::until(what, TIMEOUT, || async {
+        node.admin("status").ok().filter(|status| is_so(status))
     })
     .await
 }
 
-/// Report R9: each machine in turn loses its disk and joins anew at its old address. The operator
+/// Report R9: each machine in turn loses its disk and joins again at its old address. The operator
 /// waits only for `/readyz`.
 #[tokio::test]
 async fn three_machines_are_replaced_one_after_the_other() {
@@ -44,7 +44,7 @@ async fn three_machines_are_replaced_one_after_the_other() {
         cluster.kill(n);
         std::fs::remove_dir_all(&cluster.nodes[n].data).expect("the disk is lost");
         let other = (n + 1) % 3;
-        let token = told(&cluster.nodes[other], &["token"]);
+        let token = output_of(&cluster.nodes[other], &["token"]);
         token.trim().clone_into(&mut cluster.token);
         if n == 0 {
             // All others join through this node. The name may also lead to IPv6.
@@ -53,7 +53,7 @@ async fn three_machines_are_replaced_one_after_the_other() {
         }
         cluster.run(n);
         cluster.nodes[n].ready().await;
-        let status = cluster.nodes[n].ask("status").expect("status answers");
+        let status = cluster.nodes[n].admin("status").expect("status responses");
         let voters = status["voters"].as_array().expect("a list");
         assert!(
             voters.len() == 3 && voters.contains(&status["node"]),
@@ -110,9 +110,9 @@ async fn a_cluster_whose_machines_all_got_new_addresses_finds_itself_again() {
         .client()
         .message(&old, friend.id, "here again")
         .await;
-    assert!(matches!(sent, Outcome::Answered(_)), "{sent:?}");
+    assert!(matches!(sent, Outcome::Responded(_)), "{sent:?}");
     for node in &cluster.nodes {
-        let status = node.ask("status").expect("status answers");
+        let status = node.admin("status").expect("status responses");
         assert_eq!(status["voters"], json!([1, 2, 3]), "{status:#}");
     }
 }
@@ -182,7 +182,7 @@ async fn a_node_with_an_empty_disk_takes_the_vote_of_the_one_with_its_name() {
     let ben = cluster.nodes[2].client().register("ben").await;
     let client = cluster.nodes[0].client();
     let sent = client.message(&anna, ben.id, "hello").await;
-    assert!(matches!(sent, Outcome::Answered(_)), "{sent:?}");
+    assert!(matches!(sent, Outcome::Responded(_)), "{sent:?}");
 }
 
 /// A container keeps its name but gets a new address, even while a node runs.
@@ -199,7 +199,7 @@ async fn a_node_follows_its_name_to_another_address() {
         &cluster.nodes[0],
         "the others to know the new address",
         |_| {
-            let members = cluster.nodes[0].ask("members").unwrap_or_default();
+            let members = cluster.nodes[0].admin("members").unwrap_or_default();
             members.to_string().contains(&new)
         },
     )
@@ -210,7 +210,7 @@ async fn a_node_follows_its_name_to_another_address() {
     let client = cluster.nodes[0].client();
     let sent = client.message(&old, friend.id, "moved").await;
     assert!(
-        matches!(sent, Outcome::Answered(_)),
+        matches!(sent, Outcome::Responded(_)),
         "the node at its new address is half of the majority"
     );
 }
@@ -227,32 +227,32 @@ async fn a_dead_node_is_retired_by_one_command() {
     .await;
     // Without the living node no write would succeed.
     let arguments = words(&["retire", "2", "--data", path(&node.data)]);
-    wait::until("the refusal to name node 3", PATIENCE, || async {
+    wait::until("the refusal to name node 3", TIMEOUT, || async {
         let (status, _, errors) = run(&arguments);
         assert!(!status.success(), "node 2 was retired");
         errors.contains("first restart node 3").then_some(())
     })
     .await;
-    wait::until("a dry run with two living nodes", PATIENCE, || async {
-        let dry = told(node, &["retire", "3", "--dry-run"]);
+    wait::until("a dry run with two living nodes", TIMEOUT, || async {
+        let dry = output_of(node, &["retire", "3", "--dry-run"]);
         let is_before = dry.contains("before: voters 1, 2, 3 (2 of 3 alive)");
         (is_before && dry.contains("after: voters 1, 2 (2 of 2 alive)")).then_some(())
     })
     .await;
-    let status = node.ask("status").expect("status answers");
+    let status = node.admin("status").expect("status responses");
     assert_eq!(
         status["voters"],
         json!([1, 2, 3]),
         "a dry run changes nothing"
     );
-    told(node, &["retire", "3"]);
-    let status = node.ask("status").expect("status answers");
+    output_of(node, &["retire", "3"]);
+    let status = node.admin("status").expect("status responses");
     assert_eq!(
         (&status["voters"], &status["learners"]),
         (&json!([1, 2]), &json!([]))
     );
     status_when(node, "two members", |_| {
-        let members = node.ask("members").unwrap_or_default();
+        let members = node.admin("members").unwrap_or_default();
         members.as_array().map(Vec::len) == Some(2)
     })
     .await;
@@ -260,7 +260,7 @@ async fn a_dead_node_is_retired_by_one_command() {
     // It starts again, learns that it was retired, and ends.
     cluster.run(2);
     let process = cluster.nodes[2].process.as_mut().expect("it was started");
-    process.ended(PATIENCE).await.expect("it ends");
+    process.ended(TIMEOUT).await.expect("it ends");
     let log = cluster.nodes[2].log();
     assert!(log.contains("empty its data directory"), "{log}");
 }
@@ -279,15 +279,15 @@ async fn a_node_that_is_retired_twice_leaves_once() {
         tokio::task::spawn_blocking(move || run(&arguments))
     };
     let (one, other) = tokio::join!(retire(&rest[0]), retire(&rest[1]));
-    for answer in [one, other] {
-        let (status, output, errors) = answer.expect("it ran");
+    for response in [one, other] {
+        let (status, output, errors) = response.expect("it ran");
         assert!(status.success(), "{output}{errors}");
         assert!(output.contains("after: voters 1, 2 ("), "{output}");
     }
     for node in rest {
         let is_gone = |it: &Value| it["voters"] == json!([1, 2]) && it["learners"] == json!([]);
         status_when(node, "the node to be gone", is_gone).await;
-        let again = told(node, &["retire", "3"]);
+        let again = output_of(node, &["retire", "3"]);
         assert!(again.contains("already retired"), "{again}");
     }
     rest[1].client().register("anna").await;
@@ -295,7 +295,7 @@ async fn a_node_that_is_retired_twice_leaves_once() {
 
 /// A voter is silent for a long time, and there is a learner.
 #[tokio::test]
-async fn a_learner_takes_the_place_of_a_voter_that_is_silent_for_long() {
+async fn a_learner_replaces_a_voter_that_is_silent_for_long() {
     let mut cluster = Cluster::start(3).await;
     cluster.configure("[cluster]\nreplace_after_s = 3\n");
     for n in 0..3 {
@@ -344,7 +344,7 @@ async fn drain(cluster: &mut Cluster, n: usize, name: &str) -> bool {
     let draining = tokio::task::spawn_blocking(move || {
         run(&words(&["drain", "--wait-s", "3", "--data", path(&data)]))
     });
-    wait::until("it to say that it is not ready", PATIENCE, || async {
+    wait::until("it to say that it is not ready", TIMEOUT, || async {
         (!node.is_ready().await).then_some(())
     })
     .await;
@@ -355,9 +355,9 @@ async fn drain(cluster: &mut Cluster, n: usize, name: &str) -> bool {
     let (status, _, errors) = draining.await.expect("it ran");
     assert!(status.success(), "{errors}");
     let process = cluster.nodes[n].process.as_mut().expect("it was started");
-    let ended = process.ended(PATIENCE).await;
+    let ended = process.ended(TIMEOUT).await;
     assert!(ended.expect("it ends").success());
-    matches!(registered, Outcome::Answered(body) if body["status_code"] == 0)
+    matches!(registered, Outcome::Responded(body) if body["status_code"] == 0)
 }
 
 pub(crate) fn is_warned(status: &Value, of: &str) -> bool {
@@ -367,17 +367,17 @@ pub(crate) fn is_warned(status: &Value, of: &str) -> bool {
 
 /// Report R22: the same configuration was copied to all machines.
 #[tokio::test]
-async fn an_address_that_leads_to_another_node_or_to_none_is_refused_in_words() {
+async fn an_address_that_leads_to_another_node_or_to_none_is_rejected_as_text() {
     let mut cluster = Cluster::start(3).await;
     let taken = cluster.nodes[0].cluster.to_string();
     let nowhere = free_address().expect("a free port").to_string();
     let copy = cluster.add_with(&["--cluster-advertise", &taken]);
     let lost = cluster.add_with(&["--cluster-advertise", &nowhere]);
     for (n, words) in [(copy, "node 1 already uses"), (lost, "cannot reach it at")] {
-        let is_told = |it: &Value| is_warned(it, words);
-        status_when(&cluster.nodes[n], "it to be told", is_told).await;
+        let is_reported = |it: &Value| is_warned(it, words);
+        status_when(&cluster.nodes[n], "it to be told", is_reported).await;
         let members = &cluster.nodes[..3];
-        wait::until("a member to log it", PATIENCE, || async {
+        wait::until("a member to log it", TIMEOUT, || async {
             let mut logs = members.iter().map(Node::log);
             logs.any(|log| log.contains(words)).then_some(())
         })
@@ -390,7 +390,7 @@ async fn an_address_that_leads_to_another_node_or_to_none_is_refused_in_words() 
     let (mut right, mut all) = (0, 0);
     while Instant::now() < end {
         for node in &cluster.nodes[..3] {
-            let status = node.ask("status").expect("status answers");
+            let status = node.admin("status").expect("status responses");
             right += u32::from(status["voters_alive"] == 3);
             all += 1;
         }
@@ -407,7 +407,7 @@ async fn an_address_that_leads_to_another_node_or_to_none_is_refused_in_words() 
 
 /// Two of three machines are gone for good.
 #[tokio::test]
-async fn a_cluster_goes_on_from_its_last_survivor() {
+async fn a_cluster_continues_from_its_last_survivor() {
     let mut cluster = Cluster::start(3).await;
     let anna = cluster.nodes[0].client().register("anna").await;
     let recover = words(&["recover", "--data", path(&cluster.nodes[2].data)]);
@@ -422,7 +422,7 @@ async fn a_cluster_goes_on_from_its_last_survivor() {
     std::fs::write(&note, "[1, 2]").expect("written");
     cluster.run(2);
     cluster.nodes[2].ready().await;
-    let status = cluster.nodes[2].ask("status").expect("status answers");
+    let status = cluster.nodes[2].admin("status").expect("status responses");
     assert_eq!(status["voters"], json!([1, 2, 3]), "{status:#}");
     assert!(!note.exists());
 
@@ -430,8 +430,8 @@ async fn a_cluster_goes_on_from_its_last_survivor() {
         cluster.kill(n);
     }
     std::fs::remove_dir_all(&cluster.nodes[0].data).expect("the disk is lost");
-    let asked = [&recover[..], &words(&["--dry-run"])].concat();
-    let (status, output, before) = run(&asked);
+    let requested = [&recover[..], &words(&["--dry-run"])].concat();
+    let (status, output, before) = run(&requested);
     assert!(status.success(), "{output}{before}");
     assert!(output.contains("Nothing was changed"), "{output}");
     let (status, output, errors) = run(&recover);
@@ -439,24 +439,27 @@ async fn a_cluster_goes_on_from_its_last_survivor() {
     // The same entry is named by the dry run, before the change, and after it.
     let start = before.find("Writes may be missing from entry ");
     let loss = before[start.expect("a first entry")..].lines().next();
-    for said in [&errors, &output] {
-        assert!(said.contains(loss.expect("a line")), "{loss:?}: {said}");
+    for printed in [&errors, &output] {
+        assert!(
+            printed.contains(loss.expect("a line")),
+            "{loss:?}: {printed}"
+        );
     }
     cluster.run(2);
     cluster.nodes[2].ready().await;
     let client = cluster.nodes[2].client();
     let ben = client.register("ben").await;
     let sent = client.message(&anna, ben.id, "still here").await;
-    assert!(matches!(sent, Outcome::Answered(_)), "{sent:?}");
+    assert!(matches!(sent, Outcome::Responded(_)), "{sent:?}");
 
     // One of the lost machines comes back after all.
     cluster.run(1);
     let process = cluster.nodes[1].process.as_mut().expect("it was started");
-    process.ended(PATIENCE).await.expect("it ends");
+    process.ended(TIMEOUT).await.expect("it ends");
     let log = cluster.nodes[1].log();
     assert!(log.contains("empty its data directory"), "{log}");
     std::fs::remove_dir_all(&cluster.nodes[1].data).expect("it is emptied");
-    let token = told(&cluster.nodes[2], &["token", "--uses", "2"]);
+    let token = output_of(&cluster.nodes[2], &["token", "--uses", "2"]);
     token.trim().clone_into(&mut cluster.token);
     // All others join through the first node.
     let join = cluster.nodes[2].cluster.to_string();
@@ -486,7 +489,7 @@ async fn a_node_without_a_vote_can_retire_itself_after_its_drain() {
         !status.success() && errors.contains("is a voter"),
         "{errors}"
     );
-    told(&cluster.nodes[n], &drain);
+    output_of(&cluster.nodes[n], &drain);
     // A node that only stops stays a member for ten minutes.
     let is_gone = |it: &Value| it["learners"] == json!([]) && it["warnings"] == json!([]);
     status_when(voter, "the node to be gone without a trace", is_gone).await;

@@ -1,14 +1,14 @@
 //! Clients that send only their token: staying on one node causes no inter-node requests, and switching
 //! nodes preserves read-your-writes.
-use harness::client::{Login, answered};
+use harness::client::{Login, expect_response};
 use harness::cluster::Node;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use rustix::process::Signal;
 use tests::cluster::Cluster;
 
 /// Returns how often this node asked the leader because of clients' reads.
 async fn rounds(node: &Node) -> u64 {
-    let metrics = node.told_operators("metrics").await;
+    let metrics = node.admin_output("metrics").await;
     let count = |name: &str| -> u64 {
         let mut lines = metrics.lines();
         let line = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
@@ -21,7 +21,7 @@ async fn rounds(node: &Node) -> u64 {
 async fn stay(node: &Node, login: &Login) {
     let own = [("token", login.token.as_str())];
     let client = node.client();
-    wait::until("reads that ask no other node", PATIENCE, || async {
+    wait::until("reads that ask no other node", TIMEOUT, || async {
         let before = rounds(node).await;
         for _ in 0..50 {
             client.get("/douyin/user/", &own).await;
@@ -45,7 +45,7 @@ async fn a_client_that_stays_is_served_by_its_node_alone() {
         stay(&cluster.nodes[far], &ann).await;
         // What it writes elsewhere is there at once.
         let elsewhere = &clients[(far + 1) % 3];
-        answered("follow", elsewhere.follow(&ann, bob.id, follows).await);
+        expect_response("follow", elsewhere.follow(&ann, bob.id, follows).await);
         let profile = clients[far].get("/douyin/user/", &own).await;
         let followed = &profile["user"]["follow_count"];
         assert_eq!(followed, &u64::from(follows), "{profile}");
@@ -70,7 +70,7 @@ async fn a_node_that_was_stopped_shows_nothing_old() {
         sent.expect("a signal can be sent");
     };
     signal(Signal::STOP);
-    answered("follow", clients[leader].follow(&ann, bob.id, true).await);
+    expect_response("follow", clients[leader].follow(&ann, bob.id, true).await);
     let own = [("token", ann.token.as_str())];
     let reading = clients[far].get("/douyin/user/", &own);
     let (profile, ()) = tokio::join!(reading, async { signal(Signal::CONT) });

@@ -8,7 +8,7 @@ use harness::client::clip;
 use harness::cluster::serve;
 use harness::ports::free_address;
 use harness::process::{Process, path, words};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use serde_json::Value;
 use tests::cluster::{Cluster, server};
 use tests::process::run;
@@ -37,8 +37,8 @@ impl Other {
     }
 
     fn status(&self) -> Option<Value> {
-        let ask = words(&["status", "--output", "json", "--data", path(&self.data)]);
-        serde_json::from_str(&run(&ask).1).ok()
+        let request = words(&["status", "--output", "json", "--data", path(&self.data)]);
+        serde_json::from_str(&run(&request).1).ok()
     }
 }
 
@@ -92,19 +92,19 @@ async fn neither_a_new_cluster_nor_a_copy_deletes_videos() {
         &format!("{}/v/20260101/orphan.mp4", id_of(&fresh)),
     );
     let _fresh = Other::start(&cluster, fresh);
-    wait::until("the new cluster to sweep", PATIENCE, || async {
+    wait::until("the new cluster to sweep", TIMEOUT, || async {
         (!orphan.exists()).then_some(())
     })
     .await;
     let copy = Other::start(&cluster, copy);
-    wait::until("the copy to see that it is not alone", PATIENCE, || async {
+    wait::until("the copy to see that it is not alone", TIMEOUT, || async {
         let status = copy.status()?;
         let warnings = status["warnings"].as_array()?.clone();
-        let is_told = |it: &Value| {
+        let is_reported = |it: &Value| {
             it.as_str()
                 .is_some_and(|it| it.contains("yin bucket claim"))
         };
-        warnings.iter().any(is_told).then_some(())
+        warnings.iter().any(is_reported).then_some(())
     })
     .await;
     // The original still runs, and would lose its second video.

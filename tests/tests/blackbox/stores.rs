@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use harness::client::{Client, answered, clip};
+use harness::client::{Client, clip, expect_response};
 use harness::process::{path, yin};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use reqwest::header::RANGE;
 use reqwest::multipart::{Form, Part};
 use reqwest::{Method, StatusCode};
@@ -17,7 +17,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
-/// Stands between a node and its S3 server. Answers that begin with `usual` then begin with `odd`, and come
+/// Stands between a node and its S3 server. Responses that begin with `usual` then begin with `odd`, and come
 /// `late`.
 async fn odd_store(
     server: SocketAddr,
@@ -31,29 +31,29 @@ async fn odd_store(
         while let Ok((node, _)) = listener.accept().await {
             tokio::spawn(async move {
                 let store = TcpStream::connect(server).await?;
-                let (mut asked, mut answers) = node.into_split();
-                let (mut answered, mut asks) = store.into_split();
-                let asking = tokio::io::copy(&mut asked, &mut asks);
-                let answering = async {
+                let (mut requested, mut responses) = node.into_split();
+                let (mut responded, mut requests) = store.into_split();
+                let pending = tokio::io::copy(&mut requested, &mut requests);
+                let responding = async {
                     let mut buffer = vec![0; 64 << 10];
                     loop {
-                        let read = answered.read(&mut buffer).await?;
-                        let answer = &buffer[..read];
-                        let rest = answer.strip_prefix(usual.as_bytes());
+                        let read = responded.read(&mut buffer).await?;
+                        let response = &buffer[..read];
+                        let rest = response.strip_prefix(usual.as_bytes());
                         match rest {
                             _ if read == 0 => return std::io::Result::Ok(()),
-                            None => answers.write_all(answer).await?,
+                            None => responses.write_all(response).await?,
                             Some(rest) => {
                                 tokio::time::sleep(late).await;
-                                answers.write_all(odd.as_bytes()).await?;
-                                answers.write_all(rest).await?;
+                                responses.write_all(odd.as_bytes()).await?;
+                                responses.write_all(rest).await?;
                             }
                         }
                     }
                 };
                 tokio::select! {
-                    end = asking => end.map(drop),
-                    end = answering => end,
+                    end = pending => end.map(drop),
+                    end = responding => end,
                 }
             });
         }
@@ -76,7 +76,7 @@ async fn metadata_service() -> SocketAddr {
          <SessionToken>session</SessionToken><Expiration>2099-01-01T00:00:00Z</Expiration>\
          </Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>"
     );
-    answering(move |request| {
+    responding(move |request| {
         let body = match request.split(' ').nth(1) {
             Some("/latest/api/token") => "of-this-service".to_owned(),
             Some("/latest/meta-data/iam/security-credentials/") => "node".to_owned(),
@@ -91,25 +91,25 @@ async fn metadata_service() -> SocketAddr {
 }
 
 /// A store that gives the same error for each request.
-pub(crate) async fn refusing_store(status: u16, elements: &'static str) -> SocketAddr {
-    answering(move |_| (status, format!("<Error>{elements}</Error>"))).await
+pub(crate) async fn rejecting_store(status: u16, elements: &'static str) -> SocketAddr {
+    responding(move |_| (status, format!("<Error>{elements}</Error>"))).await
 }
 
-/// A server for short requests. `answer` gets the text of each, and returns status and body.
-async fn answering(answer: impl Fn(&str) -> (u16, String) + Send + 'static) -> SocketAddr {
+/// A server for short requests. `response` gets the text of each, and returns status and body.
+async fn responding(respond: impl Fn(&str) -> (u16, String) + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("it is bound");
     tokio::spawn(async move {
         while let Ok((mut node, _)) = listener.accept().await {
             let mut request = vec![0; 4096];
             let read = node.read(&mut request).await.unwrap_or_default();
-            let (status, body) = answer(&String::from_utf8_lossy(&request[..read]));
-            let answer = format!(
+            let (status, body) = respond(&String::from_utf8_lossy(&request[..read]));
+            let respond = format!(
                 "HTTP/1.1 {status} \r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
                 body.len()
             );
             // A node that has gone away asks again.
-            drop(node.write_all(answer.as_bytes()).await);
+            drop(node.write_all(respond.as_bytes()).await);
         }
     });
     address
@@ -126,7 +126,7 @@ async fn use_store(cluster: &mut Cluster, store: SocketAddr) {
 
 async fn publish(client: &Client, name: &str) -> String {
     let author = client.register(name).await;
-    let published = answered("publish", client.publish(&author, name, clip()).await);
+    let published = expect_response("publish", client.publish(&author, name, clip()).await);
     assert_eq!(published["status_code"], 0, "{published}");
     let feed = client.get_newest("/douyin/feed/", &[]).await;
     let url = feed["video_list"][0]["play_url"].as_str();
@@ -161,13 +161,13 @@ async fn a_part_that_is_called_the_whole_is_played_and_a_cut_video_is_reported()
     use_store(&mut cluster, store.await).await;
     let client = cluster.nodes[0].client();
     let url = publish(&client, "anna").await;
-    let whole = reqwest::get(&url).await.expect("an answer");
+    let whole = reqwest::get(&url).await.expect("a response");
     let whole = whole.bytes().await.expect("the video");
     let viewer = reqwest::Client::new();
     // More than the failures after which a node leaves its store alone for a while.
     for first in 0..8 {
         let part = viewer.get(&url).header(RANGE, format!("bytes={first}-99"));
-        let part = part.send().await.expect("an answer");
+        let part = part.send().await.expect("a response");
         assert_eq!(part.status(), StatusCode::PARTIAL_CONTENT);
         let part = part.bytes().await.expect("the part");
         assert!(part == whole[first..100], "from {first} on");
@@ -179,29 +179,29 @@ async fn a_part_that_is_called_the_whole_is_played_and_a_cut_video_is_reported()
         let cut = file.expect("a video").set_len(whole.len() as u64 / 2);
         cut.expect("it can be cut");
     }
-    let answer = reqwest::get(&url).await.expect("an answer");
-    assert_eq!(answer.status(), StatusCode::NOT_FOUND);
-    let why = "blob is missing from the bucket";
-    cluster.nodes[0].says(why).await;
+    let response = reqwest::get(&url).await.expect("a response");
+    assert_eq!(response.status(), StatusCode::NOT_FOUND);
+    let reason = "blob is missing from the bucket";
+    cluster.nodes[0].run_command(reason).await;
 }
 
-/// versitygw answers an unknown access key with 404.
+/// versitygw responses an unknown access key with 404.
 #[tokio::test]
 async fn an_unknown_key_is_no_missing_video_and_fills_no_log() {
     let mut cluster = Cluster::start_configured(1, "media_cache_bytes = 0\n").await;
     let url = publish(&cluster.nodes[0].client(), "anna").await;
     cluster.kill(0);
-    let store = refusing_store(404, "<Code>XAdminUserNotFound</Code>").await;
+    let store = rejecting_store(404, "<Code>XAdminUserNotFound</Code>").await;
     use_store(&mut cluster, store).await;
     for _ in 0..50 {
-        let answer = reqwest::get(&url).await.expect("an answer");
-        assert_eq!(answer.status(), StatusCode::SERVICE_UNAVAILABLE);
+        let response = reqwest::get(&url).await.expect("a response");
+        assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE);
     }
     let node = &cluster.nodes[0];
-    node.says("does not know the access key").await;
+    node.run_command("does not know the access key").await;
     // Lines are written in order.
     node.client().get("/douyin/publish/list/", &[]).await;
-    node.says("/douyin/publish/list").await;
+    node.run_command("/douyin/publish/list").await;
     let log = node.log();
     assert!(!log.contains("blob is missing"), "{log}");
     let about_it = |line: &&str| line.contains("XAdminUserNotFound") || line.contains("/media");
@@ -215,12 +215,12 @@ async fn keys_in_files_are_read_again() {
     let mut cluster = Cluster::start(1).await;
     cluster.kill(0);
     let [(_, access_key), (_, secret_key)] = harness::cluster::KEYS;
-    let (told, mut tokens) = mpsc::channel(1);
-    let store = answering(move |request| {
+    let (output, mut tokens) = mpsc::channel(1);
+    let store = responding(move |request| {
         let mut lines = request.lines();
         let token = lines.find_map(|line| line.strip_prefix("x-amz-security-token: "));
         // One at a time is enough.
-        drop(told.try_send(token.map(str::to_owned)));
+        drop(output.try_send(token.map(str::to_owned)));
         (403, "<Error><Code>ExpiredToken</Code></Error>".to_owned())
     });
     let file = cluster.dir.path().join("YIN_S3_SESSION_TOKEN");
@@ -238,11 +238,11 @@ async fn keys_in_files_are_read_again() {
         cluster.nodes[0].environment.extend(variables);
     }
     use_store(&mut cluster, store.await).await;
-    let first = tokio::time::timeout(PATIENCE, tokens.recv()).await;
+    let first = tokio::time::timeout(TIMEOUT, tokens.recv()).await;
     assert_eq!(first, Ok(Some(Some("first".to_owned()))));
     std::fs::write(&file, "second").expect("written");
     let renewed = async { while tokens.recv().await != Some(Some("second".to_owned())) {} };
-    let renewed = tokio::time::timeout(PATIENCE, renewed).await;
+    let renewed = tokio::time::timeout(TIMEOUT, renewed).await;
     renewed.expect("the node, which asks its bucket again and again, uses the new token");
 }
 
@@ -279,18 +279,18 @@ async fn a_web_identity_needs_no_keys() {
     publishes_with(&variables).await;
 }
 
-/// Such a store answers later than a node waits by default.
+/// Such a store responds later than a node waits by default.
 #[tokio::test]
 #[ignore = "long: delays every S3 response by seconds"]
-async fn a_slow_store_works_with_more_patience() {
+async fn a_slow_store_works_with_more_timeout() {
     let mut cluster = Cluster::start(1).await;
     cluster.kill(0);
-    cluster.configure("[s3]\nanswer_timeout_ms = 15_000\n");
+    cluster.configure("[s3]\nresponse_timeout_ms = 15_000\n");
     let late = Duration::from_millis(4_500);
     let store = odd_store(cluster.s3.address, "HTTP/1.1 2", "HTTP/1.1 2", late);
     use_store(&mut cluster, store.await).await;
     let url = publish(&cluster.nodes[0].client(), "anna").await;
-    let video = reqwest::get(url).await.expect("an answer");
+    let video = reqwest::get(url).await.expect("a response");
     assert!(video.bytes().await.expect("the video") == clip());
 }
 
@@ -314,7 +314,7 @@ fn large_video() -> Vec<u8> {
 async fn forget_half_an_upload(cluster: &mut Cluster) {
     let store = cluster.dir.path().join("s3");
     let is_part = |path: &PathBuf| path.to_string_lossy().contains(".part-");
-    wait::until("a part to arrive", PATIENCE, || async {
+    wait::until("a part to arrive", TIMEOUT, || async {
         unfinished(&store).iter().any(is_part).then_some(())
     })
     .await;
@@ -332,7 +332,7 @@ async fn a_restart_of_the_store_costs_no_long_copy_and_no_paused_player() {
     let mut cluster =
         Cluster::start_configured(1, "media_cache_bytes = 0\n[media]\njobs_max = 0\n").await;
     cluster.kill(0);
-    // One answer takes longer than the node waits for a store that is down.
+    // One response takes longer than the node waits for a store that is down.
     let config = cluster.dir.path().join("yin.toml");
     let text = std::fs::read_to_string(&config).expect("it is there");
     let text = text.replace("[api.upload]", "[api.upload]\nbucket_wait_ms = 500");
@@ -350,12 +350,12 @@ async fn a_restart_of_the_store_costs_no_long_copy_and_no_paused_player() {
     let request = client.raw(Method::POST, "/douyin/publish/action/");
     let published = tokio::spawn(harness::client::send(request.multipart(form)));
     forget_half_an_upload(&mut cluster).await;
-    let published = answered("publish", published.await.expect("no panic").outcome);
+    let published = expect_response("publish", published.await.expect("no panic").outcome);
     assert_eq!(published["status_code"], 0, "{published}");
 
     let feed = client.get_newest("/douyin/feed/", &[]).await;
     let url = feed["video_list"][0]["play_url"].as_str().expect("a url");
-    let mut playing = reqwest::get(url).await.expect("an answer");
+    let mut playing = reqwest::get(url).await.expect("a response");
     let first = playing.chunk().await.expect("it plays").expect("bytes");
     cluster.s3.kill();
     let (rest, ()) = tokio::join!(playing.bytes(), cluster.start_s3());
@@ -364,10 +364,10 @@ async fn a_restart_of_the_store_costs_no_long_copy_and_no_paused_player() {
 
 /// What other programs need of `yin dev s3`. curl signs the requests.
 #[tokio::test]
-async fn the_own_store_refuses_a_wrong_checksum_and_lists_unfinished_uploads() {
+async fn the_own_store_rejects_a_wrong_checksum_and_lists_unfinished_uploads() {
     let cluster = Cluster::start(1).await;
     let [(_, access_key), (_, secret_key)] = harness::cluster::KEYS;
-    let ask = |method: &str, target: &str, checksum: &str| {
+    let send = |method: &str, target: &str, checksum: &str| {
         let mut curl = std::process::Command::new("curl");
         curl.args(["--silent", "--include", "--noproxy", "*", "--data", "bytes"]);
         curl.args(["--aws-sigv4", "aws:amz:us-east-1:s3", "--request", method]);
@@ -377,10 +377,10 @@ async fn the_own_store_refuses_a_wrong_checksum_and_lists_unfinished_uploads() {
         let output = output.output().expect("curl is installed");
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
-    let refused = ask("PUT", "/file", &"0".repeat(64));
-    assert!(refused.starts_with("HTTP/1.1 400"), "{refused}");
-    let begun = ask("POST", "/half?uploads=", "UNSIGNED-PAYLOAD");
+    let rejected = send("PUT", "/file", &"0".repeat(64));
+    assert!(rejected.starts_with("HTTP/1.1 400"), "{rejected}");
+    let begun = send("POST", "/half?uploads=", "UNSIGNED-PAYLOAD");
     assert!(begun.starts_with("HTTP/1.1 200"), "{begun}");
-    let listed = ask("GET", "?uploads=", "UNSIGNED-PAYLOAD");
+    let listed = send("GET", "?uploads=", "UNSIGNED-PAYLOAD");
     assert!(listed.contains("<Key>half</Key>"), "{listed}");
 }

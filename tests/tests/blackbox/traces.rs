@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use harness::client::{Client, Login, clip, upload};
 use harness::tier;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Attribute;
@@ -47,7 +47,7 @@ pub(crate) struct Collector {
     pub(crate) url: String,
     /// With the number of their trace.
     spans: Arc<Mutex<Vec<(u128, SentSpan)>>>,
-    /// While this is true, requests get no answer.
+    /// While this is true, requests get no response.
     pub(crate) hangs: watch::Sender<bool>,
 }
 
@@ -63,7 +63,7 @@ impl Collector {
         let (spans, hangs) = (Arc::clone(&collector.spans), collector.hangs.subscribe());
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(answer(stream, Arc::clone(&spans), hangs.clone()));
+                tokio::spawn(respond(stream, Arc::clone(&spans), hangs.clone()));
             }
         });
         collector
@@ -76,7 +76,7 @@ impl Collector {
     }
 }
 
-async fn answer(
+async fn respond(
     stream: TcpStream,
     spans: Arc<Mutex<Vec<(u128, SentSpan)>>>,
     mut hangs: watch::Receiver<bool>,
@@ -154,12 +154,12 @@ async fn publish(client: &Client, login: &Login, trace: u128) {
     let sent = request
         .multipart(upload(&login.token, "a film", part))
         .send();
-    let answer: Value = sent.await.expect("sent").json().await.expect("JSON");
-    assert_eq!(answer["status_code"], 0, "{answer}");
+    let response: Value = sent.await.expect("sent").json().await.expect("JSON");
+    assert_eq!(response["status_code"], 0, "{response}");
 }
 
 /// Returns the value of a line of `/metrics`.
-pub(crate) fn figure(metrics: &str, name: &str) -> f64 {
+pub(crate) fn metric_value(metrics: &str, name: &str) -> f64 {
     let value = metrics.lines().find_map(|line| line.strip_prefix(name));
     let value = value.and_then(|value| value.trim().parse().ok());
     value.unwrap_or_else(|| panic!("no {name}: {metrics}"))
@@ -176,7 +176,7 @@ pub(crate) async fn trace_three_nodes(client: &Client, spans_of: impl Fn(u128) -
         assert!(trace < 20, "no trace has all nodes");
         assert!(spans_of(trace).is_empty(), "it was not sent yet");
         publish(client, &login, trace).await;
-        let sent = wait::until("the trace to arrive", PATIENCE, || async {
+        let sent = wait::until("the trace to arrive", TIMEOUT, || async {
             Some(spans_of(trace)).filter(|sent| !sent.is_empty())
         });
         let sent = sent.await;
@@ -202,12 +202,12 @@ pub(crate) async fn trace_three_nodes(client: &Client, spans_of: impl Fn(u128) -
     assert_eq!(roots, ["POST /douyin/publish/action"]);
 }
 
-/// Asks for feeds until the collector has `trace`.
-async fn ask_until_traced(client: &Client, collector: &Collector, trace: u128) {
-    wait::until("a trace to arrive", PATIENCE, || async {
+/// Requests feeds until the collector has `trace`.
+async fn request_until_traced(client: &Client, collector: &Collector, trace: u128) {
+    wait::until("a trace to arrive", TIMEOUT, || async {
         let request = client.raw(Method::GET, "/douyin/feed/");
         let sent = request.header("traceparent", parent_header(trace)).send();
-        sent.await.expect("answered");
+        sent.await.expect("responded");
         (!collector.spans_of(trace).is_empty()).then_some(())
     })
     .await;
@@ -230,10 +230,10 @@ async fn a_trace_spans_three_nodes_and_a_collector_that_hangs_slows_no_request()
     for _ in 0..SAMPLES {
         client.get("/douyin/feed/", &[]).await;
     }
-    ask_until_traced(&client, &collector, LAST_SAMPLE).await;
-    let shown = cluster.nodes[leader].ask("trace").expect("traces");
+    request_until_traced(&client, &collector, LAST_SAMPLE).await;
+    let shown = cluster.nodes[leader].admin("trace").expect("traces");
     let slowest = shown["slowest"].as_array().expect("a list");
-    let own = cluster.nodes[leader].ask("status").expect("a status");
+    let own = cluster.nodes[leader].admin("status").expect("a status");
     let is_it =
         |it: &Value| it["route"] == "/douyin/publish/action" && it["root"]["node"] != own["node"];
     assert!(slowest.iter().any(is_it), "{shown:#}");
@@ -249,12 +249,12 @@ async fn a_trace_spans_three_nodes_and_a_collector_that_hangs_slows_no_request()
     if tier::is_long() {
         assert!(times[REQUESTS / 2] < QUICK, "{times:?}");
     }
-    wait::until("losses to be counted", PATIENCE, || async {
-        let metrics = node.told_operators("metrics").await;
-        (figure(&metrics, "yin_traces_lost_total{why=\"collector\"}") > 0.0).then_some(())
+    wait::until("losses to be counted", TIMEOUT, || async {
+        let metrics = node.admin_output("metrics").await;
+        (metric_value(&metrics, "yin_traces_lost_total{reason=\"collector\"}") > 0.0).then_some(())
     })
     .await;
 
     collector.hangs.send_replace(false);
-    ask_until_traced(&client, &collector, LATER).await;
+    request_until_traced(&client, &collector, LATER).await;
 }

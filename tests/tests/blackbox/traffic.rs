@@ -1,6 +1,6 @@
 //! `yin traffic` counts each feed request once, at its client's location, even across a node restart.
 use harness::cluster::Node;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
@@ -8,15 +8,15 @@ use tests::cluster::Cluster;
 #[path = "../../../node/src/telemetry/traffic/tiny_mmdb.rs"]
 mod tiny_mmdb;
 
-/// Gets three feeds, as a proxy would ask for them: two for clients in Jinan, one for an unknown place.
+/// Gets three feeds, as a proxy would request them: two for clients in Jinan, one for an unknown place.
 async fn watch_thrice(node: &Node) {
     let client = node.client();
     for address in ["114.114.1.2", "::ffff:114.114.3.4", "203.0.113.1"] {
         // What is left of the client's address may be forged.
         let forwarded = format!("114.114.9.9, {address}");
         let request = client.raw(Method::GET, "/douyin/feed/");
-        let answer = request.header("X-Forwarded-For", forwarded).send().await;
-        assert_eq!(answer.expect("an answer").status(), 200);
+        let response = request.header("X-Forwarded-For", forwarded).send().await;
+        assert_eq!(response.expect("a response").status(), 200);
     }
 }
 
@@ -33,8 +33,8 @@ async fn all_show(cluster: &Cluster, calls: u64) {
     let expected = [3 * calls, 2 * calls, calls].map(Some);
     for node in &cluster.nodes {
         let what = format!("{} to show {expected:?}", node.url());
-        wait::until(&what, PATIENCE, || async {
-            let traffic = node.ask("traffic").ok()?;
+        wait::until(&what, TIMEOUT, || async {
+            let traffic = node.admin("traffic").ok()?;
             (sums(&traffic) == expected).then_some(())
         })
         .await;
@@ -67,13 +67,13 @@ async fn feeds_are_counted_once_at_the_place_of_their_client() {
     cluster.verify().await;
 
     let node = &cluster.nodes[0];
-    let month = node.told_operators("traffic?days=30").await;
+    let month = node.admin_output("traffic?days=30").await;
     let month: Value = serde_json::from_str(&month).expect("JSON");
     assert_eq!(sums(&month), [15, 10, 5].map(Some));
     assert_eq!(month["hours"].as_array().map(Vec::len), Some(30 * 24));
-    let refused = node.told_operators("traffic?days=31").await;
-    assert!(refused.contains("between 1 and 30"), "{refused}");
-    let metrics = node.told_operators("metrics").await;
+    let rejected = node.admin_output("traffic?days=31").await;
+    assert!(rejected.contains("between 1 and 30"), "{rejected}");
+    let metrics = node.admin_output("metrics").await;
     let counter = r#"yin_feeds_total{country="CN",region="Shandong",city="Jinan"} 2"#;
     assert!(metrics.contains(counter), "{metrics}");
 }

@@ -12,19 +12,19 @@ const REQUESTS: u64 = 3_000_000;
 /// that would be some 50 MB.
 const MORE_MAX: u64 = 2 << 20;
 /// `yin bench` measures for a minute, after a warm-up.
-const BENCH_WITHIN: Duration = Duration::from_secs(300);
+const BENCH_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Sends requests until this many were answered.
-async fn ask(node: &Node, enough: u64) {
+/// Sends requests until this many were served.
+async fn send_request(node: &Node, enough: u64) {
     let flags = "--users 2 --videos 2 --seconds 60 --connections 8 --scenario read-local";
     let mut done = 0;
     while done < enough {
         let mut bench = command(yin());
         bench.args(["bench", "--output", "json", "--node", &node.url()]);
         bench.args(flags.split(' '));
-        let printed = run_within(BENCH_WITHIN, bench).await.expect("figures");
-        let figures: Value = serde_json::from_str(&printed).expect("JSON");
-        done += figures[0]["done"].as_u64().expect("a number");
+        let printed = run_within(BENCH_TIMEOUT, bench).await.expect("stats");
+        let stats: Value = serde_json::from_str(&printed).expect("JSON");
+        done += stats[0]["done"].as_u64().expect("a number");
     }
 }
 
@@ -43,14 +43,17 @@ async fn a_node_that_is_never_scraped_stays_as_small_as_another() {
         let mut seconds = tokio::time::interval(Duration::from_secs(1));
         for _ in 0_u64.. {
             seconds.tick().await;
-            read.told_operators("metrics").await;
+            read.admin_output("metrics").await;
         }
     };
     let load = async {
         // Fills caches and pools, which belong to each node.
-        tokio::join!(ask(read, 1), ask(&unread, 1));
+        tokio::join!(send_request(read, 1), send_request(&unread, 1));
         let (of_read, of_unread) = tokio::join!(memory(read), memory(&unread));
-        tokio::join!(ask(read, REQUESTS), ask(&unread, REQUESTS));
+        tokio::join!(
+            send_request(read, REQUESTS),
+            send_request(&unread, REQUESTS)
+        );
         let (read_now, unread_now) = tokio::join!(memory(read), memory(&unread));
         [(of_read, read_now), (of_unread, unread_now)]
     };

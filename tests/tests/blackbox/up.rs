@@ -9,14 +9,14 @@ use harness::clip::with_filler;
 use harness::cluster::{command, hide_settings};
 use harness::process::{path, yin};
 use harness::tier;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use reqwest::Method;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
 
 use crate::app;
-use crate::damage::{Mount, lock_mounts};
+use crate::corruption::{Mount, lock_mounts};
 use crate::load::Load;
 
 /// The files of the acknowledged uploads, by title.
@@ -47,11 +47,11 @@ async fn up(cluster: &mut Cluster) -> Option<String> {
 }
 
 /// Runs a command for the first node, with the keys of the bucket. Returns its output, or its errors.
-async fn ask(cluster: &Cluster, words: &str) -> Result<String, String> {
-    let mut asking = tokio::process::Command::from(command(yin()));
-    asking.args(words.split(' ')).kill_on_drop(true);
-    let output = asking.arg("--data").arg(&cluster.nodes[0].data).output();
-    let output = tokio::time::timeout(2 * PATIENCE, output).await;
+async fn run_admin(cluster: &Cluster, words: &str) -> Result<String, String> {
+    let mut pending = tokio::process::Command::from(command(yin()));
+    pending.args(words.split(' ')).kill_on_drop(true);
+    let output = pending.arg("--data").arg(&cluster.nodes[0].data).output();
+    let output = tokio::time::timeout(2 * TIMEOUT, output).await;
     let output = output.expect("it ends").expect("it starts");
     let [printed, errors] =
         [output.stdout, output.stderr].map(|it| String::from_utf8(it).expect("UTF-8"));
@@ -106,7 +106,7 @@ async fn open_site(cluster: &mut Cluster) -> Login {
         "quota.uploads_per_day --default",
         "quota.comments_per_day --default",
     ] {
-        ask(cluster, &format!("config set {change}"))
+        run_admin(cluster, &format!("config set {change}"))
             .await
             .expect("a valid setting");
     }
@@ -118,7 +118,7 @@ async fn upload(client: &Client, login: &Login, bytes: usize, uploads: &mut Uplo
     let title = format!("{:?}", std::time::Instant::now()).replace(|c: char| !c.is_numeric(), "");
     let file = with_filler(&clip(), title.repeat(bytes / title.len()).as_bytes());
     let outcome = client.publish(login, &title, file.clone()).await;
-    let is_stored = matches!(outcome, Outcome::Answered(body) if body["status_code"] == 0);
+    let is_stored = matches!(outcome, Outcome::Responded(body) if body["status_code"] == 0);
     uploads.extend(is_stored.then_some((title, file)));
     is_stored
 }
@@ -155,7 +155,7 @@ async fn one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
         ),
         ("up --join 127.0.0.1:1", "needs the cluster's bucket"),
     ] {
-        let error = ask(&cluster, words).await.unwrap_err();
+        let error = run_admin(&cluster, words).await.unwrap_err();
         assert!(error.contains(advice), "{error}");
     }
     std::fs::remove_dir(data.join("videos/holiday")).unwrap();
@@ -175,19 +175,21 @@ async fn one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
     for has_backups in [false, true] {
         let stats = v1(&client, "/v1/moderation/stats", &ada.token).await;
         assert_eq!(stats["has_backups"], has_backups);
-        let status = cluster.nodes[0].ask("status").unwrap().to_string();
+        let status = cluster.nodes[0].admin("status").unwrap().to_string();
         assert_eq!(!status.contains("there are no backups"), has_backups);
         let set = format!("config set backup.to {}", path(&backups));
-        ask(&cluster, &set).await.unwrap();
+        run_admin(&cluster, &set).await.unwrap();
     }
-    ask(&cluster, "config set registration open").await.unwrap();
-    ask(&cluster, "backup").await.unwrap();
+    run_admin(&cluster, "config set registration open")
+        .await
+        .unwrap();
+    run_admin(&cluster, "backup").await.unwrap();
 
     // The machine is lost.
     cluster.kill(0);
     std::fs::remove_dir_all(&data).unwrap();
     let restore = format!("restore --with-blobs --from {}", path(&backups));
-    ask(&cluster, &restore).await.unwrap();
+    run_admin(&cluster, &restore).await.unwrap();
 
     assert_eq!(up(&mut cluster).await, None);
 
@@ -197,20 +199,20 @@ async fn one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
     );
     watch(&client, &ada, &uploads).await;
 
-    let too_early = ask(&cluster, "token").await.unwrap_err();
+    let too_early = run_admin(&cluster, "token").await.unwrap_err();
     assert!(too_early.contains("run `yin bucket move`"), "{too_early}");
     let move_videos = move_command(&cluster);
-    let wrong = ask(&cluster, &format!("{move_videos} --s3-bucket typo")).await;
+    let wrong = run_admin(&cluster, &format!("{move_videos} --s3-bucket typo")).await;
     assert!(wrong.unwrap_err().contains("there is no bucket"));
-    ask(&cluster, &move_videos).await.unwrap();
+    run_admin(&cluster, &move_videos).await.unwrap();
     cluster.kill(0);
     assert!(!data.join("videos").exists());
     std::fs::remove_dir_all(data.join("cache")).unwrap();
     up(&mut cluster).await;
     assert!(upload(&client, &ada, 1_000, &mut uploads).await);
     watch(&client, &ada, &uploads).await;
-    ask(&cluster, "verify --blobs").await.unwrap();
-    ask(&cluster, "token").await.unwrap();
+    run_admin(&cluster, "verify --blobs").await.unwrap();
+    run_admin(&cluster, "token").await.unwrap();
 }
 
 #[tokio::test]
@@ -235,7 +237,7 @@ async fn a_power_cut_after_an_upload_loses_nothing() {
 
         up(&mut cluster).await;
         watch(&client, &ada, &uploads).await;
-        ask(&cluster, "verify --blobs").await.unwrap();
+        run_admin(&cluster, "verify --blobs").await.unwrap();
     }
 }
 
@@ -265,7 +267,7 @@ async fn a_site_moves_to_a_bucket_and_grows_to_three_nodes() {
     let mut cluster = empty_server(None).await;
     cluster.configure("media_cache_bytes = 0\n[media]\njobs_max = 0\n");
     // Only `yin init` gives a token before the move.
-    let token = ask(&cluster, "init --uses 2").await.unwrap();
+    let token = run_admin(&cluster, "init --uses 2").await.unwrap();
     token.trim().clone_into(&mut cluster.token);
     let ada = open_site(&mut cluster).await;
     let (client, mut uploads) = (cluster.nodes[0].client(), Uploads::new());
@@ -274,32 +276,37 @@ async fn a_site_moves_to_a_bucket_and_grows_to_three_nodes() {
     }
     let mut load = Load::begin(&cluster, "one").await;
     let second = cluster.add();
-    cluster.nodes[second].says("run `yin bucket move`").await;
+    cluster.nodes[second]
+        .run_command("run `yin bucket move`")
+        .await;
     cluster.kill(second);
 
     // The bucket stalls after the move has begun, and then the command and the node are killed.
     let (move_videos, data) = (move_command(&cluster), cluster.nodes[0].data.clone());
-    let has_begun = wait::until("the move", PATIENCE, || async {
+    let has_begun = wait::until("the move", TIMEOUT, || async {
         let place = std::fs::read_to_string(data.join("videos.json")).unwrap();
         place.contains("endpoint").then_some(())
     });
     tokio::select! {
-        ended = ask(&cluster, &move_videos) => panic!("not interrupted: {ended:?}"),
+        ended = run_admin(&cluster, &move_videos) => panic!("not interrupted: {ended:?}"),
         () = has_begun => {}
     }
     let signal_s3 = |cluster: &mut Cluster, it| cluster.s3.process.as_mut().unwrap().signal(it);
     signal_s3(&mut cluster, Signal::STOP).unwrap();
     cluster.kill(0);
     up(&mut cluster).await;
-    assert!(ask(&cluster, "token").await.is_err(), "videos are left");
+    assert!(
+        run_admin(&cluster, "token").await.is_err(),
+        "videos are left"
+    );
     signal_s3(&mut cluster, Signal::CONT).unwrap();
-    wait::until("uploads to work", PATIENCE, || async {
-        let status = cluster.nodes[0].ask("status").ok()?;
+    wait::until("uploads to work", TIMEOUT, || async {
+        let status = cluster.nodes[0].admin("status").ok()?;
         (status["bucket_problem"].is_null() && status["breakers"]["bucket"] != "open").then_some(())
     })
     .await;
     while_in_use(&client, &ada, &mut uploads, async {
-        ask(&cluster, "bucket move").await.unwrap();
+        run_admin(&cluster, "bucket move").await.unwrap();
         cluster.run(second);
         cluster.add();
         cluster.voters(3).await;
@@ -308,7 +315,7 @@ async fn a_site_moves_to_a_bucket_and_grows_to_three_nodes() {
     load.end().await;
 
     cluster.verify().await;
-    ask(&cluster, "verify --blobs").await.unwrap();
+    run_admin(&cluster, "verify --blobs").await.unwrap();
     cluster.kill(0);
     for client in cluster.clients() {
         load.check(&client).await;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use harness::cluster::Node;
 use harness::process::{path, words};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use model::level::LATEST;
 use serde_json::Value;
 use tests::cluster::Cluster;
@@ -21,7 +21,7 @@ fn old_yin() -> PathBuf {
 
 pub(crate) async fn restart(cluster: &mut Cluster, n: usize, program: Option<PathBuf>) {
     let process = cluster.nodes[n].process.take().expect("it runs");
-    let ended = process.terminate(PATIENCE).await.expect("it stops");
+    let ended = process.terminate(TIMEOUT).await.expect("it stops");
     assert!(ended.success(), "{ended}");
     cluster.nodes[n].program = program;
     cluster.run(n);
@@ -29,8 +29,8 @@ pub(crate) async fn restart(cluster: &mut Cluster, n: usize, program: Option<Pat
 }
 
 async fn level_when(node: &Node, what: &str, is_so: impl Fn(&Value) -> bool) {
-    wait::until(what, PATIENCE, || async {
-        node.ask("status")
+    wait::until(what, TIMEOUT, || async {
+        node.admin("status")
             .ok()
             .filter(|status| is_so(status))
             .map(drop)
@@ -81,14 +81,14 @@ async fn the_douyin_contract_holds_at_every_step_of_an_upgrade() {
 /// Checks that an older build now refuses to start, and to join.
 async fn the_way_back_is_closed(cluster: &mut Cluster, old: PathBuf) {
     let noted = || std::fs::read_to_string(cluster.nodes[2].data.join("identity.json"));
-    wait::until("the level to be noted", PATIENCE, || async {
+    wait::until("the level to be noted", TIMEOUT, || async {
         noted()
             .ok()
             .filter(|text| text.contains(&format!("\"level\": {LATEST}")))
     })
     .await;
     let process = cluster.nodes[2].process.take().expect("it runs");
-    process.terminate(PATIENCE).await.expect("it stops");
+    process.terminate(TIMEOUT).await.expect("it stops");
     cluster.nodes[2].program = Some(old.clone());
     cluster.run(2);
     let process = cluster.nodes[2].process.as_mut().expect("it was started");
@@ -123,10 +123,10 @@ async fn the_way_back_is_closed(cluster: &mut Cluster, old: PathBuf) {
 
 /// A newer build has used the data directory.
 #[tokio::test]
-async fn a_build_that_is_too_old_says_so_before_it_starts() {
+async fn a_build_that_is_too_old_reports_it_before_it_starts() {
     let mut cluster = Cluster::start(1).await;
     let process = cluster.nodes[0].process.take().expect("it runs");
-    process.terminate(PATIENCE).await.expect("it stops");
+    process.terminate(TIMEOUT).await.expect("it stops");
     let file = cluster.nodes[0].data.join("identity.json");
     let text = std::fs::read_to_string(&file).expect("an identity");
     let mut identity: Value = serde_json::from_str(&text).expect("JSON");
@@ -147,6 +147,6 @@ async fn a_build_that_is_too_old_says_so_before_it_starts() {
     assert!(!status.success());
     let expected =
         format!("the cluster is at feature level 99 and this build of yin knows {LATEST} at most");
-    let why = fatal(&errors).unwrap_or_default();
-    assert!(why.starts_with(&expected), "{errors}");
+    let reason = fatal(&errors).unwrap_or_default();
+    assert!(reason.starts_with(&expected), "{errors}");
 }

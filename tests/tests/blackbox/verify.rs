@@ -2,9 +2,9 @@
 use std::path::Path;
 
 use base64::Engine as _;
-use harness::client::answered;
+use harness::client::expect_response;
 use harness::process::{path, words};
-use harness::wait::PATIENCE;
+use harness::wait::TIMEOUT;
 use model::id::VideoId;
 use model::key::{Key as _, VideoCount};
 use model::overlay::Changes;
@@ -40,23 +40,23 @@ pub(crate) fn open_state(data: &Path) -> RocksState {
 }
 
 /// Adds one to the stored number of likes of a video, and changes nothing else.
-fn damage(data: &Path, video: VideoId) {
+fn corrupt(data: &Path, video: VideoId) {
     let state = open_state(data);
     let reading = state.read().expect("readable");
     let key = VideoCount { video };
     let counts = reading.view.read(&key).expect("readable").expect("counted");
-    let damaged = VideoCounts {
+    let corrupted = VideoCounts {
         favorite_count: counts.favorite_count + 1,
         ..counts
     };
-    let changes = Changes::from([(key.encode(), Some(damaged.encode()))]);
+    let changes = Changes::from([(key.encode(), Some(corrupted.encode()))]);
     let marker = reading.marker.clone();
     drop(reading);
     state.commit(changes, marker).expect("written");
     drop(state.make_durable().expect("durable"));
 }
 
-/// Runs `yin show` and returns its answer, or why it failed.
+/// Runs `yin show` and returns its response, or why it failed.
 fn show(data: &Path, what: &[&str]) -> Result<Value, String> {
     let flags = ["--output", "json", "--data", path(data)];
     let (status, printed, errors) = run(&words(&[&["show"][..], what, &flags].concat()));
@@ -96,28 +96,28 @@ fn assert_shown(data: &Path, load: &Load) {
 }
 
 #[tokio::test]
-async fn a_damaged_counter_is_found() {
+async fn a_corrupt_counter_is_found() {
     let mut cluster = Cluster::start(1).await;
     let mut load = Load::begin(&cluster, "verify").await;
     let client = cluster.nodes[0].client();
-    answered(
+    expect_response(
         "like",
         client.favorite(&load.author, load.video, true).await,
     );
     load.end().await;
     let writer = load.writers[0].id;
-    answered("send", client.message(&load.author, writer, "hello").await);
+    expect_response("send", client.message(&load.author, writer, "hello").await);
     cluster.verify().await;
     assert_shown(&cluster.nodes[0].data, &load);
 
     let process = cluster.nodes[0].process.take().expect("it runs");
-    let status = process.terminate(PATIENCE).await.expect("it stops");
+    let status = process.terminate(TIMEOUT).await.expect("it stops");
     assert!(status.success(), "a clean end");
-    damage(&cluster.nodes[0].data, VideoId(load.video));
+    corrupt(&cluster.nodes[0].data, VideoId(load.video));
     cluster.run(0);
     cluster.nodes[0].ready().await;
 
-    let report = cluster.nodes[0].ask("verify").expect("verify answers");
+    let report = cluster.nodes[0].admin("verify").expect("verify responses");
     assert_eq!(report["difference_count"], 1, "{report:#}");
     let difference = &report["differences"][0];
     assert_eq!(difference["stored"], "2", "{difference}");

@@ -1,23 +1,23 @@
 //! Nodes in several zones: which of them vote, and why.
 use harness::cluster::Node;
 use harness::process::{path, words};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
 use tests::process::run;
 
 async fn status_when(node: &Node, what: &str, is_so: impl Fn(&Value) -> bool) {
-    wait::until(what, PATIENCE, || async {
-        node.ask("status").ok().filter(|status| is_so(status))
+    wait::until(what, TIMEOUT, || async {
+        node.admin("status").ok().filter(|status| is_so(status))
     })
     .await;
 }
 
 /// Does `yin status` give this reason for any node?
-fn is_told(status: &Value, reason: &str) -> bool {
+fn is_reported(status: &Value, reason: &str) -> bool {
     let roles = status["roles"].as_object();
     let mut roles = roles.into_iter().flatten();
-    roles.any(|(_, why)| why == reason)
+    roles.any(|(_, cause)| cause == reason)
 }
 
 #[tokio::test]
@@ -47,7 +47,7 @@ async fn each_zone_gets_a_vote_and_any_one_may_be_lost() {
         "votes: the only node of zone asia",
         "learner: zone eu has its voter",
     ] {
-        status_when(&cluster.nodes[0], reason, |it| is_told(it, reason)).await;
+        status_when(&cluster.nodes[0], reason, |it| is_reported(it, reason)).await;
     }
     let data = path(&cluster.nodes[0].data);
     let (_, text, errors) = run(&words(&["status", "--data", data]));

@@ -8,42 +8,42 @@ const LEVELS: [&str; 5] = ["trace", "debug", "info", "warn", "error"];
 const STANDARD: [&str; 5] = ["timestamp", "level", "node", "message", "target"];
 
 /// Finds events without a message, and those with a field that the line has already. Readers keep one of the
-/// two values, or refuse the line.
+/// two values, or reject the line.
 fn wrong_events(path: &str, text: &str) -> Vec<String> {
     let code = code(text);
-    let (ships, _) = split_tests(&code);
-    let mut complaints = Vec::new();
-    for (at, _) in ships.match_indices("!(") {
-        let mut words = ships[..at].rsplit(|it: char| !it.is_alphanumeric() && it != '_');
+    let (product_code, _) = split_tests(&code);
+    let mut violations = Vec::new();
+    for (at, _) in product_code.match_indices("!(") {
+        let mut words = product_code[..at].rsplit(|it: char| !it.is_alphanumeric() && it != '_');
         if !words.next().is_some_and(|name| LEVELS.contains(&name)) {
             continue;
         }
-        let line = ships[..at].lines().count();
-        let arguments = arguments(&ships[at + 2..]);
+        let line = product_code[..at].lines().count();
+        let arguments = arguments(&product_code[at + 2..]);
         if !arguments.iter().any(|it| it.starts_with('"')) {
-            complaints.push(format!("{path}:{line}: this event has no message"));
+            violations.push(format!("{path}:{line}: this event has no message"));
         }
         let taken = arguments.iter().filter_map(|it| field(it));
         let taken = taken.filter(|it| STANDARD.contains(it));
-        complaints.extend(taken.map(|name| {
+        violations.extend(taken.map(|name| {
             format!("{path}:{line}: the field `{name}` is in every line: take another name")
         }));
     }
-    complaints
+    violations
 }
 
 /// Splits the arguments of a macro. `code` begins behind its bracket.
 fn arguments(code: &str) -> Vec<&str> {
     let (mut depth, mut begin) = (0_usize, 0);
     let mut arguments = Vec::new();
-    for (at, letter) in code.char_indices() {
-        match letter {
+    for (at, character) in code.char_indices() {
+        match character {
             '(' | '[' | '{' => depth += 1,
             ')' | ']' | '}' if depth > 0 => depth -= 1,
             ',' | ')' if depth == 0 => {
                 arguments.push(code[begin..at].trim());
                 begin = at + 1;
-                if letter == ')' {
+                if character == ')' {
                     break;
                 }
             }
@@ -56,7 +56,8 @@ fn arguments(code: &str) -> Vec<&str> {
 /// Returns the name of a field: `name = value`, or a variable `name`, `%name` or `?name`.
 fn field(argument: &str) -> Option<&str> {
     let argument = argument.trim_start_matches(['%', '?']);
-    let is_name = |letter: char| letter.is_alphanumeric() || letter == '_' || letter == '.';
+    let is_name =
+        |character: char| character.is_alphanumeric() || character == '_' || character == '.';
     let name = &argument[..argument
         .find(|it: char| !is_name(it))
         .unwrap_or(argument.len())];
@@ -94,8 +95,8 @@ mod rules_can_fail {
 fn readers_of_the_log_understand_every_event() {
     let files = source::files();
     let product = files.iter().filter(|file: &&File| file.is_product());
-    let complaints: Vec<String> = product
+    let violations: Vec<String> = product
         .flat_map(|file| wrong_events(&file.path, &file.text))
         .collect();
-    assert_none("events", &complaints);
+    assert_none("events", &violations);
 }

@@ -15,7 +15,7 @@ const CRATES: &[(&str, Lines)] = &[
             &["service", "push"],
             &["upload", "delivery", "edge", "mail"],
             &["http", "limits", "traces"],
-            &["options", "seam", "words"],
+            &["options", "runtime", "words"],
         ],
     ),
     (
@@ -43,12 +43,12 @@ fn imported<'a>(code: &'a str, root: &str) -> Vec<&'a str> {
     for path in code.split(root).skip(1) {
         found.extend(segment(path));
         let mut depth = 0;
-        for (at, letter) in path.char_indices() {
-            depth += i32::from(letter == '{') - i32::from(letter == '}');
+        for (at, character) in path.char_indices() {
+            depth += i32::from(character == '{') - i32::from(character == '}');
             if depth <= 0 {
                 break;
             }
-            if depth == 1 && matches!(letter, '{' | ',') {
+            if depth == 1 && matches!(character, '{' | ',') {
                 found.extend(segment(&path[at + 1..]));
             }
         }
@@ -83,22 +83,22 @@ fn upward_imports(folder: &str, lines: Lines, file: &File) -> Vec<String> {
     modules.extend(imported(&code, &"super::".repeat(path.split('/').count())));
     // What is not listed is an item of the crate's root, which is above all modules.
     modules.retain(|module| line_of(module).is_none_or(|line| line < own));
-    let complaint = |above: &&str| format!("{}: `{module}` must not import `{above}`", file.path);
-    modules.iter().map(complaint).collect()
+    let violation = |above: &&str| format!("{}: `{module}` must not import `{above}`", file.path);
+    modules.iter().map(violation).collect()
 }
 
 #[test]
 fn no_folder_imports_from_above() {
     let files = source::files();
-    let mut complaints = Vec::new();
+    let mut violations = Vec::new();
     for (folder, lines) in CRATES {
-        complaints.extend(
+        violations.extend(
             files
                 .iter()
                 .flat_map(|file| upward_imports(folder, lines, file)),
         );
     }
-    assert_none("layers inside a crate", &complaints);
+    assert_none("layers inside a crate", &violations);
 }
 
 #[test]

@@ -28,7 +28,8 @@ fn anchors(text: &str) -> impl Iterator<Item = String> {
         .filter(|line| line.starts_with('#'))
         .map(|line| {
             let heading = line.trim_start_matches('#').trim().to_lowercase();
-            let is_kept = |letter: char| letter.is_alphanumeric() || " -_".contains(letter);
+            let is_kept =
+                |character: char| character.is_alphanumeric() || " -_".contains(character);
             heading.replace(|it| !is_kept(it), "").replace(' ', "-")
         })
 }
@@ -96,8 +97,8 @@ mod rules_can_fail {
     #[test]
     fn an_unlisted_page() {
         let pages = ["docs/SUMMARY.md", "docs/a/b.md", "docs/c.md"];
-        let complaints = unlisted("docs/SUMMARY.md", "- [B](a/b.md)", &pages);
-        assert_eq!(complaints, ["docs/SUMMARY.md: add a link to docs/c.md"]);
+        let violations = unlisted("docs/SUMMARY.md", "- [B](a/b.md)", &pages);
+        assert_eq!(violations, ["docs/SUMMARY.md: add a link to docs/c.md"]);
     }
 }
 
@@ -110,10 +111,10 @@ fn links_lead_somewhere() {
         None => root.join(path).exists().then(String::new),
     };
     let pages = files.iter().filter(|file| file.has_extension("md"));
-    let complaints: Vec<String> = pages
+    let violations: Vec<String> = pages
         .flat_map(|file| broken_links(&file.path, &file.text, read))
         .collect();
-    assert_none("links", &complaints);
+    assert_none("links", &violations);
 }
 
 #[test]

@@ -2,27 +2,27 @@
 //! descriptions of metrics ([`metrics`]), the metrics that dashboards and alerts use ([`monitoring`]), the fields of
 //! log events ([`events`]), links in Markdown ([`links`]), and that every mutant patch still applies ([`mutants`]).
 //!
-//! Each rule is a pure function from text to complaints. Each is first tested on a bad sample,
+//! Each rule is a pure function from text to violations. Each is first tested on a bad sample,
 //! because a rule that never fails proves nothing. When a mistake is made twice, it gets a rule
 //! here. These tests link no crate of the workspace, so they run in a moment.
 mod architecture;
 mod events;
 mod folders;
+mod layers;
 mod links;
 mod metrics;
 mod monitoring;
 mod mutants;
-mod rooms;
 mod source;
 mod tidy;
 
-/// Fails with all complaints in one message, so that they can be fixed together.
+/// Fails with all violations in one message, so that they can be fixed together.
 #[track_caller]
-fn assert_none(rule: &str, complaints: &[String]) {
+fn assert_none(rule: &str, violations: &[String]) {
     assert!(
-        complaints.is_empty(),
+        violations.is_empty(),
         "{rule}: {} to mend\n  {}",
-        complaints.len(),
-        complaints.join("\n  ")
+        violations.len(),
+        violations.join("\n  ")
     );
 }

@@ -79,8 +79,8 @@ fn is_named(row: &Mention, word: &str) -> bool {
 
 fn mentions(path: &str, text: &str) -> Vec<Mention> {
     let package = path.split("/src/").next().unwrap_or_default();
-    let (ships, _) = split_tests(text);
-    let lines = ships.lines();
+    let (product_code, _) = split_tests(text);
+    let lines = product_code.lines();
     let lines = lines.filter(|line| !line.trim_start().starts_with("//"));
     let code = lines.collect::<Vec<_>>().join("\n");
     let mention = |at: usize, name: &str| {
@@ -120,8 +120,8 @@ fn mentions(path: &str, text: &str) -> Vec<Mention> {
 /// Splits code behind the bracket that closes the present one, except brackets in strings.
 fn until_bracket(code: &str) -> (&str, &str) {
     let (mut depth, mut is_string, mut is_escaped) = (0_usize, false, false);
-    for (at, letter) in code.char_indices() {
-        match letter {
+    for (at, character) in code.char_indices() {
+        match character {
             _ if is_escaped => is_escaped = false,
             '\\' => is_escaped = true,
             '"' => is_string = !is_string,
@@ -141,7 +141,7 @@ fn wrong_rows(mentions: &[Mention]) -> Vec<String> {
         mentions.iter().partition(|mention| mention.is_row());
     let (beginnings, records): (Vec<&Mention>, Vec<&Mention>) =
         others.into_iter().partition(|it| it.is_beginning());
-    let mut complaints = Vec::new();
+    let mut violations = Vec::new();
     for record in records.iter().chain(&beginnings) {
         let Mention {
             package,
@@ -155,23 +155,23 @@ fn wrong_rows(mentions: &[Mention]) -> Vec<String> {
             continue;
         }
         let Some(row) = rows.iter().find(|row| row.is_same_metric(record)) else {
-            complaints.push(format!("{package}: `{name}` is not in src/metric_table.rs"));
+            violations.push(format!("{package}: `{name}` is not in src/metric_table.rs"));
             continue;
         };
         if !macro_name.is_empty() && row.macro_name != format!("describe_{macro_name}") {
-            complaints.push(format!(
+            violations.push(format!(
                 "{package}: `{name}` is a {macro_name}, not as its row says"
             ));
         }
         let unexplained = record
             .labels()
             .filter(|label| !words(&row.arguments).any(|word| word == *label));
-        complaints.extend(
+        violations.extend(
             unexplained
                 .map(|label| format!("{package}: the row of `{name}` lacks its label {label}")),
         );
         if record.is_raised && !beginnings.iter().any(|it| it.is_same_metric(record)) {
-            complaints.push(format!(
+            violations.push(format!(
                 "{package}: let `{name}` begin at zero in src/metric_table.rs: Prometheus does not see the \
                  first events of a counter that appears with them"
             ));
@@ -180,15 +180,15 @@ fn wrong_rows(mentions: &[Mention]) -> Vec<String> {
     for (at, row) in rows.iter().enumerate() {
         let Mention { package, name, .. } = row;
         if rows[..at].iter().any(|other| other.name == *name) {
-            complaints.push(format!("{package}: `{name}` has a second row"));
+            violations.push(format!("{package}: `{name}` has a second row"));
         }
         if !records.iter().any(|record| record.is_same_metric(row)) {
-            complaints.push(format!(
+            violations.push(format!(
                 "{package}: `{name}` has a row, but is never recorded"
             ));
         }
     }
-    complaints
+    violations
 }
 
 /// Finds metrics in a text that have no row. A name that ends with `_` stands for all that begin so.
@@ -218,15 +218,15 @@ pub(crate) fn known(files: &[File]) -> KnownMetrics {
 mod rules_can_fail {
     use super::*;
 
-    const TABLE: &str = "describe_counter!(\n    \"yin_a_total\", Unit::Count, \"A, by (why)\");\n\
+    const TABLE: &str = "describe_counter!(\n    \"yin_a_total\", Unit::Count, \"A, by (reason)\");\n\
                          describe_histogram!(\"yin_b_seconds\", Unit::Seconds, \"B\");\n\
-                         counter!(\"yin_a_total\", \"why\" => why).absolute(0);\n";
+                         counter!(\"yin_a_total\", \"reason\" => why).absolute(0);\n";
     const CODE: &str = "// \"yin_old\"\nconst A: &str = \"yin_a_total\";\n\
-                        fn a() { counter!(A, \"why\" => b(1)).increment(1); }\n\
+                        fn a() { counter!(A, \"reason\" => b(1)).increment(1); }\n\
                         fn b() { metrics::histogram!(\n    \"yin_b_seconds\"); }\n\
                         #[cfg(test)]\nmod tests { fn c() { counter!(\"yin_c\"); } }\n";
 
-    fn complaints(files: &[(&str, &str)]) -> Vec<String> {
+    fn violations(files: &[(&str, &str)]) -> Vec<String> {
         let files = files.iter();
         let found: Vec<Mention> = files
             .flat_map(|(path, text)| mentions(path, text))
@@ -237,22 +237,25 @@ mod rules_can_fail {
     #[test]
     fn a_wrong_table() {
         let (table, code) = (("a/src/metric_table.rs", TABLE), ("a/src/b/c.rs", CODE));
-        assert_none("good table", &complaints(&[table, code]));
-        assert_eq!(complaints(&[code]).len(), 3, "no rows");
-        assert_eq!(complaints(&[table]).len(), 2, "never recorded");
+        assert_none("good table", &violations(&[table, code]));
+        assert_eq!(violations(&[code]).len(), 3, "no rows");
+        assert_eq!(violations(&[table]).len(), 2, "never recorded");
         let reader = ("d/src/f.rs", "const A: [&str; 1] = [\"yin_a_total\"];\n");
-        assert_none("a reader", &complaints(&[table, code, reader]));
+        assert_none("a reader", &violations(&[table, code, reader]));
         let elsewhere = [("d/src/metric_table.rs", TABLE), ("d/src/e.rs", CODE)];
         let twice = [table, code, elsewhere[0], elsewhere[1]];
-        assert_eq!(complaints(&twice).len(), 2, "two tables");
+        assert_eq!(violations(&twice).len(), 2, "two tables");
         let changed = |from: &str, to: &str| {
             let code = CODE.replace(from, to);
-            complaints(&[table, ("a/src/b/c.rs", code.as_str())]).len()
+            violations(&[table, ("a/src/b/c.rs", code.as_str())]).len()
         };
         assert_eq!(changed("histogram!", "gauge!"), 1, "its kind");
-        assert_eq!(changed("\"why\"", "\"how\""), 1, "its label");
-        let late = TABLE.replace("counter!(\"yin_a_total\", \"why\" => why).absolute(0);", "");
-        let late = complaints(&[("a/src/metric_table.rs", late.as_str()), code]);
+        assert_eq!(changed("\"reason\"", "\"how\""), 1, "its label");
+        let late = TABLE.replace(
+            "counter!(\"yin_a_total\", \"reason\" => why).absolute(0);",
+            "",
+        );
+        let late = violations(&[("a/src/metric_table.rs", late.as_str()), code]);
         assert_eq!(late.len(), 1, "its beginning: {late:?}");
     }
 
@@ -268,10 +271,10 @@ mod rules_can_fail {
     #[test]
     fn the_labels_of_a_metric() {
         let known = KnownMetrics(mentions("a/src/metric_table.rs", TABLE));
-        assert_eq!(known.labels_of("yin_a_total"), Some(["why"].into()));
+        assert_eq!(known.labels_of("yin_a_total"), Some(["reason"].into()));
         assert_eq!(known.labels_of("yin_b_seconds_sum"), Some([].into()));
         assert_eq!(known.labels_of("yin_a_total_sum"), None);
-        assert_eq!(known.labels(), ["why"].into());
+        assert_eq!(known.labels(), ["reason"].into());
     }
 }
 
@@ -284,10 +287,10 @@ fn every_metric_has_one_row() {
 fn operators_read_only_of_metrics_that_exist() {
     let files = source::files();
     let found = known(&files).0;
-    let complaints: Vec<String> = files
+    let violations: Vec<String> = files
         .iter()
         .filter(|file| file.has_extension("md") || file.path.starts_with("deploy/"))
         .flat_map(|file| unknown_metrics(&file.path, &file.text, &found))
         .collect();
-    assert_none("documents", &complaints);
+    assert_none("documents", &violations);
 }

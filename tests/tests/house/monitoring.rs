@@ -29,29 +29,29 @@ const COLUMNS: u64 = 24;
 fn wrong_names(path: &str, text: &str, known: &KnownMetrics) -> Vec<String> {
     let all = known.labels();
     let is_known = |label: &str| all.contains(label) || ADDED.contains(&label);
-    let mut complaints = Vec::new();
-    let mut complain = |what: &str, label: &str| {
-        complaints.push(format!("{path}: {what} `{label}` does not exist"));
+    let mut violations = Vec::new();
+    let mut report = |what: &str, label: &str| {
+        violations.push(format!("{path}: {what} `{label}` does not exist"));
     };
     for (at, word) in words_at(text) {
         let after = &text[at + word.len()..];
         if is_metric_name(word) {
             let Some(labels) = known.labels_of(word) else {
-                complain("the metric", word);
+                report("the metric", word);
                 continue;
             };
             let selector = after.strip_prefix('{').map_or("", selector);
             // Every second part is the value of a label.
             let names = selector.split('"').step_by(2).flat_map(words);
             for label in names.filter(|it| !labels.contains(it) && !ADDED.contains(it)) {
-                complain(&format!("in {word}, the label"), label);
+                report(&format!("in {word}, the label"), label);
             }
         } else if BEFORE_LABELS.contains(&word)
             && let Some(list) = after.trim_start().strip_prefix('(')
         {
             let list = list.split(')').next().unwrap_or_default();
             for label in words(list).filter(|label| !is_known(label)) {
-                complain("the label", label);
+                report("the label", label);
             }
         }
     }
@@ -60,10 +60,10 @@ fn wrong_names(path: &str, text: &str, known: &KnownMetrics) -> Vec<String> {
         // `$value` is no label.
         let label = name.strip_prefix("$labels.").unwrap_or(name);
         if !label.starts_with('$') && !is_known(label) {
-            complain("the label", label);
+            report("the label", label);
         }
     }
-    complaints
+    violations
 }
 
 fn words_at(text: &str) -> impl Iterator<Item = (usize, &str)> {
@@ -74,9 +74,9 @@ fn words_at(text: &str) -> impl Iterator<Item = (usize, &str)> {
 /// Returns what stands before the bracket that closes a selector. Values of labels may contain brackets.
 fn selector(text: &str) -> &str {
     let mut is_value = false;
-    let end = text.find(|letter: char| {
-        is_value ^= letter == '"';
-        letter == '}' && !is_value
+    let end = text.find(|character: char| {
+        is_value ^= character == '"';
+        character == '}' && !is_value
     });
     &text[..end.unwrap_or(text.len())]
 }
@@ -87,18 +87,18 @@ fn wrong_panels(path: &str, text: &str) -> Vec<String> {
         Ok(dashboard) => dashboard,
         Err(error) => return vec![format!("{path}: {error}")],
     };
-    let mut complaints = Vec::new();
+    let mut violations = Vec::new();
     for field in ["uid", "title", "description"] {
         if dashboard[field].as_str().is_none_or(str::is_empty) {
-            complaints.push(format!("{path}: it has no {field}"));
+            violations.push(format!("{path}: it has no {field}"));
         }
     }
     let (mut ids, mut taken) = (BTreeSet::new(), BTreeSet::new());
     for panel in dashboard["panels"].as_array().into_iter().flatten() {
         let title = panel["title"].as_str().unwrap_or_default();
-        let mut complain = |what: &str| complaints.push(format!("{path}: {title:?}: {what}"));
+        let mut report = |what: &str| violations.push(format!("{path}: {title:?}: {what}"));
         if title.is_empty() || !ids.insert(panel["id"].as_u64()) {
-            complain("it needs a title and an id of its own");
+            report("it needs a title and an id of its own");
         }
         let [x, y, width, height] =
             ["x", "y", "w", "h"].map(|side| panel["gridPos"][side].as_u64().unwrap_or_default());
@@ -106,21 +106,21 @@ fn wrong_panels(path: &str, text: &str) -> Vec<String> {
         let cells: Vec<_> = cells.collect();
         let is_free = cells.iter().all(|cell| taken.insert(*cell));
         if cells.is_empty() || x + width > COLUMNS || !is_free {
-            complain("it lies on another panel, or outside of the page");
+            report("it lies on another panel, or outside of the page");
         }
         if panel["datasource"]["uid"] != "${datasource}" {
-            complain("it does not use the chosen data source");
+            report("it does not use the chosen data source");
         }
         let targets = panel["targets"].as_array().into_iter().flatten();
         let expressions: Vec<&str> = targets.filter_map(|it| it["expr"].as_str()).collect();
         if expressions.is_empty() || expressions.contains(&"") {
-            complain("it has no expression");
+            report("it has no expression");
         }
     }
     if ids.is_empty() {
-        complaints.push(format!("{path}: it has no panels"));
+        violations.push(format!("{path}: it has no panels"));
     }
-    complaints
+    violations
 }
 
 /// Finds alerts that have no unit test, or whose cause no test brings about on a live cluster.
@@ -128,16 +128,16 @@ fn untested_alerts(alerts: &str, tests: &str, live: &str) -> Vec<String> {
     let names = alerts
         .lines()
         .filter_map(|line| line.trim().strip_prefix("- alert: "));
-    let mut complaints = Vec::new();
+    let mut violations = Vec::new();
     for name in names {
         if !tests.contains(&format!("alertname=\"{name}\"")) {
-            complaints.push(format!("{FOLDER}alerts-test.yaml does not test {name}"));
+            violations.push(format!("{FOLDER}alerts-test.yaml does not test {name}"));
         }
         if !live.contains(&format!("\"{name}\"")) {
-            complaints.push(format!("{LIVE} does not make {name} fire"));
+            violations.push(format!("{LIVE} does not make {name} fire"));
         }
     }
-    complaints
+    violations
 }
 
 fn dashboards(files: &[File]) -> impl Iterator<Item = &File> {
@@ -192,10 +192,10 @@ fn dashboards_and_alerts_use_what_exists() {
     let files = source::files();
     let known = metrics::known(&files);
     let texts = files.iter().filter(|file| file.path.starts_with(FOLDER));
-    let complaints: Vec<String> = texts
+    let violations: Vec<String> = texts
         .flat_map(|file| wrong_names(&file.path, &file.text, &known))
         .collect();
-    assert_none("names", &complaints);
+    assert_none("names", &violations);
 }
 
 #[test]
@@ -205,10 +205,10 @@ fn grafana_can_show_every_panel() {
         dashboards(&files).count() >= 5,
         "the dashboards were not found"
     );
-    let complaints: Vec<String> = dashboards(&files)
+    let violations: Vec<String> = dashboards(&files)
         .flat_map(|file| wrong_panels(&file.path, &file.text))
         .collect();
-    assert_none("panels", &complaints);
+    assert_none("panels", &violations);
 }
 
 #[test]

@@ -26,7 +26,7 @@ fn outdated(patches: &[File], tree: &[File]) -> Vec<String> {
         fs::create_dir_all(folder).expect("the directory can be written");
         fs::write(&path, &file.text).expect("the directory can be written");
     }
-    let mut complaints = Vec::new();
+    let mut violations = Vec::new();
     for patch in patches {
         fs::write(&input, &patch.text).expect("the directory can be written");
         let git = Command::new("git")
@@ -39,7 +39,7 @@ fn outdated(patches: &[File], tree: &[File]) -> Vec<String> {
             .expect("git is installed");
         if !git.status.success() {
             let output = String::from_utf8_lossy(&git.stderr);
-            complaints.push(format!(
+            violations.push(format!(
                 "{}: the code that it changes is different now ({}): make the patch again, as \
                  {FOLDER}DESIGN.md says",
                 patch.path,
@@ -47,7 +47,7 @@ fn outdated(patches: &[File], tree: &[File]) -> Vec<String> {
             ));
         }
     }
-    complaints
+    violations
 }
 
 /// Compares the list in `src/lib.rs` with the patches.
@@ -59,31 +59,31 @@ fn unlisted(list: &str, patches: &[File]) -> Vec<String> {
         .zip(names)
         .map(|(number, name)| (format!("{FOLDER}{number:02}-{name}.patch"), name))
         .collect();
-    let mut complaints = Vec::new();
+    let mut violations = Vec::new();
     for (path, name) in &listed {
         match patches.iter().find(|patch| patch.path == *path) {
-            None => complaints.push(format!(
+            None => violations.push(format!(
                 "{path} is missing, but {FOLDER}src/lib.rs names it"
             )),
             Some(patch) if !patch.text.contains(&format!("mutants::is(\"{name}\")")) => {
-                complaints.push(format!("{path} does not ask `mutants::is(\"{name}\")`"));
+                violations.push(format!("{path} does not ask `mutants::is(\"{name}\")`"));
             }
             Some(_) => {}
         }
     }
     let is_listed = |patch: &&File| listed.iter().any(|(path, _)| *path == patch.path);
     for patch in patches.iter().filter(|patch| !is_listed(patch)) {
-        complaints.push(format!(
+        violations.push(format!(
             "{}: {FOLDER}src/lib.rs has no such name at this place",
             patch.path
         ));
     }
-    complaints
+    violations
 }
 
 /// Finds product code that knows mutants, or plants, as they were once called.
 fn mutated(file: &File) -> Option<String> {
-    let is_product = PRODUCT.iter().any(|room| file.path.starts_with(room));
+    let is_product = PRODUCT.iter().any(|layer| file.path.starts_with(layer));
     let is_code = file.is_rust() || file.path.ends_with("Cargo.toml");
     let word = words(&file.text).find(|word| ["mutants", "plants"].contains(word));
     let word = word.filter(|_| is_product && is_code)?;
@@ -114,21 +114,21 @@ mod rules_can_fail {
     #[test]
     fn an_outdated_patch() {
         let patches = [file("tests/mutants/01-early.patch", PATCH)];
-        let complaints = |text: &str| outdated(&patches, &[file("api/src/a.rs", text)]);
-        assert_none("good patch", &complaints("one\ntwo\nthree\n"));
-        let complaints = complaints("one\n2\nthree\n");
-        assert_eq!(complaints.len(), 1);
-        assert!(complaints[0].starts_with("tests/mutants/01-early.patch: "));
+        let violations = |text: &str| outdated(&patches, &[file("api/src/a.rs", text)]);
+        assert_none("good patch", &violations("one\ntwo\nthree\n"));
+        let violations = violations("one\n2\nthree\n");
+        assert_eq!(violations.len(), 1);
+        assert!(violations[0].starts_with("tests/mutants/01-early.patch: "));
     }
 
     #[test]
     fn a_list_of_other_mutants() {
         let patches = [file("tests/mutants/01-early.patch", PATCH)];
-        let complaints = |names: &str| unlisted(&format!("ALL: &[&str] = &[{names}];"), &patches);
-        assert_none("good list", &complaints("\"early\""));
-        assert_eq!(complaints("\"early\", \"late\"").len(), 1, "no patch");
-        assert_eq!(complaints("").len(), 1, "not in the list");
-        assert_eq!(complaints("\"late\", \"early\"").len(), 3, "another number");
+        let violations = |names: &str| unlisted(&format!("ALL: &[&str] = &[{names}];"), &patches);
+        assert_none("good list", &violations("\"early\""));
+        assert_eq!(violations("\"early\", \"late\"").len(), 1, "no patch");
+        assert_eq!(violations("").len(), 1, "not in the list");
+        assert_eq!(violations("\"late\", \"early\"").len(), 3, "another number");
         let silent = [file("tests/mutants/01-early.patch", "")];
         let list = "ALL: &[&str] = &[\"early\"];";
         assert_eq!(unlisted(list, &silent).len(), 1, "no switch");
@@ -158,6 +158,6 @@ fn the_list_names_every_patch() {
 #[test]
 fn the_product_has_no_mutants() {
     let files = source::files();
-    let complaints: Vec<String> = files.iter().filter_map(mutated).collect();
-    assert_none("mutants", &complaints);
+    let violations: Vec<String> = files.iter().filter_map(mutated).collect();
+    assert_none("mutants", &violations);
 }

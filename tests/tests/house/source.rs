@@ -31,8 +31,8 @@ impl File {
 
     /// Rust of the product, perhaps with unit tests at its end.
     pub(crate) fn is_product(&self) -> bool {
-        let has_room = PRODUCT.iter().any(|room| self.path.starts_with(room));
-        has_room && self.is_rust() && !self.is_test()
+        let has_capacity = PRODUCT.iter().any(|layer| self.path.starts_with(layer));
+        has_capacity && self.is_rust() && !self.is_test()
     }
 }
 
@@ -98,7 +98,11 @@ pub(crate) fn code(text: &str) -> String {
             continue;
         };
         // Keeps the line breaks, so that line numbers stay the same.
-        code.extend(rest[..skipped].chars().filter(|&letter| letter == '\n'));
+        code.extend(
+            rest[..skipped]
+                .chars()
+                .filter(|&character| character == '\n'),
+        );
         rest = &rest[skipped..];
     }
     code
@@ -126,7 +130,7 @@ fn block_comment_bytes(text: &str) -> usize {
 /// Length of the string, raw string or character at the start of `text`, if there is one. `before`
 /// is the letter in front: the `r` in `for"` starts nothing.
 fn literal_bytes(text: &str, before: Option<char>) -> Option<usize> {
-    let is_word = before.is_some_and(|letter| letter.is_alphanumeric() || letter == '_');
+    let is_word = before.is_some_and(|character| character.is_alphanumeric() || character == '_');
     if text.starts_with('"') {
         return Some(escaped_bytes(text, '"'));
     }
@@ -146,18 +150,18 @@ fn literal_bytes(text: &str, before: Option<char>) -> Option<usize> {
     let mut letters = text.strip_prefix('\'')?.chars();
     match letters.next()? {
         '\\' => Some(escaped_bytes(text, '\'')),
-        letter if letters.next() == Some('\'') => Some(letter.len_utf8() + 2),
+        character if letters.next() == Some('\'') => Some(character.len_utf8() + 2),
         _ => None,
     }
 }
 
 fn escaped_bytes(text: &str, quote: char) -> usize {
     let mut is_escaped = false;
-    for (at, letter) in text.char_indices().skip(1) {
-        match letter {
+    for (at, character) in text.char_indices().skip(1) {
+        match character {
             _ if is_escaped => is_escaped = false,
             '\\' => is_escaped = true,
-            _ if letter == quote => return at + letter.len_utf8(),
+            _ if character == quote => return at + character.len_utf8(),
             _ => {}
         }
     }
@@ -171,7 +175,7 @@ pub(crate) fn split_tests(code: &str) -> (&str, &str) {
         let after = code[at..].trim_start_matches("#[cfg(test)]").trim_start();
         let name = after.strip_prefix("mod ").unwrap_or_default();
         // `mod stub;` is another file.
-        name.trim_start_matches(|letter: char| letter.is_alphanumeric() || letter == '_')
+        name.trim_start_matches(|character: char| character.is_alphanumeric() || character == '_')
             .trim_start()
             .starts_with('{')
     };
@@ -181,7 +185,7 @@ pub(crate) fn split_tests(code: &str) -> (&str, &str) {
 
 /// The words (identifiers and keywords) of code.
 pub(crate) fn words(code: &str) -> impl Iterator<Item = &str> {
-    code.split(|letter: char| !letter.is_alphanumeric() && letter != '_')
+    code.split(|character: char| !character.is_alphanumeric() && character != '_')
         .filter(|word| !word.is_empty())
 }
 
@@ -205,10 +209,10 @@ mod tests {
     }
 
     #[test]
-    fn unit_tests_are_told_from_what_ships() {
+    fn unit_tests_are_described_from_what_ships() {
         let text = "#[cfg(test)]\nmod stub;\nfn a() {}\n#[cfg(test)]\nmod tests {\n}\n";
-        let (ships, tests) = split_tests(text);
-        assert!(ships.ends_with("fn a() {}\n"));
+        let (product_code, tests) = split_tests(text);
+        assert!(product_code.ends_with("fn a() {}\n"));
         assert!(tests.contains("mod tests"));
     }
 }

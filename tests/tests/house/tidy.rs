@@ -7,21 +7,21 @@ use crate::source::{self, File, code, split_tests, words};
 const FILE_LINES_MAX: usize = 500;
 
 fn too_long(path: &str, text: &str) -> Option<String> {
-    let (ships, _) = split_tests(text);
-    let lines = ships.lines().count();
+    let (product_code, _) = split_tests(text);
+    let lines = product_code.lines().count();
     (lines > FILE_LINES_MAX).then(|| format!("{path}: {lines} lines, {FILE_LINES_MAX} is the most"))
 }
 
-fn without_reason(path: &str, text: &str) -> Option<String> {
+fn missing_module_comment(path: &str, text: &str) -> Option<String> {
     (!text.starts_with("//!")).then(|| format!("{path}: does not open with `//!` why it exists"))
 }
 
-/// Finds calls that answer "no" when the disk cannot tell, so that a file without read permission
+/// Finds calls that respond with "no" when the disk cannot tell, so that a file without read permission
 /// looks like a missing one. `try_exists` and matching on `NotFound` keep the two apart.
 fn guessed_absence(path: &str, text: &str) -> Vec<String> {
     let code = code(text);
-    let (ships, _) = split_tests(&code);
-    let dense: String = ships.split_whitespace().collect();
+    let (product_code, _) = split_tests(&code);
+    let dense: String = product_code.split_whitespace().collect();
     // A file type has already been read.
     let dense = dense.replace(".file_type().is_dir()", "");
     [".exists()", ".is_dir()", ".ok().flatten()"]
@@ -94,10 +94,10 @@ fn settings_without_example(path: &str, source: &str, example: &str) -> Vec<Stri
 }
 
 fn ends_in_word(text: &str) -> bool {
-    text.ends_with(|letter: char| letter.is_alphanumeric() || letter == '_')
+    text.ends_with(|character: char| character.is_alphanumeric() || character == '_')
 }
 
-fn complaints_of<C: IntoIterator<Item = String>>(
+fn violations_of<C: IntoIterator<Item = String>>(
     is_concerned: impl Fn(&File) -> bool,
     rule: impl Fn(&File) -> C,
 ) -> Vec<String> {
@@ -127,8 +127,8 @@ mod rules_can_fail {
 
     #[test]
     fn a_file_without_reason() {
-        assert!(without_reason("a.rs", "use b;\n").is_some());
-        assert!(without_reason("a.rs", "//! Why.\nuse b;\n").is_none());
+        assert!(missing_module_comment("a.rs", "use b;\n").is_some());
+        assert!(missing_module_comment("a.rs", "//! Why.\nuse b;\n").is_none());
     }
 
     #[test]
@@ -145,22 +145,22 @@ mod rules_can_fail {
 
     #[test]
     fn a_sleeping_test() {
-        let naps = |path: &str, text: &str| {
+        let sleeps = |path: &str, text: &str| {
             let (path, text) = (path.to_owned(), text.to_owned());
             sleeping_tests(&File { path, text }).len()
         };
         let long = "tokio::time::sleep(Duration::from_millis(2_000)).await;";
         let unit = "#[cfg(test)]\nmod tests { fn a() { sleep(\n Duration::from_secs(1)); } }";
-        assert_eq!(naps("api/src/a.rs", unit), 1);
-        assert_eq!(naps("tests/tests/a.rs", &long.repeat(2)), 2);
-        assert_eq!(naps("api/src/a.rs", long), 0, "it ships");
-        assert_eq!(naps("tests/harness/src/wait.rs", long), 0);
+        assert_eq!(sleeps("api/src/a.rs", unit), 1);
+        assert_eq!(sleeps("tests/tests/a.rs", &long.repeat(2)), 2);
+        assert_eq!(sleeps("api/src/a.rs", long), 0, "it ships");
+        assert_eq!(sleeps("tests/harness/src/wait.rs", long), 0);
         assert_eq!(
-            naps("api/tests/a.rs", "sleep(Duration::from_millis(30)).await;"),
+            sleeps("api/tests/a.rs", "sleep(Duration::from_millis(30)).await;"),
             0
         );
         let paused = format!("#[tokio::test(start_paused = true)] async fn a() {{ {long} }}");
-        assert_eq!(naps("gossip/tests/a.rs", &paused), 0);
+        assert_eq!(sleeps("gossip/tests/a.rs", &paused), 0);
     }
 
     #[test]
@@ -169,45 +169,47 @@ mod rules_can_fail {
                       pub(crate) table: B,\n    pub hidden: u8,\n}\n\
                       #[derive(Clone)]\npub struct C {\n    pub inner: u8,\n}\n";
         let example = "# shown = 1\n[api.table]\nx = 1 # no hidden\n";
-        let complaints = settings_without_example("a.rs", source, example);
-        assert_eq!(complaints, ["a.rs: `hidden` is not in deploy/yin.toml"]);
+        let violations = settings_without_example("a.rs", source, example);
+        assert_eq!(violations, ["a.rs: `hidden` is not in deploy/yin.toml"]);
     }
 }
 
 #[test]
-fn files_are_bearably_long() {
-    let complaints = complaints_of(
+fn files_respect_the_length_limit() {
+    let violations = violations_of(
         |file| file.is_rust() && !file.is_test(),
         |file| too_long(&file.path, &file.text),
     );
-    assert_none("length", &complaints);
+    assert_none("length", &violations);
 }
 
 #[test]
-fn every_file_says_why_it_exists() {
-    let complaints = complaints_of(File::is_rust, |file| without_reason(&file.path, &file.text));
-    assert_none("reasons", &complaints);
+fn every_file_reports_why_it_exists() {
+    let violations = violations_of(File::is_rust, |file| {
+        missing_module_comment(&file.path, &file.text)
+    });
+    assert_none("reasons", &violations);
 }
 
 #[test]
 fn unreadable_is_not_missing() {
     let holds_data = |file: &File| {
-        let rooms = ["node/src/", "raft/", "storage/src/"];
-        file.is_rust() && !file.is_test() && rooms.iter().any(|room| file.path.starts_with(room))
+        let layers = ["node/src/", "raft/", "storage/src/"];
+        file.is_rust() && !file.is_test() && layers.iter().any(|layer| file.path.starts_with(layer))
     };
-    let complaints = complaints_of(holds_data, |file| guessed_absence(&file.path, &file.text));
-    assert_none("guesses", &complaints);
+    let violations = violations_of(holds_data, |file| guessed_absence(&file.path, &file.text));
+    assert_none("guesses", &violations);
 }
 
 #[test]
 fn no_test_sleeps() {
-    assert_none("sleeps", &complaints_of(File::is_rust, sleeping_tests));
+    assert_none("sleeps", &violations_of(File::is_rust, sleeping_tests));
 }
 
 #[test]
 fn every_setting_is_in_the_example() {
     let example = source::file("deploy/yin.toml");
-    let complaints: Vec<String> = [
+    let violations: Vec<String> = [
         "node/src/config/settings.rs",
         "api/src/options.rs",
         "api/src/server/certificate.rs",
@@ -215,5 +217,5 @@ fn every_setting_is_in_the_example() {
     .into_iter()
     .flat_map(|path| settings_without_example(path, &source::file(path), &example))
     .collect();
-    assert_none("settings", &complaints);
+    assert_none("settings", &violations);
 }

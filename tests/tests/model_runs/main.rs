@@ -9,17 +9,17 @@ use tests::model_runs::{run_seed, run_seeds};
 const STEPS: u64 = 300;
 
 #[test]
-fn fixed_seeds_break_no_law() {
-    let figures = run_seeds(1, 300, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
-    assert!(figures.gaps().is_empty(), "{figures}");
+fn fixed_seeds_violate_no_invariant() {
+    let stats = run_seeds(1, 300, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
+    assert!(stats.gaps().is_empty(), "{stats}");
     // Only golden scripts cover these. Add every new command to `steps.rs` and to the oracle.
     let operational = "MarkBucket ClaimBucket ReportTraffic StartTimeline ReportBackup";
-    assert_eq!(figures.untested().join(" "), operational);
+    assert_eq!(stats.untested().join(" "), operational);
 }
 
 /// The seeds follow from `YIN_SEED`. A failure prints the command that repeats it.
 #[test]
-fn new_seeds_break_no_law() {
+fn new_seeds_violate_no_invariant() {
     let from = tier::seed() << 16;
     let seeds = if tier::is_long() { 20_000 } else { 500 };
     let played = run_seeds(from, seeds, STEPS);
@@ -28,7 +28,7 @@ fn new_seeds_break_no_law() {
 
 /// Most histories are short, but some bugs need long ones.
 #[test]
-fn long_histories_break_no_law() {
+fn long_histories_violate_no_invariant() {
     let played = run_seeds(1_000_000, 8, 4_000);
     played.unwrap_or_else(|violation| panic!("{violation}"));
 }
@@ -42,15 +42,15 @@ fn a_seed_is_a_history() {
     assert_ne!(once, other);
 }
 
-/// Damages, cuts and kills the log and RocksDB on a real directory.
+/// Corrupts, cuts and kills the log and RocksDB on a real directory.
 #[test]
-fn engines_break_no_law() {
+fn engines_violate_no_invariant() {
     let scratch = tempfile::tempdir().expect("a directory for the files");
     let me = Path::new(env!("CARGO_BIN_EXE_disk"));
-    let mut figures = disk_runs::Figures::default();
+    let mut stats = disk_runs::Stats::default();
     for seed in 1..=12 {
         let played = disk_runs::run_seed(seed, scratch.path(), me);
-        figures += played.unwrap_or_else(|trouble| panic!("seed {seed}: {trouble}"));
+        stats += played.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
     }
-    assert!(figures.is_telling(), "{figures}");
+    assert!(stats.is_reporting(), "{stats}");
 }

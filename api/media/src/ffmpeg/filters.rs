@@ -58,19 +58,19 @@ impl CoverFilters<'_> {
         match self {
             Self::First => format!("{},{light}", fit(JPEG)),
             Self::Recolored(colors) => {
-                let told = [
+                let reported = [
                     colors
                         .matrix
                         .map(|matrix| format!("in_color_matrix={matrix}:")),
                     colors.range.map(|range| format!("in_range={range}:")),
                 ];
-                let told: String = told.into_iter().flatten().collect();
+                let reported: String = reported.into_iter().flatten().collect();
                 let Some(primaries) = colors.primaries else {
-                    return format!("{},{light}", fit(&format!("{told}{JPEG}")));
+                    return format!("{},{light}", fit(&format!("{reported}{JPEG}")));
                 };
                 // `zscale` needs even sides.
                 let small =
-                    format!("{told}out_color_matrix=bt709:out_range=tv:force_divisible_by=2");
+                    format!("{reported}out_color_matrix=bt709:out_range=tv:force_divisible_by=2");
                 format!(
                     "{},{},scale={JPEG},{light}",
                     fit(&small),
@@ -148,10 +148,10 @@ impl ColorCorrection {
         let primaries = others.split('/').next().unwrap_or(others);
         let primaries = OTHERS.into_iter().find(|other| *other == primaries);
         // VP8 contains no colours, and ffmpeg's decoder replaces those of the container.
-        let is_told_by_file = video.starts_with("vp8");
+        let is_reported_by_file = video.starts_with("vp8");
         let (matrix, range) = declared(video);
         let is_usual = (matrix, range) == ("bt601", "tv");
-        let is_other = is_told_by_file && !is_usual;
+        let is_other = is_reported_by_file && !is_usual;
         Self {
             matrix: is_other.then_some(matrix),
             range: is_other.then_some(range),
@@ -222,8 +222,8 @@ mod tests {
         assert_eq!(better("hevc, yuv420p(tv, bt709), 8x8", 180), None);
         assert_eq!(better("vp9 (Profile 0), yuv420p(tv), 8x8", 720), None);
         let recorder = "vp8, yuv420p(pc, bt709/bt709/iec61966-2-1, progressive), 8x8";
-        let told = recolored(Some("bt709"), Some("pc"), None);
-        assert_eq!(better(recorder, 180), told, "Chromium's recorder");
+        let reported = recolored(Some("bt709"), Some("pc"), None);
+        assert_eq!(better(recorder, 180), reported, "Chromium's recorder");
         let pal = "hevc (Main), yuv420p(tv, smpte170m/bt470bg/bt709), 8x8";
         assert_eq!(better(pal, 720), recolored(None, None, Some("bt470bg")));
     }

@@ -33,7 +33,7 @@ impl<'a> Iterator for ChildBoxes<'a> {
             .filter(|size| (start..=rest.len()).contains(size))
         else {
             let name = String::from_utf8_lossy(&name).into_owned();
-            return Some(Err(InvalidVideo::damaged(format!(
+            return Some(Err(InvalidVideo::corrupt(format!(
                 "its box {name:?} is larger than the enclosing box"
             ))));
         };
@@ -71,7 +71,7 @@ pub(super) fn child<'a>(body: &'a [u8], name: &FourCc) -> Result<Option<&'a [u8]
 /// Returns the first child with this name, or an error if there is none.
 pub(super) fn needed<'a>(body: &'a [u8], name: &FourCc) -> Result<&'a [u8], InvalidVideo> {
     child(body, name)?.ok_or_else(|| {
-        InvalidVideo::damaged(format!(
+        InvalidVideo::corrupt(format!(
             "its box {:?} is missing",
             String::from_utf8_lossy(name)
         ))
@@ -90,7 +90,7 @@ impl<'a> ByteReader<'a> {
 
     pub(super) fn take(&mut self, bytes: usize) -> Result<&'a [u8], InvalidVideo> {
         let Some((taken, rest)) = self.rest.split_at_checked(bytes) else {
-            return Err(InvalidVideo::damaged("one of its boxes is too short"));
+            return Err(InvalidVideo::corrupt("one of its boxes is too short"));
         };
         self.rest = rest;
         Ok(taken)
@@ -150,7 +150,7 @@ pub(super) fn word(list: &[u8], number: usize) -> Option<u32> {
         .map(|bytes| u32::from_be_bytes(*bytes))
 }
 
-/// Reads a counter and the list behind it, with `record` bytes per entry. Refuses a list that is
+/// Reads a counter and the list behind it, with `record` bytes per entry. Rejects a list that is
 /// longer than its box.
 pub(super) fn list<'a>(
     reader: &mut ByteReader<'a>,
@@ -163,7 +163,7 @@ pub(super) fn list<'a>(
     let bytes = bytes.filter(|bytes| *bytes <= reader.rest().len());
     match bytes {
         Some(bytes) => reader.take(bytes),
-        None => Err(InvalidVideo::damaged(format!(
+        None => Err(InvalidVideo::corrupt(format!(
             "one of its tables claims {count} entries that are not there"
         ))),
     }
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_that_lie_are_damage_and_end_the_walk() {
+    fn sizes_that_lie_are_corruption_and_end_the_walk() {
         for size in [2_u32, 7, 10, u32::MAX] {
             let mut body = boxed(b"aaaa", b"1");
             body[..4].copy_from_slice(&size.to_be_bytes());

@@ -67,7 +67,7 @@ impl SampleVisitor for SampleHasher<'_> {
             return Ok(());
         };
         let left = self.bytes_left.checked_sub(sample.bytes);
-        self.bytes_left = left.ok_or_else(|| InvalidVideo::damaged("its samples overlap"))?;
+        self.bytes_left = left.ok_or_else(|| InvalidVideo::corrupt("its samples overlap"))?;
         let (track, state) = (self.tracks[index], &mut self.states[index]);
         let time = state
             .next

@@ -148,7 +148,7 @@ fn run(
         let offset = reader.i32()?;
         at = base
             .checked_add_signed(offset.into())
-            .ok_or_else(|| InvalidVideo::damaged("a fragment begins before the file"))?;
+            .ok_or_else(|| InvalidVideo::corrupt("a fragment begins before the file"))?;
     }
     let first_flags = if flags & FIRST_FLAGS != 0 {
         Some(reader.u32()?)

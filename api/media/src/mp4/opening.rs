@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_beginning_out_of_reach_makes_way_for_the_next_key_picture() {
+    fn a_beginning_out_of_reach_is_replaced_by_the_next_key_picture() {
         let found = kept(Some(100_000), plain(3000));
         assert_eq!(found[0], (3000, 20_000));
         let never = kept(Some(100_000), plain(20_000));

@@ -37,7 +37,7 @@ impl Outline {
                 return Err(if at == 0 {
                     InvalidVideo::NotVideo
                 } else {
-                    InvalidVideo::damaged("it has bytes between its parts")
+                    InvalidVideo::corrupt("it has bytes between its parts")
                 });
             };
             if body.end > bytes {
@@ -64,7 +64,7 @@ impl Outline {
             at = next;
         }
         let Some((moov_at, moov)) = moov else {
-            return Err(InvalidVideo::damaged(
+            return Err(InvalidVideo::corrupt(
                 "it has no index: the recording was not finished",
             ));
         };
@@ -141,7 +141,7 @@ fn part(first: &[u8], at: u64, bytes: u64) -> Option<BoxRange> {
     };
     let is_name = name
         .iter()
-        .all(|letter| (0x20..0x7f).contains(letter) || *letter == 0xa9);
+        .all(|character| (0x20..0x7f).contains(character) || *character == 0xa9);
     end.filter(|end| is_name && *end >= at + start)
         .map(|end| (name, at + start..end))
 }

@@ -2,7 +2,7 @@
 //! tracks.
 //!
 //! `moov_writer` writes the index and `descriptions` its sample descriptions; both copy only allowlisted boxes. For
-//! a fragmented file, `joined` first collects the samples in `sample_table_builder`, and `edits` says when each
+//! a fragmented file, `joined` first collects the samples in `sample_table_builder`, and `edits` reports when each
 //! track begins.
 //!
 //! Example: two fragments of one video track, with 1000 ticks per second, become a plain file.
@@ -78,7 +78,7 @@ pub(crate) fn remux(
     let data_bytes = sizes.fold(0, u64::saturating_add);
     // Otherwise a small file could list the same bytes millions of times and fill the disk.
     if data_bytes > outline.bytes {
-        return Err(InvalidVideo::damaged("its samples overlap"));
+        return Err(InvalidVideo::corrupt("its samples overlap"));
     }
     let is_long = data_bytes + MEMORY_MAX > u64::from(u32::MAX);
     let lists = kept.iter().filter_map(|kept| kept.joined);
@@ -125,7 +125,7 @@ fn copy_samples(
         while !chunk.is_empty() {
             let sample = samples[index].next();
             let sample =
-                sample.ok_or_else(|| InvalidVideo::damaged("a chunk has no samples"))??;
+                sample.ok_or_else(|| InvalidVideo::corrupt("a chunk has no samples"))??;
             copier.copy(sample.at..sample.at + sample.bytes, formats[index], out)?;
             chunk.start += sample.bytes;
         }

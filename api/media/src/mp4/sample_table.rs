@@ -235,7 +235,7 @@ fn sizes(stbl: &[u8]) -> Result<(u32, SampleSizes<'_>), InvalidVideo> {
         return Ok((samples, SampleSizes::Each(each)));
     }
     let Some(stz2) = child(stbl, b"stz2")? else {
-        return Err(InvalidVideo::damaged(
+        return Err(InvalidVideo::corrupt(
             "it does not say how large its samples are",
         ));
     };
@@ -243,7 +243,7 @@ fn sizes(stbl: &[u8]) -> Result<(u32, SampleSizes<'_>), InvalidVideo> {
     stz2.version_and_flags()?;
     let [.., bits] = stz2.u32()?.to_be_bytes();
     if !matches!(bits, 4 | 8 | 16) {
-        return Err(InvalidVideo::damaged(format!(
+        return Err(InvalidVideo::corrupt(format!(
             "it gives the size of a sample in {bits} bits"
         )));
     }
@@ -251,7 +251,7 @@ fn sizes(stbl: &[u8]) -> Result<(u32, SampleSizes<'_>), InvalidVideo> {
     let needs = (u64::from(samples) * u64::from(bits)).div_ceil(8);
     let list = stz2.rest();
     if needs > list.len() as u64 {
-        return Err(InvalidVideo::damaged(format!(
+        return Err(InvalidVideo::corrupt(format!(
             "one of its tables claims {samples} entries that are not there"
         )));
     }
@@ -294,7 +294,7 @@ impl Iterator for Samples<'_> {
             self.number = self.table.samples;
         }
         Some(sample.ok_or_else(|| {
-            InvalidVideo::damaged("its index names samples in parts that are not there")
+            InvalidVideo::corrupt("its index names samples in parts that are not there")
         }))
     }
 }

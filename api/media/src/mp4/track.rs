@@ -54,7 +54,7 @@ struct TrackHeader {
 
 impl<'a> Track<'a> {
     /// Returns `None` for tracks that are ignored: those without picture or sound (captions, positions),
-    /// and sound with a damaged index, which players skip as well.
+    /// and sound with a corrupt index, which players skip as well.
     pub(super) fn parse(
         trak: &'a [u8],
         movie_header: MovieHeader,
@@ -89,7 +89,7 @@ impl<'a> Track<'a> {
         if !is_video && let Some(bytes) = pcm_frame_bytes(stsd) {
             table.set_pcm_size(bytes);
         }
-        // Players ignore damaged edit lists and show the whole track.
+        // Players ignore corrupt edit lists and show the whole track.
         let edits = EditList::parse(trak, movie_header).unwrap_or_default();
         Ok(Self {
             trak,
@@ -108,10 +108,10 @@ impl<'a> Track<'a> {
         })
     }
 
-    /// Returns the codec in the form of RFC 6381, or why it is refused.
+    /// Returns the codec in the form of RFC 6381, or why it is rejected.
     pub(super) fn codec(&self) -> Result<String, InvalidVideo> {
         let Some(description) = &self.description else {
-            return Err(InvalidVideo::damaged("it does not specify its codec"));
+            return Err(InvalidVideo::corrupt("it does not specify its codec"));
         };
         let name = String::from_utf8_lossy(&description.codec).into_owned();
         match &description.codec {
@@ -213,7 +213,7 @@ impl<'a> Track<'a> {
 }
 
 impl SampleDescription<'_> {
-    /// Returns the optional boxes with this name. Boxes behind damage count as missing.
+    /// Returns the optional boxes with this name. Boxes behind corruption count as missing.
     fn parts(&self, name: &'static FourCc) -> impl Iterator<Item = &[u8]> {
         let parts = children(self.rest).map_while(Result::ok);
         parts.filter_map(move |(found, body)| (found == *name).then_some(body))
@@ -227,7 +227,7 @@ impl SampleDescription<'_> {
 
     fn color(&self) -> Option<ColorSpace> {
         self.parts(b"colr").find_map(|colr| {
-            // MP4 (`nclx`) also says whether the range is full, QuickTime (`nclc`) does not.
+            // MP4 (`nclx`) also reports whether the range is full, QuickTime (`nclc`) does not.
             let (kind, codes) = colr.split_at_checked(4)?;
             let [0, primaries, 0, transfer, 0, matrix, range @ ..] = codes else {
                 return None;

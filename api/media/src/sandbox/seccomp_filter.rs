@@ -1,6 +1,6 @@
 //! Lists the system calls that a sandboxed process may make, for a seccomp filter.
 //!
-//! The list says what is allowed: a list of forbidden calls would miss those of the next kernel. All
+//! The list reports what is allowed: a list of forbidden calls would miss those of the next kernel. All
 //! other calls fail with `ENOSYS`, as on a kernel without them, and libraries can handle that. For
 //! example, glibc starts a thread by `clone3`, which a filter can't check, and falls back to `clone`.
 
@@ -158,7 +158,7 @@ fn filter(calls: &[i64], conditions: &[Condition]) -> Result<BpfProgram, Backend
         let rule = SeccompRule::new(vec![condition])?;
         rules.entry(call).or_default().push(rule);
     }
-    let refuse = SeccompAction::Errno(libc::ENOSYS.cast_unsigned());
+    let reject = SeccompAction::Errno(libc::ENOSYS.cast_unsigned());
     let processor = TargetArch::try_from(std::env::consts::ARCH)?;
-    SeccompFilter::new(rules, refuse, SeccompAction::Allow, processor)?.try_into()
+    SeccompFilter::new(rules, reject, SeccompAction::Allow, processor)?.try_into()
 }

@@ -93,7 +93,7 @@ pub(super) fn kept_tracks(
     let is_video = |entry: &&[u8]| number(field(entry, NUMBER)) == video.number;
     let mut videos = entries().filter(is_video);
     let (Some(video), None) = (videos.next(), videos.next()) else {
-        return Err(InvalidVideo::damaged(
+        return Err(InvalidVideo::corrupt(
             "two of its tracks have the same number",
         ));
     };
@@ -124,7 +124,7 @@ fn kept_track(old: &[u8], new_number: u64) -> Result<KeptTrack, InvalidVideo> {
     let mut private = match codec {
         b"A_FLAC" => flac_without_tags(private)?,
         b"A_VORBIS" => vorbis_without_tags(private)
-            .ok_or_else(|| InvalidVideo::damaged("its Vorbis headers are incomplete"))?,
+            .ok_or_else(|| InvalidVideo::corrupt("its Vorbis headers are incomplete"))?,
         _ => private.to_vec(),
     };
     if let Some(format) = nal_format {

@@ -43,7 +43,7 @@ impl<'f> Elements<'f> {
         let id = self.vint(4, false)?;
         let size = self.vint(8, true)?;
         let id = u32::try_from(id)
-            .map_err(|_| InvalidVideo::damaged("it has an element without an id"))?;
+            .map_err(|_| InvalidVideo::corrupt("it has an element without an id"))?;
         Ok(Some((id, (size != u64::MAX).then_some(size))))
     }
 
@@ -53,7 +53,7 @@ impl<'f> Elements<'f> {
         let first = self.byte()?;
         let more = first.leading_zeros();
         if more >= bytes_max {
-            return Err(InvalidVideo::damaged(format!(
+            return Err(InvalidVideo::corrupt(format!(
                 "bytes before {} are no part of a WebM or Matroska file",
                 self.at
             )));
@@ -77,7 +77,7 @@ impl<'f> Elements<'f> {
         Ok(byte[0])
     }
 
-    /// Returns where a part of this size ends. Refuses one that ends outside of the file.
+    /// Returns where a part of this size ends. Rejects one that ends outside of the file.
     fn check(&self, size: u64) -> Result<u64, InvalidVideo> {
         match self.at.checked_add(size) {
             Some(end) if end <= self.bytes => Ok(end),
@@ -90,7 +90,7 @@ impl<'f> Elements<'f> {
 
     /// Returns where the element that was just opened ends.
     pub(super) fn end(&self, size: Option<u64>) -> Result<u64, InvalidVideo> {
-        let size = size.ok_or_else(|| InvalidVideo::damaged("one of its elements has no size"))?;
+        let size = size.ok_or_else(|| InvalidVideo::corrupt("one of its elements has no size"))?;
         self.check(size)
     }
 
@@ -132,7 +132,7 @@ impl<'f> Elements<'f> {
 
     fn skip_to(&mut self, end: u64) -> Result<(), InvalidVideo> {
         let bytes = i64::try_from(end - self.at)
-            .map_err(|_| InvalidVideo::damaged("one of its elements has an invalid size"))?;
+            .map_err(|_| InvalidVideo::corrupt("one of its elements has an invalid size"))?;
         self.file.seek_relative(bytes)?;
         self.at = end;
         Ok(())
@@ -188,7 +188,7 @@ pub(super) fn parts(mut rest: &[u8]) -> impl Iterator<Item = Result<(u32, &[u8])
         rest = part.map_or(&[], |(_, _, rest)| rest);
         Some(match part {
             Some((id, body, _)) => Ok((id, body)),
-            None => Err(InvalidVideo::damaged(
+            None => Err(InvalidVideo::corrupt(
                 "one of its elements is larger than the enclosing element",
             )),
         })
@@ -239,7 +239,9 @@ pub(super) fn float(body: &[u8]) -> f64 {
 
 /// Returns the letters before the first zero byte. GStreamer ends its strings with one.
 pub(super) fn letters(body: &[u8]) -> &[u8] {
-    body.split(|letter| *letter == 0).next().unwrap_or(body)
+    body.split(|character| *character == 0)
+        .next()
+        .unwrap_or(body)
 }
 
 /// Returns the id and the size of an element whose body has `bytes`.
@@ -268,7 +270,7 @@ mod tests {
     use super::{Block, float, letters, number, parts, vint};
 
     #[test]
-    fn numbers_that_say_their_length() {
+    fn variable_length_integers_are_decoded() {
         assert_eq!(vint(&[0x81, 9]), Some((1, &[9][..])));
         assert_eq!(vint(&[0x41, 0x02]), Some((0x102, &[][..])));
         assert_eq!(vint(&[0x40]), None);

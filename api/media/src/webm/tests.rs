@@ -117,7 +117,7 @@ fn a_recording_without_sizes_and_length() {
 }
 
 #[test]
-fn the_file_may_say_its_length_and_its_tick() {
+fn the_file_may_declare_its_duration_and_timescale() {
     let info = parent(
         INFO,
         &[
@@ -266,7 +266,7 @@ fn pictures_are_shown_as_browsers_show_them() {
 }
 
 #[test]
-fn colors_count_if_they_are_told_in_full() {
+fn colors_count_if_they_are_reported_in_full() {
     // Matrix, range, transfer, primaries.
     let color = |codes: &[(u8, u8)]| {
         let codes = codes
@@ -297,20 +297,20 @@ fn colors_count_if_they_are_told_in_full() {
 }
 
 #[test]
-fn what_no_player_shows_is_refused_by_name() {
-    let refusal = |parts: &[Vec<u8>]| match movie_of(parts) {
+fn what_no_player_shows_is_rejected_by_name() {
+    let rejection = |parts: &[Vec<u8>]| match movie_of(parts) {
         Err(InvalidVideo::Codec { codec }) => codec,
         Err(other) => panic!("{other}"),
         Ok(movie) => panic!("{:?} was taken", movie.clip),
     };
-    assert_eq!(refusal(&[codec(b"V_MPEG2")]), "V_MPEG2");
+    assert_eq!(rejection(&[codec(b"V_MPEG2")]), "V_MPEG2");
     let mut header = [0; 40];
     header[16..20].copy_from_slice(b"XVID");
     let private = element(&[0x63, 0xA2], &header);
-    assert_eq!(refusal(&[codec(b"V_MS/VFW/FOURCC"), private]), "XVID");
+    assert_eq!(rejection(&[codec(b"V_MS/VFW/FOURCC"), private]), "XVID");
     let encoding = element(&[0x62, 0x40], &element(&[0x50, 0x33], &[1]));
     let encrypted = element(&[0x6D, 0x80], &encoding);
-    assert_eq!(refusal(&[codec(b"V_VP9"), encrypted]), "encv");
+    assert_eq!(rejection(&[codec(b"V_VP9"), encrypted]), "encv");
 
     let sound = parent(TRACK, &[element(&[0xD7], &[1]), element(&[0x83], &[2])]);
     let only_sound = recorded(sound, &[cluster(0, &[picture(0, b"x")])]);
@@ -342,7 +342,7 @@ fn sizes_that_lie_cost_nothing() {
     }
     let endless = [&[0xA3][..], &LIVE].concat();
     let file = recorded(good, &[cluster(0, &[endless])]);
-    assert!(matches!(movie(&file), Err(InvalidVideo::Damaged { .. })));
+    assert!(matches!(movie(&file), Err(InvalidVideo::Corrupt { .. })));
 }
 
 /// Returns the body of the first child with this id.

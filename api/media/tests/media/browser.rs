@@ -15,16 +15,16 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
-/// Time limit for each answer of the page.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// Time limit for each response of the page.
+const TIMEOUT: Duration = Duration::from_secs(120);
 const REQUEST_BYTES_MAX: usize = 8 << 20;
 
-/// Opens a page in headless Chromium and waits until it has posted `count` answers to `/`. The page can
+/// Opens a page in headless Chromium and waits until it has posted `count` responses to `/`. The page can
 /// also load the files of `folder`.
 ///
 /// # Panics
-/// When Chromium is not installed, or stops answering.
-pub(crate) async fn ask(page: String, folder: &Path, count: usize) -> Vec<String> {
+/// When Chromium is not installed, or stops responding.
+pub(crate) async fn send_request(page: String, folder: &Path, count: usize) -> Vec<String> {
     let listener = TcpListener::bind("127.0.0.1:0").await;
     let listener = listener.expect("a free port");
     let address = listener.local_addr().expect("it is bound");
@@ -38,23 +38,23 @@ pub(crate) async fn ask(page: String, folder: &Path, count: usize) -> Vec<String
         while let Ok((stream, _)) = listener.accept().await {
             let site = site.clone();
             // The browser closes a connection when it has read enough.
-            tokio::spawn(async move { site.answer(stream).await.ok() });
+            tokio::spawn(async move { site.respond(stream).await.ok() });
         }
     });
     let browser = Chromium::open(&format!("http://{address}/"));
-    let mut answers = Vec::new();
-    while answers.len() < count {
-        match tokio::time::timeout(PATIENCE, posted.recv()).await {
-            Ok(Some(answer)) => answers.push(answer),
+    let mut responses = Vec::new();
+    while responses.len() < count {
+        match tokio::time::timeout(TIMEOUT, posted.recv()).await {
+            Ok(Some(response)) => responses.push(response),
             _ => panic!(
                 "Chromium fell silent after {} of {count} answers: {}",
-                answers.len(),
+                responses.len(),
                 browser.log()
             ),
         }
     }
     server.abort();
-    answers
+    responses
 }
 
 /// What the page can reach.
@@ -65,15 +65,15 @@ struct Site {
 }
 
 impl Site {
-    /// Answers one request and closes the connection.
-    async fn answer(&self, mut stream: TcpStream) -> std::io::Result<()> {
+    /// Responds to one request and closes the connection.
+    async fn respond(&self, mut stream: TcpStream) -> std::io::Result<()> {
         let Some((head, body)) = request(&mut stream).await? else {
             return Ok(());
         };
         let mut words = head.split_whitespace();
         let (method, path) = (words.next().unwrap_or(""), words.next().unwrap_or(""));
         if method == "POST" {
-            // The test stops listening when it has all answers.
+            // The test stops listening when it has all responses.
             drop(self.posted.send(body).await);
             return reply(&mut stream, "200 OK", b"").await;
         }

@@ -11,7 +11,7 @@ use crate::{file_of, fixture};
 
 /// What a player gets of a sample. Times count from the first sample of its track.
 #[derive(Debug, PartialEq)]
-struct Seen {
+struct PlaybackResult {
     data: Vec<u8>,
     decoded: i64,
     shown: i64,
@@ -19,11 +19,11 @@ struct Seen {
 }
 
 /// Returns the samples of each track, read by re_mp4.
-fn samples(file: &[u8]) -> Vec<Vec<Seen>> {
+fn samples(file: &[u8]) -> Vec<Vec<PlaybackResult>> {
     let mp4 = re_mp4::Mp4::read_bytes(file).unwrap();
     let tracks = mp4.tracks().values().map(|track| {
         let first = &track.samples[0];
-        let seen = track.samples.iter().map(|sample| Seen {
+        let seen = track.samples.iter().map(|sample| PlaybackResult {
             data: file[sample.byte_range()].to_vec(),
             decoded: sample.decode_timestamp - first.decode_timestamp,
             shown: sample.composition_timestamp - first.composition_timestamp,
@@ -140,8 +140,11 @@ fn a_file_that_cannot_be_cleaned_is_rejected_with_the_reason() {
         let mut bytes = read(name);
         let at = find(&bytes, old);
         bytes[at..][..old.len()].copy_from_slice(new);
-        let why = cleaned(&bytes).unwrap_err().to_string();
-        assert!(why.contains(reason) && why.contains("export it"), "{why}");
+        let cause = cleaned(&bytes).unwrap_err().to_string();
+        assert!(
+            cause.contains(reason) && cause.contains("export it"),
+            "{cause}"
+        );
     }
 }
 
@@ -222,7 +225,7 @@ proptest! {
         }
         match cleaned(&bytes) {
             Ok(stored) => prop_assert!(stored.len() < 3 * bytes.len()),
-            Err(why) => prop_assert!(!matches!(why, InvalidVideo::Unreadable { .. }), "{why}"),
+            Err(reason) => prop_assert!(!matches!(reason, InvalidVideo::Unreadable { .. }), "{reason}"),
         }
     }
 }

@@ -282,7 +282,7 @@ fn a_clip_that_begins_dark_gets_its_first_light_picture() {
 }
 
 #[test]
-fn videos_we_do_not_decode_say_so() {
+fn videos_we_do_not_decode_report_it() {
     for (name, codec) in [("hevc.mp4", "hvc1"), ("vp9.webm", "vp09")] {
         assert_eq!(
             cover(&fixture(name)),
@@ -295,7 +295,7 @@ fn videos_we_do_not_decode_say_so() {
 }
 
 #[test]
-fn sound_without_picture_is_refused() {
+fn sound_without_picture_is_rejected() {
     assert_eq!(
         inspect(&fixture("audio.m4a.mp4")),
         Err(InvalidVideo::NoVideoTrack)
@@ -319,21 +319,21 @@ fn a_name_proves_nothing() {
         b"hello, world",
     ] {
         let (_dir, path) = file_of(bytes);
-        let refusal = inspect(&path).unwrap_err();
+        let rejection = inspect(&path).unwrap_err();
         assert!(
             matches!(
-                refusal,
+                rejection,
                 InvalidVideo::NotVideo
                     | InvalidVideo::Other { .. }
                     | InvalidVideo::Container { .. }
             ),
-            "{refusal}"
+            "{rejection}"
         );
     }
 }
 
 #[test]
-fn a_missing_file_is_our_fault_and_says_so() {
+fn a_missing_file_is_our_fault_and_reports_it() {
     let (dir, _) = file_of(b"");
     let result = inspect(&dir.path().join("nowhere"));
     assert!(

@@ -1,4 +1,4 @@
-//! Cut, damaged and hostile files are refused with a reason, in bounded time and memory.
+//! Cut, corrupt and hostile files are rejected with a reason, in bounded time and memory.
 
 use std::fs::File;
 use std::time::{Duration, Instant};
@@ -25,12 +25,12 @@ fn patched(name: &str, at_box: &[u8; 4], offset: usize, words: &[u32]) -> Vec<u8
     bytes
 }
 
-fn refusal(bytes: &[u8]) -> InvalidVideo {
+fn rejection(bytes: &[u8]) -> InvalidVideo {
     let (_dir, path) = file_of(bytes);
     let start = Instant::now();
-    let refusal = inspect(&path).unwrap_err();
+    let rejection = inspect(&path).unwrap_err();
     harness::tier::assert_fast(start.elapsed(), Duration::from_secs(10));
-    refusal
+    rejection
 }
 
 #[test]
@@ -44,10 +44,10 @@ fn no_beginning_of_a_file_passes_for_the_file() {
     ] {
         let bytes = std::fs::read(fixture(name)).unwrap();
         for percent in [1, 5, 20, 50, 80, 95, 99] {
-            let refusal = refusal(&bytes[..bytes.len() * percent / 100]);
+            let rejection = rejection(&bytes[..bytes.len() * percent / 100]);
             assert!(
-                !matches!(refusal, InvalidVideo::Unreadable { .. }),
-                "{name} at {percent} %: {refusal}"
+                !matches!(rejection, InvalidVideo::Unreadable { .. }),
+                "{name} at {percent} %: {rejection}"
             );
         }
         let expected = InvalidVideo::Truncated {
@@ -55,7 +55,7 @@ fn no_beginning_of_a_file_passes_for_the_file() {
             bytes: bytes.len() as u64 - 1,
         };
         assert_eq!(
-            refusal(&bytes[..bytes.len() - 1]),
+            rejection(&bytes[..bytes.len() - 1]),
             expected,
             "{name} without its last byte"
         );
@@ -67,7 +67,7 @@ fn a_recording_that_was_not_finished_has_no_index() {
     let bytes = std::fs::read(fixture("clip2.mp4")).unwrap();
     let moov = find(&bytes, b"moov") - 4;
     assert!(
-        matches!(refusal(&bytes[..moov]), InvalidVideo::Damaged { why } if why.contains("index"))
+        matches!(rejection(&bytes[..moov]), InvalidVideo::Corrupt { reason } if reason.contains("index"))
     );
 }
 
@@ -84,11 +84,11 @@ fn bytes_behind_a_whole_video_do_no_harm() {
 #[test]
 fn counts_that_lie_cost_nothing() {
     // Four billion samples of one byte.
-    let bomb = refusal(&patched("clip1.mp4", b"stsz", 4, &[1, u32::MAX]));
+    let bomb = rejection(&patched("clip1.mp4", b"stsz", 4, &[1, u32::MAX]));
     assert!(
         matches!(
             bomb,
-            InvalidVideo::Damaged { .. }
+            InvalidVideo::Corrupt { .. }
                 | InvalidVideo::TooMuch { .. }
                 | InvalidVideo::SampleOutside { .. }
         ),
@@ -96,14 +96,14 @@ fn counts_that_lie_cost_nothing() {
     );
     for list in [b"stsz", b"stts", b"stco", b"stsc", b"stss"] {
         let offset = if list == b"stsz" { 8 } else { 4 };
-        let bomb = refusal(&patched("clip1.mp4", list, offset, &[u32::MAX]));
+        let bomb = rejection(&patched("clip1.mp4", list, offset, &[u32::MAX]));
         assert!(
-            matches!(bomb, InvalidVideo::Damaged { .. }),
+            matches!(bomb, InvalidVideo::Corrupt { .. }),
             "{list:?}: {bomb}"
         );
     }
     // A run without lists: its samples cost the sender nothing.
-    let bomb = refusal(&patched("fragmented.mp4", b"trun", 0, &[0, u32::MAX]));
+    let bomb = rejection(&patched("fragmented.mp4", b"trun", 0, &[0, u32::MAX]));
     assert!(
         matches!(
             bomb,
@@ -125,13 +125,13 @@ fn empty_samples_without_end_are_too_much() {
         "duration, size and flags stand in this order"
     );
     bytes[tfhd + 12..tfhd + 16].copy_from_slice(&[0; 4]);
-    assert!(matches!(refusal(&bytes), InvalidVideo::TooMuch { .. }));
+    assert!(matches!(rejection(&bytes), InvalidVideo::TooMuch { .. }));
 }
 
 #[test]
-fn samples_outside_the_file_are_refused() {
+fn samples_outside_the_file_are_rejected() {
     let bytes = std::fs::metadata(fixture("clip1.mp4")).unwrap().len();
-    let outside = refusal(&patched("clip1.mp4", b"stco", 8, &[0x7000_0000]));
+    let outside = rejection(&patched("clip1.mp4", b"stco", 8, &[0x7000_0000]));
     assert_eq!(
         outside,
         InvalidVideo::SampleOutside {
@@ -189,7 +189,7 @@ fn sizes_and_durations_have_limits() {
 }
 
 #[test]
-fn a_header_that_lies_about_its_size_is_not_believed() {
+fn a_header_that_lies_about_its_size_is_rejected() {
     // The track header says 65535 x 1; the pictures are 360 x 640.
     let mut bytes = std::fs::read(fixture("clip1.mp4")).unwrap();
     let size = find(&bytes, b"tkhd") + 4 + 76;
@@ -213,9 +213,9 @@ const BENT: [&str; 6] = [
 proptest! {
     #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Random changes in the index: there is always an answer, without a panic, an overflow or a long wait.
+    /// Random changes in the index: there is always a response, without a panic, an overflow or a long wait.
     #[test]
-    fn bent_files_get_an_answer(
+    fn bent_files_get_a_response(
         name in prop::sample::select(BENT.as_slice()),
         bends in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..24),
         cut in prop::option::of(any::<prop::sample::Index>()),

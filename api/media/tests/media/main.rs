@@ -1,4 +1,4 @@
-//! Tests of the crate's public functions with real files, damaged files, and the child process.
+//! Tests of the crate's public functions with real files, corrupt files, and the child process.
 
 #![allow(
     clippy::unwrap_used,

@@ -53,19 +53,19 @@ fn every_cover_shows_what_chromium_shows() {
     }
     let folder = tempfile::tempdir().unwrap();
     let mut videos = make_all(&recipes, &ffmpeg, folder.path());
-    let asked = browser::ask(page(&recipes), folder.path(), recipes.len());
+    let requested = browser::send_request(page(&recipes), folder.path(), recipes.len());
     let mut played = 0;
-    for answer in Runtime::new().unwrap().block_on(asked) {
-        let seen: Seen = serde_json::from_str(&answer).unwrap();
+    for response in Runtime::new().unwrap().block_on(requested) {
+        let seen: PlaybackResult = serde_json::from_str(&response).unwrap();
         let mut videos = videos.iter_mut();
         let video = videos.find(|video| video.recipe.name == seen.name).unwrap();
         if seen.width == 0 {
-            println!("Chromium does not play {}: {}", seen.name, seen.why);
+            println!("Chromium does not play {}: {}", seen.name, seen.reason);
             continue;
         }
         played += 1;
-        if let Err(complaint) = video.compare(&seen) {
-            video.complaints.push(complaint);
+        if let Err(violation) = video.compare(&seen) {
+            video.violations.push(violation);
         }
     }
     all_are_right(&videos);
@@ -84,7 +84,7 @@ pub(crate) fn ffmpeg() -> Option<PathBuf> {
 struct MadeVideo<'r> {
     recipe: &'r Recipe,
     cover: Option<RgbImage>,
-    complaints: Vec<String>,
+    violations: Vec<String>,
 }
 
 /// Makes and checks all files in `folder`, one per processor at a time.
@@ -102,11 +102,11 @@ fn make_all<'r>(recipes: &'r [Recipe], ffmpeg: &Path, folder: &Path) -> Vec<Made
             let mut video = MadeVideo {
                 recipe,
                 cover: None,
-                complaints: Vec::new(),
+                violations: Vec::new(),
             };
             let made = recipe.make(ffmpeg, folder);
-            let judged = made.and_then(|path| runtime.block_on(video.judge(&path, ffmpeg)));
-            video.complaints.extend(judged.err());
+            let evaluated = made.and_then(|path| runtime.block_on(video.evaluate(&path, ffmpeg)));
+            video.violations.extend(evaluated.err());
             videos.lock().unwrap().push(video);
         }
     };
@@ -120,47 +120,47 @@ fn make_all<'r>(recipes: &'r [Recipe], ffmpeg: &Path, folder: &Path) -> Vec<Made
 
 #[track_caller]
 fn all_are_right(videos: &[MadeVideo<'_>]) {
-    let complaints = videos.iter().flat_map(|video| {
+    let violations = videos.iter().flat_map(|video| {
         let name = &video.recipe.name;
-        let complaints = video.complaints.iter();
-        complaints.map(move |complaint| format!("{name}: {complaint}"))
+        let violations = video.violations.iter();
+        violations.map(move |violation| format!("{name}: {violation}"))
     });
-    let complaints: Vec<String> = complaints.collect();
+    let violations: Vec<String> = violations.collect();
     assert!(
-        complaints.is_empty(),
+        violations.is_empty(),
         "{} complaints of {} videos\n  {}",
-        complaints.len(),
+        violations.len(),
         videos.len(),
-        complaints.join("\n  ")
+        violations.join("\n  ")
     );
 }
 
 impl MadeVideo<'_> {
-    /// Checks that the file is accepted or refused as its recipe says, and that its cover is right.
-    async fn judge(&mut self, path: &Path, ffmpeg: &Path) -> Result<(), String> {
+    /// Checks that the file is accepted or rejected as its recipe says, and that its cover is right.
+    async fn evaluate(&mut self, path: &Path, ffmpeg: &Path) -> Result<(), String> {
         let shown = match (&self.recipe.outcome, media::inspect(path)) {
-            (Outcome::Refused(words), Err(why)) => {
-                let why = why.to_string();
-                let is_told = words.iter().all(|word| why.contains(word.as_str()));
-                return is_told
+            (Outcome::Rejected(words), Err(reason)) => {
+                let reason = reason.to_string();
+                let is_reported = words.iter().all(|word| reason.contains(word.as_str()));
+                return is_reported
                     .then_some(())
-                    .ok_or_else(|| format!("refused without {words:?}: {why}"));
+                    .ok_or_else(|| format!("refused without {words:?}: {reason}"));
             }
-            (Outcome::Refused(_), Ok(clip)) => return Err(format!("accepted: {clip:?}")),
-            (Outcome::Shown(_), Err(why)) => return Err(format!("refused: {why}")),
+            (Outcome::Rejected(_), Ok(clip)) => return Err(format!("accepted: {clip:?}")),
+            (Outcome::Shown(_), Err(reason)) => return Err(format!("refused: {reason}")),
             (Outcome::Shown(shown), Ok(clip)) => {
                 have_same_shape("the clip", (clip.width, clip.height), shown.size)?;
                 shown
             }
         };
         // The cover and Chromium get the file that a node would store.
-        let stored = cleaned(&std::fs::read(path).unwrap()).map_err(|why| why.to_string())?;
+        let stored = cleaned(&std::fs::read(path).unwrap()).map_err(|reason| reason.to_string())?;
         std::fs::write(path, stored).unwrap();
         let cover = cover(path, ffmpeg, shown.needs_ffmpeg).await?;
         is_right(self.cover.insert(cover), shown)
     }
 
-    fn compare(&self, seen: &Seen) -> Result<(), String> {
+    fn compare(&self, seen: &PlaybackResult) -> Result<(), String> {
         let Some(cover) = &self.cover else {
             return Err("Chromium plays it, and it has no cover".to_owned());
         };
@@ -271,7 +271,7 @@ fn have_same_shape(what: &str, found: (u32, u32), expected: (u32, u32)) -> Resul
 /// What the page posts about a file.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Seen {
+struct PlaybackResult {
     name: String,
     /// 0 if Chromium does not play it, or if it has no picture.
     width: u32,
@@ -281,7 +281,7 @@ struct Seen {
     /// The largest sample of its sound, from 0 to 1, if the page played it.
     audio_peak: f64,
     /// Why Chromium does not play it.
-    why: String,
+    reason: String,
 }
 
 /// Makes the page. It looks at the first picture, or at all pictures of the first second if the video

@@ -43,13 +43,13 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Runs `run` on a thread for which the system refuses these calls, like the profile of a
+/// Runs `run` on a thread for which the system rejects these calls, like the profile of a
 /// container.
 pub(crate) fn where_refused<T: Send>(calls: &[i64], run: impl FnOnce() -> T + Send) -> T {
     let rules = calls.iter().map(|&call| (call, Vec::new())).collect();
-    let refuse = SeccompAction::Errno(libc::EPERM.cast_unsigned());
+    let reject = SeccompAction::Errno(libc::EPERM.cast_unsigned());
     let processor = TargetArch::try_from(std::env::consts::ARCH).unwrap();
-    let filter = SeccompFilter::new(rules, SeccompAction::Allow, refuse, processor).unwrap();
+    let filter = SeccompFilter::new(rules, SeccompAction::Allow, reject, processor).unwrap();
     let filter = BpfProgram::try_from(filter).unwrap();
     // A filter applies to one thread and everything that it starts.
     let run = move || {
@@ -78,9 +78,9 @@ pub(crate) fn has_landlock() -> bool {
 }
 
 #[test]
-fn a_limited_process_takes_little() {
+fn a_limited_process_uses_few_resources() {
     if own_folder().is_none() {
-        let test = "sandbox::a_limited_process_takes_little";
+        let test = "sandbox::a_limited_process_uses_few_resources";
         run_again(test, Path::new("/"));
         return;
     }
@@ -110,7 +110,7 @@ fn a_limited_process_takes_little() {
 }
 
 /// Sandboxes this process like a decoder, and returns which actions still succeed.
-fn deeds(folder: &Path) -> Vec<&'static str> {
+fn actions(folder: &Path) -> Vec<&'static str> {
     let file = |name| folder.join(name);
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = server.local_addr().unwrap();
@@ -128,7 +128,7 @@ fn deeds(folder: &Path) -> Vec<&'static str> {
         ("delete", fs::remove_file(file("upload"))),
     ];
     let done = tried.into_iter().filter(|(_, result)| result.is_ok());
-    done.map(|(deed, _)| deed).collect()
+    done.map(|(action, _)| action).collect()
 }
 
 /// By path, which needs no open file.
@@ -157,9 +157,9 @@ fn contents(folder: &Path) -> BTreeMap<String, String> {
 /// Landlock alone is enough, and so is the filter of system calls. So each is also tried without
 /// the other.
 #[test]
-fn a_decoder_that_was_taken_over_can_do_nothing() {
+fn a_decoder_that_is_compromised_can_do_nothing() {
     if let Some(folder) = own_folder() {
-        println!("\ncould {:?}", deeds(&folder));
+        println!("\ncould {:?}", actions(&folder));
         return;
     }
     let rounds: &[(&[i64], &str)] = match has_landlock() {
@@ -170,17 +170,17 @@ fn a_decoder_that_was_taken_over_can_do_nothing() {
         ],
         false => &[(&[LANDLOCK], "cover: without Landlock")],
     };
-    for (refused, complaint) in rounds {
+    for (rejected, violation) in rounds {
         let folder = tempfile::tempdir().unwrap();
         for name in ["upload", "kept"] {
             fs::write(folder.path().join(name), name).unwrap();
         }
-        let test = "sandbox::a_decoder_that_was_taken_over_can_do_nothing";
-        let done = where_refused(refused, || run_again(test, folder.path()));
-        let (said, complained) = (text(&done.stdout), text(&done.stderr));
-        assert!(said.contains("could []"), "{complaint}: {said}");
-        assert!(complained.starts_with(complaint), "{complained}");
-        assert_eq!(complained.is_empty(), complaint.is_empty(), "{complained}");
+        let test = "sandbox::a_decoder_that_is_compromised_can_do_nothing";
+        let done = where_refused(rejected, || run_again(test, folder.path()));
+        let (output, complained) = (text(&done.stdout), text(&done.stderr));
+        assert!(output.contains("could []"), "{violation}: {output}");
+        assert!(complained.starts_with(violation), "{complained}");
+        assert_eq!(complained.is_empty(), violation.is_empty(), "{complained}");
         let files = [("cover", ""), ("kept", "kept"), ("upload", "upload")];
         let files = files.map(|(name, text)| (name.to_owned(), text.to_owned()));
         assert_eq!(contents(folder.path()), BTreeMap::from(files));
@@ -188,7 +188,7 @@ fn a_decoder_that_was_taken_over_can_do_nothing() {
 }
 
 #[test]
-fn a_system_that_refuses_every_protection_gets_its_covers() {
+fn a_system_that_rejects_every_protection_gets_its_covers() {
     let folder = tempfile::tempdir().unwrap();
     let output = folder.path().join("cover");
     let done = where_refused(&[LANDLOCK, SECCOMP], || decode(&output));
@@ -201,7 +201,7 @@ fn a_system_that_refuses_every_protection_gets_its_covers() {
 }
 
 #[tokio::test]
-async fn an_ffmpeg_that_was_taken_over_reads_its_upload_and_changes_nothing() {
+async fn an_ffmpeg_that_is_compromised_reads_its_upload_and_changes_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let file = |name| folder.path().join(name);
     fs::copy(fixture("hevc.mp4"), file("upload")).unwrap();

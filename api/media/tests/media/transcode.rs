@@ -254,7 +254,7 @@ async fn faults_of_the_file_are_final_and_others_are_retried() {
 }
 
 #[tokio::test]
-async fn a_cover_whose_correction_was_interrupted_says_so() {
+async fn a_cover_whose_correction_was_interrupted_reports_it() {
     let folder = tempfile::tempdir().unwrap();
     let body = r#"case "$*" in *lut3d*) exit 255;; esac
         echo "  Stream #0:0: Video: hevc, yuv420p10le(tv, bt2020nc/bt2020/smpte2084)" >&2; printf '\377\330\377'"#;
@@ -310,7 +310,7 @@ fn ffmpeg_on_the_path_is_used_only_in_a_sandbox() {
         "echo \"Codec 'libx264' is not recognized\" >&2",
     );
     let (path, nowhere) = (ffmpeg.parent().unwrap().as_os_str(), OsStr::new("/nowhere"));
-    for (refused, configured, path, makes_covers, problem) in [
+    for (rejected, configured, path, makes_covers, problem) in [
         (&[][..], None, path, true, ""),
         (&[LANDLOCK], None, path, false, "the sandbox lacks Landlock"),
         (&[SECCOMP], None, path, false, "the sandbox lacks seccomp"),
@@ -327,7 +327,7 @@ fn ffmpeg_on_the_path_is_used_only_in_a_sandbox() {
         (&[], Some(&no_x264), path, true, "lacks the libx264 encoder"),
     ] {
         let mut worker = cover_worker();
-        where_refused(refused, || {
+        where_refused(rejected, || {
             let runtime = tokio::runtime::Runtime::new().unwrap();
             runtime.block_on(worker.find_ffmpeg(configured, path));
         });

@@ -1,4 +1,4 @@
-//! Tests the decoder's child process: its answers and how it ends.
+//! Tests the decoder's child process: its responses and how it ends.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -86,12 +86,12 @@ async fn a_video_gets_facts_and_a_cover() {
 }
 
 #[tokio::test]
-async fn what_is_no_video_is_refused() {
+async fn what_is_no_video_is_rejected() {
     let (_dir, output) = output();
     let (_other, html) = file_of(b"<html>");
     assert_eq!(
         cover_worker().make_cover(&html, &output).await,
-        Ok(CoverReport::Refused(InvalidVideo::Other {
+        Ok(CoverReport::Rejected(InvalidVideo::Other {
             what: "a web page".into()
         }))
     );
@@ -160,13 +160,13 @@ async fn a_codec_we_do_not_decode_waits_for_ffmpeg() {
     let report = broken.make_cover(&hevc, &output).await.unwrap();
     let CoverReport::Clip {
         clip: same,
-        cover: CoverOutcome::None(CoverError::Undecodable { why }),
+        cover: CoverOutcome::None(CoverError::Undecodable { reason: cause }),
     } = report
     else {
         panic!("{report:?}")
     };
     assert_eq!(same, clip);
-    assert!(why.contains("No such file"), "{why}");
+    assert!(cause.contains("No such file"), "{cause}");
 
     let ffmpeg = PathBuf::from("/usr/bin/ffmpeg");
     if !ffmpeg.exists() {
@@ -213,14 +213,14 @@ async fn bent_pictures_never_hang_or_kill_the_caller() {
         }
         let (_input, path) = file_of(&bytes);
         let start = Instant::now();
-        // Any answer is fine, even a crash of the child. Only this process must survive.
-        let answer = cover_worker().make_cover(&path, &output).await;
+        // Any response is fine, even a crash of the child. Only this process must survive.
+        let response = cover_worker().make_cover(&path, &output).await;
         assert!(
             !matches!(
-                answer,
+                response,
                 Err(CoverWorkerError::TimedOut { .. } | CoverWorkerError::Start { .. })
             ),
-            "{answer:?}"
+            "{response:?}"
         );
         assert!(start.elapsed() < TIMEOUT);
     }
@@ -259,15 +259,15 @@ async fn ffmpeg_gets_its_turn_after_a_child_that_was_killed() {
     assert_eq!(std::fs::read(&output).unwrap(), [0xff, 0xd8, 0xff]);
 
     let (_other, html) = file_of(b"<html>");
-    let refused = worker.make_cover(&html, &output).await;
+    let rejected = worker.make_cover(&html, &output).await;
     assert!(
-        matches!(refused, Err(CoverWorkerError::Crashed { .. })),
-        "{refused:?}"
+        matches!(rejected, Err(CoverWorkerError::Crashed { .. })),
+        "{rejected:?}"
     );
 }
 
 #[tokio::test]
-async fn a_caller_that_leaves_takes_the_child_along() {
+async fn cancellation_kills_the_child() {
     let (_dir, output) = output();
     let path = output.clone();
     let task =
@@ -278,11 +278,11 @@ async fn a_caller_that_leaves_takes_the_child_along() {
 }
 
 #[tokio::test]
-async fn crashes_and_nonsense_are_told_apart() {
+async fn crashes_and_nonsense_are_described_apart() {
     let (_dir, output) = output();
     let crash = shell("echo why >&2; kill -SEGV $$", &output, TIMEOUT).await;
     assert!(
-        matches!(&crash, Err(CoverWorkerError::Crashed { status, stderr }) if status.contains("signal: 11") && stderr == "why"),
+        matches!(&crash, Err(CoverWorkerError::Crashed { status, stderr }) if status.contains("signal: 11") && stderr == "reason"),
         "{crash:?}"
     );
     let nonsense = shell("echo hello", &output, TIMEOUT).await;
@@ -305,7 +305,7 @@ async fn crashes_and_nonsense_are_told_apart() {
 }
 
 #[tokio::test]
-async fn a_child_that_talks_without_end_is_heard_in_part() {
+async fn endless_child_output_is_truncated() {
     let (_dir, output) = output();
     let talk = shell(
         "head -c 20000000 /dev/zero | tr '\\0' x >&2; exit 3",

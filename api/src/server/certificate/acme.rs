@@ -1,4 +1,4 @@
-//! Serves the certificate that the cluster orders by ACME, and answers the CA's HTTP-01 challenges.
+//! Serves the certificate that the cluster orders by ACME, and responds to the CA's HTTP-01 challenges.
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -18,9 +18,9 @@ use tokio::sync::watch;
 use super::chain::{Chain, Validity};
 
 /// How long a handshake waits for the first certificate. An order usually takes less.
-const FIRST_WITHIN: Duration = Duration::from_secs(10);
-/// How long a challenge waits for the leader before it is answered from the local state.
-const READ_WITHIN: Duration = Duration::from_secs(2);
+const FIRST_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a challenge waits for the leader before it is served from the local state.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// This node's copy of the cluster's certificate. It is empty until [`AcmeCertificate::install`] is called.
 #[derive(Default)]
@@ -53,8 +53,8 @@ impl AcmeCertificate {
         *self.failure.lock() = failure;
     }
 
-    /// Starts to answer challenges, for the account in this replica's state.
-    pub fn answer_challenges(&self, replica: &Replica) {
+    /// Starts to respond challenges, for the account in this replica's state.
+    pub fn serve_challenges(&self, replica: &Replica) {
         self.replica.get_or_init(|| replica.clone());
     }
 
@@ -65,7 +65,7 @@ impl AcmeCertificate {
     /// Waits a few seconds for the first certificate. Returns whether there is one.
     pub(crate) async fn arrives(&self) -> bool {
         let mut served = self.served.subscribe();
-        let arrived = tokio::time::timeout(FIRST_WITHIN, served.wait_for(Option::is_some));
+        let arrived = tokio::time::timeout(FIRST_TIMEOUT, served.wait_for(Option::is_some));
         arrived.await.is_ok()
     }
 
@@ -85,8 +85,8 @@ impl AcmeCertificate {
         match self.thumbprint().await {
             Some(thumbprint) => format!("{token}.{thumbprint}").into_response(),
             None => {
-                let why = "this node does not know the cluster's ACME account yet\n";
-                (StatusCode::SERVICE_UNAVAILABLE, why).into_response()
+                let reason = "this node does not know the cluster's ACME account yet\n";
+                (StatusCode::SERVICE_UNAVAILABLE, reason).into_response()
             }
         }
     }
@@ -95,7 +95,7 @@ impl AcmeCertificate {
         let replica = self.replica.get()?;
         // The leader may have created the account a moment ago.
         for consistency in [Consistency::Linearizable, Consistency::Local] {
-            if let Ok(reading) = replica.read(consistency, READ_WITHIN).await {
+            if let Ok(reading) = replica.read(consistency, READ_TIMEOUT).await {
                 let state = model::acme::state(&reading.view).ok()?;
                 return Some(state.thumbprint).filter(|it| !it.is_empty());
             }

@@ -29,7 +29,7 @@ const NAMES_SHOWN: usize = 5;
 pub(super) struct Defect {
     pub(super) kind: DefectKind,
     /// What is wrong, and what to do.
-    pub(super) why: String,
+    pub(super) reason: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,8 +75,8 @@ impl<'a> Chain<'a> {
     /// When there is no certificate, or one is malformed.
     pub(super) fn parse(encoded: &'a [CertificateDer<'a>]) -> Result<Self, String> {
         if encoded.is_empty() {
-            let why = "it has no certificate, which begins with -----BEGIN CERTIFICATE-----";
-            return Err(why.to_owned());
+            let reason = "it has no certificate, which begins with -----BEGIN CERTIFICATE-----";
+            return Err(reason.to_owned());
         }
         let parsed = encoded.iter().zip(1..).map(|(encoded, number)| {
             let parsed = X509Certificate::from_der(encoded).map(|(_, parsed)| parsed);
@@ -233,7 +233,9 @@ impl<'a> Chain<'a> {
             ),
         ];
         let failed = checks.into_iter().filter(|(has_failed, ..)| *has_failed);
-        failed.map(|(_, kind, why)| defect(kind, why)).collect()
+        failed
+            .map(|(_, kind, reason)| defect(kind, reason))
+            .collect()
     }
 
     /// Checks that each certificate is signed by the next one, and that this one may sign certificates.
@@ -242,8 +244,9 @@ impl<'a> Chain<'a> {
         let Some(at) = pairs.position(|pair| !signed(&pair[1], &pair[0])) else {
             let at = (1..self.parsed.len()).find(|at| !may_sign(&self.parsed[*at]))?;
             let issuer = self.describe(at);
-            let why = format!("{issuer} may not sign certificates: get a chain from an authority");
-            return Some(defect(DefectKind::Invalid, why));
+            let reason =
+                format!("{issuer} may not sign certificates: get a chain from an authority");
+            return Some(defect(DefectKind::Invalid, reason));
         };
         let (this, next) = (self.describe(at), self.describe(at + 1));
         // Most clients find their way through a file in which every certificate has its place.
@@ -313,9 +316,9 @@ impl<'a> Chain<'a> {
     }
 }
 
-fn defect(kind: DefectKind, why: impl Into<String>) -> Defect {
-    let why = why.into();
-    Defect { kind, why }
+fn defect(kind: DefectKind, reason: impl Into<String>) -> Defect {
+    let reason = reason.into();
+    Defect { kind, reason }
 }
 
 /// Returns whether a certificate with `names` is valid for `name`. A wildcard stands for one label.
@@ -352,7 +355,7 @@ fn issuer_key_id<'a>(certificate: &'a X509Certificate<'_>) -> Option<&'a [u8]> {
     })
 }
 
-/// Returns whether the certificate says where its issuer's certificate can be downloaded.
+/// Returns whether the certificate reports where its issuer's certificate can be downloaded.
 fn links_to_issuer(certificate: &X509Certificate<'_>) -> bool {
     let mut extensions = certificate.iter_extensions();
     extensions.any(|extension| match extension.parsed_extension() {

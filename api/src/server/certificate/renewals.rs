@@ -166,7 +166,7 @@ fn a_renewal_with_a_broken_chain_or_from_another_authority_is_rejected() {
 }
 
 #[test]
-fn usual_renewals_are_taken_without_a_warning() {
+fn usual_renewals_are_accepted_without_a_warning() {
     let root = authority("Private", None, SAME);
     let [middle, next] = ["Middle", "Next"].map(|name| authority(name, Some(&root), SAME));
     let more = ["YIN.example", "*.yin.example", "192.0.2.1", "new.example"];

@@ -44,7 +44,7 @@ struct Count {
     under_way: u32,
     /// When the last try began.
     last: Instant,
-    /// When the current pause began: with the last try, unless that was taken back.
+    /// When the current pause began: with the last try, unless that was revoked.
     since: Instant,
     /// The same, without running tries.
     settled: Instant,
@@ -74,7 +74,7 @@ impl LoginThrottle {
         self.homes.by.contains_key(&self.home(attempt))
     }
 
-    /// May this try begin? A refused one changes nothing.
+    /// May this try begin? A rejected one changes nothing.
     pub(crate) fn begin(&mut self, attempt: LoginAttempt, now: Instant) -> Verdict {
         let home = self.home(attempt);
         if attempt.is_known {
@@ -99,7 +99,7 @@ impl LoginThrottle {
         if may_shrink || its.may_shrink(now) {
             return Verdict::Later;
         }
-        Verdict::Refused { after }
+        Verdict::Rejected { after }
     }
 
     /// Records the outcome of a try that passed.
@@ -131,7 +131,7 @@ impl LoginThrottle {
 impl Counts {
     fn of(&mut self, key: u64, now: Instant) -> &mut Count {
         if self.by.len() >= self.most && !self.by.contains_key(&key) {
-            self.make_room(now);
+            self.make_space(now);
         }
         self.by.entry(key).or_insert(Count {
             wrong: 0.0,
@@ -155,7 +155,7 @@ impl Counts {
 
     /// Forgets a quarter: the lowest counts, and of equal ones the oldest. So trying many names brings no new
     /// free tries for one of them.
-    fn make_room(&mut self, now: Instant) {
+    fn make_space(&mut self, now: Instant) {
         let mut ranks: Vec<Rank> = self.by.values().map(|its| its.rank(now)).collect();
         let quarter = ranks.len() / 4;
         let (_, limit, _) = ranks.select_nth_unstable_by(quarter, order);
@@ -269,7 +269,7 @@ mod tests {
                 throttle.end(attempt, LoginOutcome::Wrong, now);
                 Ok(pause)
             }
-            Verdict::Refused { after } => Err(after),
+            Verdict::Rejected { after } => Err(after),
             Verdict::Later => panic!("nothing is under way"),
         }
     }
@@ -293,10 +293,10 @@ mod tests {
         let mut pause = wrong(&mut throttle, attempt(1, 1), now).unwrap();
         for expected in [1.0, 2.0, 4.0, 8.0, 16.0] {
             assert!((pause.as_secs_f64() / expected - 1.0).abs() < 0.05);
-            // Refused tries do not lengthen it, from whatever address.
+            // Rejected tries do not lengthen it, from whatever address.
             for address in 1..100 {
-                let refused = wrong(&mut throttle, attempt(1, address), now);
-                assert_eq!(refused, Err(pause));
+                let rejected = wrong(&mut throttle, attempt(1, address), now);
+                assert_eq!(rejected, Err(pause));
             }
             wrong(&mut throttle, attempt(2, 1), now).unwrap();
             now += pause;
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn patience_brings_a_hundred_tries_a_day() {
+    fn timeout_brings_a_hundred_tries_a_day() {
         let mut throttle = LoginThrottle::default();
         let begun = Instant::now();
         let (mut now, mut count) = (begun, 0);
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn right_ones_are_taken_back_and_leave_nothing() {
+    fn right_ones_are_revoked_and_leave_nothing() {
         let mut throttle = LoginThrottle::default();
         let now = Instant::now();
         for address in 1..=200 {
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn where_the_name_logged_in_before_strangers_use_up_nothing() {
+    fn where_the_name_logged_in_before_outsiders_use_up_nothing() {
         let mut throttle = LoginThrottle::default();
         let now = Instant::now();
         let home = attempt(1, 50);
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn a_try_that_is_taken_back_starts_no_pause() {
+    fn a_try_that_is_revoked_starts_no_pause() {
         let mut throttle = LoginThrottle::default();
         let mut now = Instant::now();
         use_up(&mut throttle, 1, now);
@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn tries_whose_end_is_never_told_are_wrong_ones() {
+    fn abandoned_attempts_count_as_failures() {
         let mut throttle = LoginThrottle::default();
         let now = Instant::now();
         for _ in 0..10 {

@@ -35,7 +35,7 @@ impl Sweeper {
     /// It lists the bucket once. Only if blobs are missing, it checks each one that a video names.
     ///
     /// # Errors
-    /// [`Error`] when the bucket does not answer, or this machine cannot read its state.
+    /// [`Error`] when the bucket does not respond, or this machine cannot read its state.
     pub async fn audit(&self) -> Result<BlobAudit, Error> {
         let view = self.read(Consistency::Local).await?.view;
 
@@ -67,23 +67,23 @@ impl Sweeper {
         if audit.named > found {
             let mut pages = Pages::new(&view);
             while let Some(page) = pages.next().await? {
-                self.ask_for(page, &mut audit).await?;
+                self.request_of(page, &mut audit).await?;
             }
         }
         Ok(audit)
     }
 
     /// Notes which of these blobs are missing.
-    async fn ask_for(
+    async fn request_of(
         &self,
         named: Vec<(String, BlobOwner)>,
         audit: &mut BlobAudit,
     ) -> Result<(), Error> {
-        let mut asked = stream::iter(named)
+        let mut requested = stream::iter(named)
             .map(|(key, owner)| async move { (self.blobs.size(&key).await, key, owner) })
             .buffered(PARALLEL);
-        while let Some((answer, key, owner)) = asked.next().await {
-            match answer {
+        while let Some((response, key, owner)) = requested.next().await {
+            match response {
                 Ok(_) => {}
                 Err(blob::Error::NotFound { .. }) => {
                     audit.missing += 1;

@@ -22,13 +22,13 @@ use model::command::Operation;
 use raft::interface::Consistency;
 
 use super::{Error, Sweeper};
-use crate::seam;
+use crate::runtime;
 use crate::upload::blob_key::{self, BlobKind};
 
 impl Sweeper {
     /// Leaves a new mark.
     pub(super) async fn mark(&self) -> Result<(), Error> {
-        let mark = Mark(seam::random(&*self.random));
+        let mark = Mark(runtime::random(&*self.random));
         self.write(Operation::MarkBucket(MarkBucket { mark }))
             .await?;
         let key = self.folder() + &name(mark);
@@ -37,10 +37,10 @@ impl Sweeper {
     }
 
     /// Records an operator's word that no other cluster uses this cluster's id: marks that the log lacks are
-    /// deleted, and sweeps go on.
+    /// deleted, and sweeps continue.
     ///
     /// # Errors
-    /// [`Error`] when the log or the bucket does not answer.
+    /// [`Error`] when the log or the bucket does not respond.
     pub async fn claim(&self) -> Result<(), Error> {
         self.mark().await?;
         let (known, found) = self.marks().await?;

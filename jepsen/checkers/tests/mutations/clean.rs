@@ -3,7 +3,7 @@ use checkers::verdict::Verdict;
 use harness::rng::Rng;
 
 use crate::store::{ROUGH, history};
-use crate::{SUBJECTS, judge};
+use crate::{SUBJECTS, evaluate};
 
 const HISTORIES: u64 = 10_000;
 
@@ -15,12 +15,12 @@ fn ten_thousand_clean_histories_raise_no_alarm() {
         let mut rng = Rng::new(seed);
         let (steps, clients) = (20 + rng.index(180), 1 + rng.index(7));
         let history = history(subject, steps, clients, ROUGH, &mut rng);
-        match judge(subject, &history) {
+        match evaluate(subject, &history) {
             Verdict::Valid => {}
             // Too short to contain a read.
             Verdict::Unknown { .. } => unknown += 1,
-            Verdict::Invalid { why, operations } => {
-                panic!("{subject:?}, seed {seed}: {why} {operations:?}")
+            Verdict::Invalid { reason, operations } => {
+                panic!("{subject:?}, seed {seed}: {reason} {operations:?}")
             }
         }
     }

@@ -3,11 +3,11 @@
 //! - every mutation that makes a history impossible is detected;
 //! - for small histories, the verdict matches brute force.
 //!
-//! Read [`store`] first, which generates the histories, then [`damage`].
+//! Read [`store`] first, which generates the histories, then [`mutate`].
 #![allow(clippy::unwrap_used, reason = "in a test it is the assertion")]
 
 mod clean;
-mod damage;
+mod corruption;
 mod models;
 mod oracle;
 mod small;
@@ -28,7 +28,7 @@ pub(crate) enum Subject {
     Members,
     Register,
     Log,
-    /// Logs of which one answer shows at most [`SHOWN_MAX`] texts.
+    /// Logs of which one response shows at most [`SHOWN_MAX`] texts.
     LongLog,
     Session,
     Graph,
@@ -56,7 +56,7 @@ pub(crate) const SUBJECTS: [Subject; 10] = [
     Subject::Visibility,
 ];
 
-pub(crate) fn judge(subject: Subject, history: &[Event]) -> Verdict {
+pub(crate) fn evaluate(subject: Subject, history: &[Event]) -> Verdict {
     let calls: Vec<Call> = calls(history).expect("the model store keeps the rules");
     match subject {
         Subject::Set => set_full::check(&calls).and(counter::check(&calls)),

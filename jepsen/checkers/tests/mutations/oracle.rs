@@ -10,7 +10,7 @@ struct State {
 }
 
 impl State {
-    /// Returns `None` if the store would have given another answer.
+    /// Returns `None` if the store would have given another response.
     fn after(&self, action: &Action) -> Option<Self> {
         let mut state = self.clone();
         let set = |key: &String| self.sets.get(key).cloned().unwrap_or_default();

@@ -7,17 +7,17 @@ use harness::rng::Rng;
 
 use crate::Subject;
 use crate::oracle::is_possible;
-use crate::store::{Weather, history};
+use crate::store::{FailureRates, history};
 
 const ROUNDS: u64 = 12_000;
 
 /// Many bad outcomes and few operations, so that all orders can be tried.
-const STORM: Weather = Weather {
+const STORM: FailureRates = FailureRates {
     failed: 10,
     unknown: 30,
 };
 
-/// Returns a short history in which some reads got a random answer.
+/// Returns a short history in which some reads got a random response.
 fn small(subject: Subject, seed: u64) -> Vec<Call> {
     let mut rng = Rng::new(seed);
     let steps = 8 + rng.index(16);
@@ -27,7 +27,7 @@ fn small(subject: Subject, seed: u64) -> Vec<Call> {
         event.index = index;
     }
     for _ in 0..rng.index(3) {
-        damage(&mut events, &mut rng);
+        mutate(&mut events, &mut rng);
     }
     calls(&events).unwrap()
 }
@@ -45,7 +45,7 @@ fn is_of_one_key(event: &Event) -> bool {
     }
 }
 
-fn damage(events: &mut [Event], rng: &mut Rng) {
+fn mutate(events: &mut [Event], rng: &mut Rng) {
     let known: Vec<String> = events
         .iter()
         .filter_map(|event| match &event.action {
@@ -93,7 +93,7 @@ fn compare(subject: Subject, verdict: impl Fn(u64, &[Call]) -> Option<bool>) -> 
 }
 
 #[test]
-fn registers_are_judged_as_by_brute_force() {
+fn registers_are_evaluated_as_by_brute_force() {
     let impossible = compare(Subject::Register, |seed, calls| {
         let is_fine = is_possible(calls);
         let verdict = register::check(calls, 0);
@@ -109,7 +109,7 @@ fn registers_are_judged_as_by_brute_force() {
 
 /// Compares single elements, and all that are never removed together.
 #[test]
-fn sets_of_unique_elements_are_judged_as_by_brute_force() {
+fn sets_of_unique_elements_are_evaluated_as_by_brute_force() {
     let impossible = compare(Subject::Set, |seed, calls| {
         let is_count = |call: &&Call| matches!(call.action, Action::ReadCount { .. });
         let calls: Vec<Call> = calls
@@ -132,7 +132,7 @@ fn sets_of_unique_elements_are_judged_as_by_brute_force() {
         let is_fine = elements.iter().all(|one| is_possible(&only(&calls, one)))
             && is_possible(&without_removed(&calls));
         let verdict = set_full::check(&calls);
-        // It finds at least that, and refuses no history that has an order.
+        // It finds at least that, and rejects no history that has an order.
         let is_found = is_fine || verdict.is_invalid();
         assert!(is_found, "seed {seed}: {verdict:?} {calls:#?}");
         let is_right = verdict.is_valid() || !is_possible(&calls);
@@ -174,7 +174,7 @@ fn without_removed(calls: &[Call]) -> Vec<Call> {
 
 /// Compares single elements, because that is what this checker promises.
 #[test]
-fn elements_that_come_and_go_are_judged_as_by_brute_force() {
+fn elements_that_come_and_go_are_evaluated_as_by_brute_force() {
     let impossible = compare(Subject::Members, |seed, calls| {
         let is_fine = ["k-e0", "k-e1", "k-e2"]
             .iter()
@@ -235,9 +235,9 @@ fn is_ever_written(calls: &[Call], one: &str) -> bool {
     })
 }
 
-/// The bounds are wider than the truth. So only impossible counts are refused, but not all of them.
+/// The bounds are wider than the truth. So only impossible counts are rejected, but not all of them.
 #[test]
-fn a_count_that_is_refused_is_impossible() {
+fn a_count_that_is_rejected_is_impossible() {
     let found = std::cell::Cell::new(0);
     let impossible = compare(Subject::Members, |seed, calls| {
         let is_read = |call: &&Call| call.action.is_read();

@@ -5,14 +5,14 @@ use checkers::history::{Action, Event, Kind};
 use harness::rng::Rng;
 use harness::tier;
 
-use crate::store::{ROUGH, Weather, history};
-use crate::{SUBJECTS, judge};
+use crate::store::{FailureRates, ROUGH, history};
+use crate::{SUBJECTS, evaluate};
 
 /// For 100,000 operations. A checker needs far less unless its cost is quadratic.
 const TIME_MAX: Duration = Duration::from_secs(10);
 
 #[test]
-fn a_hundred_thousand_operations_are_judged_in_time() {
+fn a_hundred_thousand_operations_are_evaluated_in_time() {
     for subject in SUBJECTS {
         let mut events: Vec<Event> = Vec::new();
         let mut part = 0;
@@ -29,7 +29,7 @@ fn a_hundred_thousand_operations_are_judged_in_time() {
             part += 1;
         }
         let begun = Instant::now();
-        let verdict = judge(subject, &events);
+        let verdict = evaluate(subject, &events);
         let took = begun.elapsed();
         assert!(verdict.is_valid(), "{subject:?}: {verdict:?}");
         if tier::is_long() {
@@ -76,7 +76,7 @@ fn rename(action: &mut Action, part: u64) {
 /// One register with very many writes of unknown outcome.
 #[test]
 fn a_key_with_many_unknown_writes_is_decided() {
-    let storm = Weather {
+    let storm = FailureRates {
         failed: 5,
         unknown: 40,
     };
@@ -87,7 +87,7 @@ fn a_key_with_many_unknown_writes_is_decided() {
             .filter(|event| event.kind == Kind::Info)
             .count();
         assert!(unknown >= 8, "{unknown}");
-        let verdict = judge(crate::Subject::Register, &events);
+        let verdict = evaluate(crate::Subject::Register, &events);
         assert!(verdict.is_valid(), "seed {seed}: {verdict:?}");
         let mut ends = events.iter_mut().rev();
         let last = ends.find(|event| event.kind == Kind::Ok && event.action.is_read());
@@ -98,6 +98,6 @@ fn a_key_with_many_unknown_writes_is_decided() {
         {
             *value = Some(77);
         }
-        assert!(judge(crate::Subject::Register, &events).is_invalid());
+        assert!(evaluate(crate::Subject::Register, &events).is_invalid());
     }
 }

@@ -11,7 +11,7 @@ pub(crate) trait Model {
     /// Returns the next request of a client.
     fn propose(&mut self, client: usize, rng: &mut Rng) -> Action;
 
-    /// Applies the action and returns it with the answer.
+    /// Applies the action and returns it with the response.
     fn apply(&mut self, action: &Action, rng: &mut Rng) -> Action;
 
     /// Returns reads of everything.
@@ -21,7 +21,7 @@ pub(crate) trait Model {
 enum State {
     Idle,
     Begun(Action),
-    /// It took effect. This is the answer.
+    /// It took effect. This is the response.
     Done(Action),
 }
 
@@ -32,12 +32,12 @@ struct Client {
 
 /// How many percent of the operations fail or have an unknown outcome.
 #[derive(Clone, Copy)]
-pub(crate) struct Weather {
+pub(crate) struct FailureRates {
     pub(crate) failed: usize,
     pub(crate) unknown: usize,
 }
 
-pub(crate) const ROUGH: Weather = Weather {
+pub(crate) const ROUGH: FailureRates = FailureRates {
     failed: 10,
     unknown: 15,
 };
@@ -49,7 +49,7 @@ struct Store {
     late: Vec<Action>,
     processes: u64,
     events: Vec<Event>,
-    weather: Weather,
+    rates: FailureRates,
 }
 
 /// Returns a correct history that ends with reads of everything.
@@ -57,7 +57,7 @@ pub(crate) fn history(
     subject: Subject,
     steps: usize,
     clients: usize,
-    weather: Weather,
+    rates: FailureRates,
     rng: &mut Rng,
 ) -> Vec<Event> {
     let mut store = Store {
@@ -66,7 +66,7 @@ pub(crate) fn history(
         late: Vec::new(),
         processes: 0,
         events: Vec::new(),
-        weather,
+        rates,
     };
     for _ in 0..clients {
         let process = store.new_process();
@@ -120,8 +120,8 @@ impl Store {
                 self.note(process, Kind::Invoke, action.clone());
                 State::Begun(action)
             }
-            State::Done(told) => {
-                self.note(process, Kind::Ok, told);
+            State::Done(reported) => {
+                self.note(process, Kind::Ok, reported);
                 State::Idle
             }
             State::Begun(action) => self.fate(n, action, rng),
@@ -131,7 +131,7 @@ impl Store {
     fn fate(&mut self, n: usize, action: Action, rng: &mut Rng) -> State {
         let process = self.clients[n].process;
         let fate = rng.index(100);
-        let Weather { failed, unknown } = self.weather;
+        let FailureRates { failed, unknown } = self.rates;
         if fate < failed || (fate < failed + unknown && action.is_read()) {
             self.note(process, Kind::Fail, action);
             return State::Idle;
@@ -157,8 +157,8 @@ impl Store {
         for action in self.model.last() {
             let process = self.new_process();
             self.note(process, Kind::Invoke, action.clone());
-            let told = self.model.apply(&action, rng);
-            self.note(process, Kind::Ok, told);
+            let reported = self.model.apply(&action, rng);
+            self.note(process, Kind::Ok, reported);
         }
     }
 }

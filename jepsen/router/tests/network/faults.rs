@@ -66,7 +66,7 @@ fn a_cut_drops_exactly_one_direction() {
 }
 
 #[test]
-fn delays_of_both_ways_add_up() {
+fn delays_of_in_both_directions_add_up() {
     in_network(1, 2, |network| {
         let line = Line::new(network, N1, N2);
         let before = round_trip(&line);
@@ -93,9 +93,9 @@ fn round_trip(line: &Line) -> Duration {
         a.local_addr().expect("bound"),
         b.local_addr().expect("bound"),
     );
-    let patient = Some(Duration::from_secs(5));
-    a.set_read_timeout(patient).expect("set");
-    b.set_read_timeout(patient).expect("set");
+    let unhurried = Some(Duration::from_secs(5));
+    a.set_read_timeout(unhurried).expect("set");
+    b.set_read_timeout(unhurried).expect("set");
     let echo = || {
         let begun = Instant::now();
         a.send_to(b"ping", to_b).expect("sent");
@@ -174,7 +174,7 @@ fn overtaken(arrived: &[u32]) -> usize {
 }
 
 #[test]
-fn reordering_is_seen_and_jitter_alone_keeps_the_order() {
+fn reordering_is_detected_and_jitter_alone_keeps_the_order() {
     in_network(1, 2, |network| {
         let line = Line::new(network, N1, N2);
         let jittery = Link {
@@ -265,7 +265,7 @@ fn a_black_hole_eats_large_packets_and_passes_small_ones() {
 }
 
 #[test]
-fn healing_delivers_what_is_under_way() {
+fn healing_delivers_what_is_in_progress() {
     in_network(1, 2, |network| {
         let line = Line::new(network, N1, N2);
         let mut took: Vec<Duration> = (0..9).map(|_| time_to_heal(network, &line)).collect();
@@ -346,7 +346,7 @@ fn set_flags(network: &Network, member: Member, flags: i32) {
 }
 
 #[test]
-fn a_device_that_is_down_takes_nothing_and_works_again() {
+fn a_device_that_is_down_accepts_nothing_and_works_again() {
     const UP: i32 = 1;
     in_network(1, 2, |network| {
         let line = Line::new(network, N1, N2);

@@ -7,7 +7,7 @@ use harness::tier;
 use router::{Member, Network};
 
 /// The longest wait for something that takes milliseconds on an idle machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 /// If nothing arrives for so long, nothing more will arrive.
 pub(crate) const QUIET: Duration = Duration::from_millis(150);
 /// Any free port. The previous port may still be held by a process that another test is starting.
@@ -40,7 +40,7 @@ pub(crate) fn in_network<T: Send + 'static>(
     }
     let run = move || test(&Network::start(seed, nodes).expect("possible, as it said"));
     match std::thread::spawn(run).join() {
-        Ok(answer) => Some(answer),
+        Ok(response) => Some(response),
         Err(panic) => std::panic::resume_unwind(panic),
     }
 }
@@ -98,7 +98,7 @@ impl<'a> Line<'a> {
         }
     }
 
-    /// Sends `datagrams` of `bytes` each, numbered from 0, and waits until nothing is under way.
+    /// Sends `datagrams` of `bytes` each, numbered from 0, and waits until nothing is in progress.
     /// Returns the numbers in the order of arrival.
     pub(crate) fn carry(&self, datagrams: u32, bytes: usize) -> Vec<u32> {
         self.send(datagrams, bytes);
@@ -152,7 +152,7 @@ fn number(datagram: &[u8]) -> u32 {
 }
 
 pub(crate) fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while !is_so() {
         assert!(Instant::now() < end, "in vain: waited for {what}");
         std::thread::sleep(Duration::from_millis(1));

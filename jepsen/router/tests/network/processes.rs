@@ -55,10 +55,10 @@ fn a_node_that_joins_later_is_reached() {
 }
 
 #[test]
-fn what_cannot_be_is_refused() {
+fn what_cannot_be_is_rejected() {
     in_network(1, 1, |network| {
-        let stranger = network.spawn(N2, sleeper());
-        assert!(stranger.is_err_and(|error| error.to_string().contains("n2 is not in")));
+        let outsider = network.spawn(N2, sleeper());
+        assert!(outsider.is_err_and(|error| error.to_string().contains("n2 is not in")));
         assert!(network.enter(N2).is_err());
         let missing = network.spawn(N1, Command::new("there-is-no-such-program"));
         assert!(missing.is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound));
@@ -95,8 +95,8 @@ fn processes_end_with_a_harness_that_is_killed() {
         .spawn()
         .expect("started");
     let mut lines = BufReader::new(harness.stdout.take().expect("a pipe")).lines();
-    let told = lines.find_map(|line| Some(line.ok()?.split_once("sleeper ")?.1.to_owned()));
-    let sleeper = told.expect("the harness tells who it started");
+    let reported = lines.find_map(|line| Some(line.ok()?.split_once("sleeper ")?.1.to_owned()));
+    let sleeper = reported.expect("the harness tells who it started");
     assert!(is_running(&sleeper));
     harness.kill().expect("killed");
     harness.wait().expect("waited for");

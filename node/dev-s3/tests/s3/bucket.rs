@@ -20,10 +20,10 @@ use crate::{ACCESS_KEY, Running, SECRET_KEY, pattern};
 
 const MIB: usize = 1 << 20;
 
-/// Short time limits, for servers that never answer.
+/// Short time limits, for servers that never respond.
 fn hasty(running: &Running) -> BucketConfig {
     BucketConfig {
-        answer_timeout: Duration::from_millis(1200),
+        response_timeout: Duration::from_millis(1200),
         attempt_timeout: Duration::from_millis(400),
         breaker: BreakerRules::new(3_000, 0),
         ..running.config()
@@ -52,8 +52,8 @@ fn is_unavailable<T: std::fmt::Debug>(result: &Result<T, Error>) -> bool {
     matches!(result, Err(Error::Unavailable { .. }))
 }
 
-fn is_refused<T: std::fmt::Debug>(result: &Result<T, Error>) -> bool {
-    matches!(result, Err(Error::Refused { .. }))
+fn is_rejected<T: std::fmt::Debug>(result: &Result<T, Error>) -> bool {
+    matches!(result, Err(Error::Rejected { .. }))
 }
 
 /// Runs work that must end within this time.
@@ -64,9 +64,9 @@ async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> T {
 }
 
 #[tokio::test]
-async fn the_bucket_and_its_twin_agree() {
+async fn the_bucket_and_the_memory_store_agree() {
     let running = Running::start().await;
-    let (bucket, twin) = (running.bucket(), MemoryBlobs::new(64 * MIB));
+    let (bucket, reference) = (running.bucket(), MemoryBlobs::new(64 * MIB));
     let parts = [
         ByteRange::Whole,
         ByteRange::Bounded(0, 0),
@@ -81,7 +81,7 @@ async fn the_bucket_and_its_twin_agree() {
         ByteRange::Last(0),
         ByteRange::Last(1_000_000),
     ];
-    for blobs in [&bucket as &dyn Blobs, &twin] {
+    for blobs in [&bucket as &dyn Blobs, &reference] {
         blobs
             .put("v/1", "video/mp4", pattern(100_000).into())
             .await
@@ -98,22 +98,28 @@ async fn the_bucket_and_its_twin_agree() {
     for key in [
         "v/1", "v/2", "w/1", "w/empty", "gone", "never", "v", "", "a//b", "../v/1",
     ] {
-        assert_eq!(bucket.size(key).await, twin.size(key).await, "{key}");
+        assert_eq!(bucket.size(key).await, reference.size(key).await, "{key}");
         for part in parts {
-            let (found, expected) = (bucket.read(key, part).await, twin.read(key, part).await);
+            let (found, expected) = (
+                bucket.read(key, part).await,
+                reference.read(key, part).await,
+            );
             let facts = |reading: &storage::blob::Download| (reading.bytes, reading.range.clone());
             let (found, expected) = (found.as_ref().map(facts), expected.as_ref().map(facts));
             assert_eq!(found, expected, "{key} {part:?}");
             assert_eq!(
                 body(&bucket, key, part).await,
-                body(&twin, key, part).await,
+                body(&reference, key, part).await,
                 "{key} {part:?}"
             );
         }
     }
     for prefix in ["", "v/", "v", "w/e", "v/1", "x"] {
         let (mut found, mut expected) = (Vec::new(), Vec::new());
-        for (blobs, keys) in [(&bucket as &dyn Blobs, &mut found), (&twin, &mut expected)] {
+        for (blobs, keys) in [
+            (&bucket as &dyn Blobs, &mut found),
+            (&reference, &mut expected),
+        ] {
             let listed: Vec<(String, u64)> = blobs.list(prefix).try_collect().await.unwrap();
             assert!(listed.iter().all(|(_, age_s)| *age_s < 600), "{listed:?}");
             keys.extend(listed.into_iter().map(|(key, _)| key));
@@ -166,14 +172,14 @@ async fn the_content_type_travels_along() {
 }
 
 #[tokio::test]
-async fn short_trouble_is_not_noticed() {
+async fn transient_errors_are_retried() {
     let running = Running::start().await;
     let (bucket, small, large) = (running.bucket(), pattern(1000), pattern(20 * MIB));
     for fault in [
         InjectedFault::Busy,
         InjectedFault::Broken,
         InjectedFault::Reset,
-        InjectedFault::LoseAnswer,
+        InjectedFault::LoseResponse,
     ] {
         running.faults.next(2, fault);
         bucket
@@ -206,10 +212,10 @@ async fn short_trouble_is_not_noticed() {
 }
 
 #[tokio::test]
-async fn trouble_that_stays_is_an_error_in_bounded_time() {
+async fn a_persistent_failure_is_an_error_in_bounded_time() {
     let running = Running::start().await;
-    let (bucket, patient) = (S3Bucket::new(hasty(&running)).unwrap(), running.bucket());
-    patient
+    let (bucket, unhurried) = (S3Bucket::new(hasty(&running)).unwrap(), running.bucket());
+    unhurried
         .put("v/1", "x", pattern(3 * MIB).into())
         .await
         .unwrap();
@@ -248,7 +254,7 @@ async fn trouble_that_stays_is_an_error_in_bounded_time() {
         running.faults.clear();
     }
     assert_eq!(
-        patient.size("v/1").await,
+        unhurried.size("v/1").await,
         Ok(3 * MIB as u64),
         "all is well again"
     );
@@ -257,8 +263,8 @@ async fn trouble_that_stays_is_an_error_in_bounded_time() {
 #[tokio::test]
 async fn a_body_is_whole_or_an_error() {
     let running = Running::start().await;
-    let (bucket, patient) = (S3Bucket::new(hasty(&running)).unwrap(), running.bucket());
-    patient
+    let (bucket, unhurried) = (S3Bucket::new(hasty(&running)).unwrap(), running.bucket());
+    unhurried
         .put("v/1", "x", pattern(3 * MIB).into())
         .await
         .unwrap();
@@ -297,7 +303,7 @@ async fn a_body_is_whole_or_an_error() {
 }
 
 #[tokio::test]
-async fn a_store_that_is_not_ours_says_no() {
+async fn wrong_credentials_are_rejected() {
     let running = Running::start().await;
     let wrong_secret = S3Bucket::new(BucketConfig {
         secret_key: "wrong".into(),
@@ -321,10 +327,10 @@ async fn a_store_that_is_not_ours_says_no() {
             body(&bucket, "a", ByteRange::Whole).await.map(|_| ()),
             bucket.list("").try_collect::<Vec<_>>().await.map(|_| ()),
         ] {
-            let Err(Error::Refused { why }) = &result else {
+            let Err(Error::Rejected { reason }) = &result else {
                 panic!("{result:?}")
             };
-            assert!(why.contains(word), "{why}");
+            assert!(reason.contains(word), "{reason}");
         }
         assert!(
             start.elapsed() < Duration::from_secs(8),
@@ -339,10 +345,10 @@ async fn nobody_listens() {
     let bucket = running.bucket();
     running.server.shutdown().await;
     let result = within(Duration::from_secs(11), bucket.size("a")).await;
-    let Err(Error::Unavailable { why }) = result else {
+    let Err(Error::Unavailable { reason }) = result else {
         panic!("{result:?}")
     };
-    assert!(why.contains("refused"), "the reason is told: {why}");
+    assert!(reason.contains("refused"), "the reason is told: {reason}");
 }
 
 #[tokio::test]
@@ -389,7 +395,7 @@ async fn an_upload_that_waits_holds_little_in_memory() {
         ..running.config()
     };
     let bucket = S3Bucket::new(BucketConfig {
-        answer_timeout: Duration::from_secs(60),
+        response_timeout: Duration::from_secs(60),
         ..config
     })
     .unwrap();
@@ -423,12 +429,12 @@ async fn an_upload_that_waits_holds_little_in_memory() {
 }
 
 #[tokio::test]
-async fn a_store_that_keeps_failing_is_not_asked_for_a_while() {
+async fn a_store_that_keeps_failing_is_not_requested_a_while() {
     let running = Running::start().await;
     let config = BucketConfig {
         breaker: BreakerRules::new(3_000, 3),
         attempt_timeout: Duration::from_millis(100),
-        answer_timeout: Duration::from_millis(200),
+        response_timeout: Duration::from_millis(200),
         ..running.config()
     };
     let bucket = S3Bucket::new(config).unwrap();
@@ -444,7 +450,7 @@ async fn a_store_that_keeps_failing_is_not_asked_for_a_while() {
     // The breaker is open, so a request fails without waiting for anything.
     let rejected = futures_util::FutureExt::now_or_never(bucket.size("a"));
     assert!(
-        matches!(&rejected, Some(Err(Error::Unavailable { why })) if why.contains("next attempt in")),
+        matches!(&rejected, Some(Err(Error::Unavailable { reason })) if reason.contains("next attempt in")),
         "{rejected:?}"
     );
     running.faults.clear();
@@ -456,7 +462,7 @@ async fn a_store_that_keeps_failing_is_not_asked_for_a_while() {
 }
 
 #[tokio::test]
-async fn a_no_is_an_answer_and_opens_nothing() {
+async fn a_no_is_a_response_and_opens_nothing() {
     let running = Running::start().await;
     let bucket = S3Bucket::new(BucketConfig {
         breaker: BreakerRules::new(3_000, 2),
@@ -476,12 +482,12 @@ async fn a_no_is_an_answer_and_opens_nothing() {
     })
     .unwrap();
     for _ in 0..10 {
-        assert!(is_refused(&liar.size("missing").await));
+        assert!(is_rejected(&liar.size("missing").await));
     }
 }
 
 #[tokio::test]
-async fn an_odd_answer_does_not_close_the_store() {
+async fn an_odd_response_does_not_close_the_store() {
     let running = Running::start().await;
     let bucket = S3Bucket::new(BucketConfig {
         breaker: BreakerRules::new(3_000, 2),
@@ -507,7 +513,7 @@ async fn an_odd_answer_does_not_close_the_store() {
         .some(Some(Method::GET), "", usize::MAX, InjectedFault::Bare);
     for _ in 0..5 {
         let found = body(&bucket, "a", ByteRange::Whole).await;
-        assert!(is_refused(&found), "{found:?}");
+        assert!(is_rejected(&found), "{found:?}");
     }
     assert_eq!(bucket.size("a").await, Ok(1000));
 }
@@ -532,7 +538,7 @@ async fn temporary_keys_are_signed_with_their_token() {
 /// Some stores keep unfinished uploads in memory, so a restart ends them. The caller has the bytes and can send
 /// them again.
 #[tokio::test]
-async fn an_upload_that_the_store_forgot_is_no_refusal() {
+async fn an_upload_that_the_store_forgot_is_no_rejection() {
     let running = Running::start().await;
     let bucket = running.bucket();
     let mut writer = bucket.create("v/1", "video/mp4").await.unwrap();
@@ -562,7 +568,7 @@ async fn the_path_of_an_endpoint_comes_before_the_bucket() {
         ..running.config()
     })
     .unwrap();
-    let asking = tokio::spawn(async move { bucket.size("v/1").await });
+    let pending = tokio::spawn(async move { bucket.size("v/1").await });
     let (stream, _) = listener.accept().await.unwrap();
     let mut line = String::new();
     tokio::io::BufReader::new(stream)
@@ -570,5 +576,5 @@ async fn the_path_of_an_endpoint_comes_before_the_bucket() {
         .await
         .unwrap();
     assert_eq!(line, "HEAD /storage/s3/videos/v/1 HTTP/1.1\r\n");
-    asking.abort();
+    pending.abort();
 }

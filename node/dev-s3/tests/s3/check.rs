@@ -55,7 +55,7 @@ async fn what_a_killed_check_left_is_deleted_when_it_is_old() {
 }
 
 #[tokio::test]
-async fn wrong_settings_are_told_apart() {
+async fn wrong_settings_are_described_apart() {
     let running = Running::start().await;
     let cases = [
         (
@@ -67,7 +67,7 @@ async fn wrong_settings_are_told_apart() {
         ),
         (
             BucketConfig {
-                access_key: "stranger".into(),
+                access_key: "outsider".into(),
                 ..running.config()
             },
             Problem::AccessKey,
@@ -98,10 +98,10 @@ async fn wrong_settings_are_told_apart() {
 }
 
 #[tokio::test]
-async fn a_store_that_is_only_down_is_told_from_wrong_settings() {
+async fn a_store_that_is_only_down_is_reported_from_wrong_settings() {
     let running = Running::start().await;
     let config = BucketConfig {
-        answer_timeout: Duration::from_millis(1200),
+        response_timeout: Duration::from_millis(1200),
         attempt_timeout: Duration::from_millis(400),
         breaker: BreakerRules {
             recovery_ms: 600_000,
@@ -128,17 +128,17 @@ async fn a_store_that_is_only_down_is_told_from_wrong_settings() {
     // After a failed request the node runs a check. If the check succeeds, requests pass again.
     running.faults.next(8, InjectedFault::Busy);
     bucket.put("v/1", "x", "x".into()).await.unwrap_err();
-    let told = tokio::time::timeout(Duration::from_secs(20), bucket.failed());
-    told.await.expect("the failure is told");
+    let reported = tokio::time::timeout(Duration::from_secs(20), bucket.failed());
+    reported.await.expect("the failure is told");
     running.faults.clear();
-    let refused = bucket.put("v/1", "x", "x".into()).await;
-    assert!(refused.is_err(), "the breaker rests for ten minutes");
+    let rejected = bucket.put("v/1", "x", "x".into()).await;
+    assert!(rejected.is_err(), "the breaker rests for ten minutes");
     assert_eq!(bucket.check("1").await, Ok(()));
     bucket.put("v/1", "x", "x".into()).await.unwrap();
 
     running.server.shutdown().await;
-    let Err(Problem::NoAnswer { why }) = bucket.check("1").await else {
+    let Err(Problem::NoResponse { reason }) = bucket.check("1").await else {
         panic!("nobody listens any more");
     };
-    assert!(why.contains("refused"), "{why}");
+    assert!(reason.contains("refused"), "{reason}");
 }

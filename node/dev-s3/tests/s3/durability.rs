@@ -110,7 +110,7 @@ impl Disk for Held {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_answer_waits_for_the_disk() {
+async fn the_response_waits_for_the_disk() {
     let ((entered, has_entered), (release, released)) = (channel(), channel());
     let disk = Held {
         name: "held",
@@ -165,14 +165,14 @@ async fn a_disk_that_fails_is_no_success() {
 }
 
 #[tokio::test]
-async fn a_completion_whose_answer_was_lost_is_answered_again() {
+async fn a_completion_whose_response_was_lost_is_served_again() {
     let running = Running::start().await;
     let bucket = running.bucket();
     running.faults.some(
         Some(Method::POST),
         "uploadId=",
         2,
-        InjectedFault::LoseAnswer,
+        InjectedFault::LoseResponse,
     );
     let body = pattern(17 << 20);
     let mut writer = bucket.create("v/1", "video/mp4").await.unwrap();

@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use crate::{Running, install_tls, options};
 
 #[tokio::test]
-async fn bad_options_say_what_to_do() {
+async fn bad_options_report_what_to_do() {
     let dir = tempfile::tempdir().unwrap();
     let no_keys = Options {
         secret_key: String::new(),
@@ -72,7 +72,7 @@ async fn a_request_in_flight_ends_before_the_server_does() {
 }
 
 #[tokio::test]
-async fn a_request_that_hangs_does_not_hold_the_server_up_for_ever() {
+async fn a_request_that_hangs_does_not_hold_the_server_up_permanently() {
     let running = Running::start().await;
     let (client, faults) = (running.client(), running.faults.clone());
     faults.next(1, InjectedFault::Hang);
@@ -122,18 +122,18 @@ async fn connections_have_a_bound() {
         TcpStream::connect(server.addr).await.unwrap(),
     ];
     let http = reqwest::Client::new();
-    let ask = |patience| {
+    let send = |timeout| {
         http.get(format!("http://{}/", server.addr))
-            .timeout(patience)
+            .timeout(timeout)
             .send()
     };
     assert!(
-        ask(Duration::from_millis(500)).await.is_err(),
+        send(Duration::from_millis(500)).await.is_err(),
         "both places are taken"
     );
     drop(idle);
     assert_eq!(
-        ask(Duration::from_secs(20)).await.unwrap().status(),
+        send(Duration::from_secs(20)).await.unwrap().status(),
         403,
         "a stranger, but served"
     );

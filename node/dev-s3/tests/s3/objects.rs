@@ -267,7 +267,7 @@ async fn a_part_that_is_too_small_fails_the_upload_and_leaves_nothing() {
 }
 
 #[tokio::test]
-async fn strangers_are_refused() {
+async fn outsiders_are_rejected() {
     let running = Running::start().await;
     let (client, key) = (running.client(), Path::from("v/1"));
     client.put(&key, "x".into()).await.unwrap();
@@ -421,9 +421,9 @@ async fn send(
         .unwrap();
     let (head, _) = request.into_parts();
     let request = reqwest::Client::new().request(head.method, head.uri.to_string());
-    let answer = request.headers(head.headers).body(body).send();
-    let answer = answer.await.unwrap();
-    (answer.status().as_u16(), answer.text().await.unwrap())
+    let response = request.headers(head.headers).body(body).send();
+    let response = response.await.unwrap();
+    (response.status().as_u16(), response.text().await.unwrap())
 }
 
 #[tokio::test]

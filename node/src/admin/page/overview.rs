@@ -59,7 +59,7 @@ pub(crate) struct PageState {
 
 #[derive(Default)]
 struct LatestOverview {
-    answer: Timed<EncodedOverview>,
+    response: Timed<EncodedOverview>,
     details: Timed<DetailInfo>,
 }
 
@@ -119,7 +119,7 @@ struct NodeOverview {
     is_alive: bool,
     role: String,
     /// Why it votes or not.
-    why: Option<String>,
+    reason: Option<String>,
     version: String,
     /// How many log entries it has not applied that another node has. `None` for a dead node.
     lag: Option<u64>,
@@ -163,11 +163,11 @@ pub(crate) async fn show(
     if latest.details.is_older(DETAILS_EVERY) {
         latest.details = Timed::new(details(&state, &admin).await);
     }
-    if latest.answer.is_older(FRESH) {
-        let answer = EncodedOverview::new(&gather(&state, &admin, &latest.details.value).await);
-        latest.answer = Timed::new(answer.map_err(unavailable)?);
+    if latest.response.is_older(FRESH) {
+        let response = EncodedOverview::new(&gather(&state, &admin, &latest.details.value).await);
+        latest.response = Timed::new(response.map_err(unavailable)?);
     }
-    Ok(latest.answer.value.for_client(&headers))
+    Ok(latest.response.value.for_client(&headers))
 }
 
 async fn details(state: &AdminState, admin: &AdminContext) -> DetailInfo {
@@ -193,11 +193,11 @@ async fn details(state: &AdminState, admin: &AdminContext) -> DetailInfo {
     }
 }
 
-fn if_available<T>(answer: Result<Json<T>, Response>) -> Option<T> {
-    match answer {
-        Ok(Json(answer)) => Some(answer),
-        Err(refusal) => {
-            let status = refusal.status().as_u16();
+fn if_available<T>(response: Result<Json<T>, Response>) -> Option<T> {
+    match response {
+        Ok(Json(response)) => Some(response),
+        Err(rejection) => {
+            let status = rejection.status().as_u16();
             tracing::debug!(status, "a section of the operator page is unavailable");
             None
         }
@@ -247,12 +247,12 @@ async fn gather<'a>(
 }
 
 /// Merges the queried node's warnings with those that each node reports about itself.
-fn warnings(of_asked: &[String], parts: &BTreeMap<u64, PageReport>) -> Vec<WarningInfo> {
-    let of_asked = of_asked.iter().map(|text| WarningInfo {
+fn warnings(of_requested: &[String], parts: &BTreeMap<u64, PageReport>) -> Vec<WarningInfo> {
+    let of_requested = of_requested.iter().map(|text| WarningInfo {
         text: text.clone(),
         nodes: Vec::new(),
     });
-    let mut all: Vec<WarningInfo> = of_asked.collect();
+    let mut all: Vec<WarningInfo> = of_requested.collect();
     for (node, part) in parts {
         for text in &part.warnings {
             match all.iter_mut().find(|it| it.text == *text) {
@@ -284,7 +284,7 @@ fn nodes(
             zone: it.zone.clone(),
             is_alive: it.is_alive,
             role: it.role.clone(),
-            why: status.roles.get(&it.node).cloned(),
+            reason: status.roles.get(&it.node).cloned(),
             version: it.version.clone(),
             lag: it.is_alive.then(|| furthest.saturating_sub(it.applied)),
             load: it.load,
@@ -371,9 +371,9 @@ mod tests {
 
     #[test]
     fn a_warning_of_several_nodes_is_shown_once() {
-        let of_asked = ["node 3 is dead".to_owned(), "full".to_owned()];
+        let of_requested = ["node 3 is dead".to_owned(), "full".to_owned()];
         let parts = [(1, part(&["full"], &[])), (2, part(&["full", "slow"], &[]))];
-        let shown = warnings(&of_asked, &parts.into());
+        let shown = warnings(&of_requested, &parts.into());
         let shown: Vec<(&str, &[u64])> = shown.iter().map(|it| (&*it.text, &*it.nodes)).collect();
         let expected: [(&str, &[u64]); 3] =
             [("node 3 is dead", &[]), ("full", &[1, 2]), ("slow", &[2])];
@@ -395,21 +395,21 @@ mod tests {
     }
 
     #[test]
-    fn a_page_that_has_the_answer_gets_no_other() {
-        let answer = EncodedOverview {
+    fn a_page_that_has_the_response_gets_no_other() {
+        let response = EncodedOverview {
             tag: "W/\"a\"".to_owned(),
             json: Bytes::from_static(b"{}"),
             gzip: Bytes::from_static(b"packed"),
         };
-        let asked = |name: HeaderName, value: &str| {
+        let requested = |name: HeaderName, value: &str| {
             let headers = [(name, value.parse().unwrap())];
-            answer.for_client(&headers.into_iter().collect())
+            response.for_client(&headers.into_iter().collect())
         };
-        assert_eq!(asked(IF_NONE_MATCH, "W/\"a\"").status(), 304);
-        assert_eq!(asked(IF_NONE_MATCH, "W/\"b\"").status(), 200);
-        let packed = asked(ACCEPT_ENCODING, "gzip, br");
+        assert_eq!(requested(IF_NONE_MATCH, "W/\"a\"").status(), 304);
+        assert_eq!(requested(IF_NONE_MATCH, "W/\"b\"").status(), 200);
+        let packed = requested(ACCEPT_ENCODING, "gzip, br");
         assert_eq!(packed.headers()[CONTENT_ENCODING], "gzip");
-        let plain = answer.for_client(&HeaderMap::new());
+        let plain = response.for_client(&HeaderMap::new());
         assert!(!plain.headers().contains_key(CONTENT_ENCODING));
     }
 }

@@ -23,9 +23,9 @@ const PAGE: Service = Service {
     name: "page",
 };
 /// The timeout for another node's report.
-const WITHIN: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for reading the log. After it, the report lists no problems.
-const LOG_WITHIN: Duration = Duration::from_secs(1);
+const LOG_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One node's report. It is encoded as JSON, so builds may add fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,20 +65,20 @@ pub(crate) async fn of_others(admin: &AdminContext) -> Vec<(u64, Option<PageRepo
     let me = PeerId(admin.me.0);
     let others = members.values().filter(|it| it.is_alive && it.peer != me);
     let others: Vec<PeerId> = others.map(|it| it.peer).collect();
-    let asked = others.into_iter().map(|peer| async move {
-        let part = ask(admin, peer).await;
+    let requested = others.into_iter().map(|peer| async move {
+        let part = send_request(admin, peer).await;
         if let Err(error) = &part {
             tracing::debug!(%error, "requesting a node's report for the operator page");
         }
         (peer.0, part.ok())
     });
-    let asked: Vec<_> = asked.collect();
-    join_all(asked).await
+    let requested: Vec<_> = requested.collect();
+    join_all(requested).await
 }
 
-async fn ask(admin: &AdminContext, peer: PeerId) -> anyhow::Result<PageReport> {
-    let answer = admin.network.request(peer, PAGE, Bytes::new(), WITHIN);
-    Ok(serde_json::from_slice(&answer.await?)?)
+async fn send_request(admin: &AdminContext, peer: PeerId) -> anyhow::Result<PageReport> {
+    let response = admin.network.request(peer, PAGE, Bytes::new(), TIMEOUT);
+    Ok(serde_json::from_slice(&response.await?)?)
 }
 
 async fn problems(state: &AdminState, admin: &AdminContext) -> anyhow::Result<Vec<ProblemCount>> {
@@ -90,7 +90,7 @@ async fn problems(state: &AdminState, admin: &AdminContext) -> anyhow::Result<Ve
         let count = move || log.count(&folder, node, Timestamp::now());
         tokio::task::spawn_blocking(count).await
     };
-    Ok(timeout(LOG_WITHIN, counting).await???)
+    Ok(timeout(LOG_TIMEOUT, counting).await???)
 }
 
 impl Handler for PartHandler {

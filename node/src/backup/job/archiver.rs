@@ -10,7 +10,7 @@ use crate::config::backup_location::BackupLocation;
 use crate::config::backups::BackupOptions;
 
 /// After its start, a node takes members that gossip has not reported yet to be alive for this long.
-const GOSSIP_WITHIN: Duration = Duration::from_secs(10);
+const GOSSIP_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl BackupJob {
     /// Returns `backup.to`, if this node is the archiver.
@@ -31,7 +31,7 @@ impl BackupJob {
         let is_alive = |node: &NodeId| match members.get(&PeerId(node.0)) {
             _ if *node == self.source.me => true,
             Some(member) if member.is_alive => true,
-            _ => self.started.elapsed() < GOSSIP_WITHIN,
+            _ => self.started.elapsed() < GOSSIP_TIMEOUT,
         };
         let named = options
             .node

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use model::id::NodeId;
 use model::verify::{self, Report};
 use model::{cluster, level, time, timeline};
-use raft::refounding::{self, Replay, ReplayTarget};
+use raft::rebootstrap::{self, Replay, ReplayTarget};
 use storage::directory_owner::DirectoryOwner;
 use storage::log::salvage::SalvagedLog;
 use storage::state::rocks::RocksState;
@@ -176,7 +176,7 @@ impl Candidate {
                     .keys()
                     .next_back()
                     .is_none_or(|last| *last <= index),
-            member_count: refounding::member_count(&rebuilt.marker)?,
+            member_count: rebootstrap::member_count(&rebuilt.marker)?,
             replayed: Replayed {
                 state,
                 owner,

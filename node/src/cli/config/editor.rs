@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn an_edited_text_says_what_was_seen() {
+    fn an_edited_text_reports_what_was_seen() {
         let edits = to_edits(&all(), "a = 2\n# c = 3\n b=5 \n").unwrap();
         let edits: Vec<_> = edits
             .iter()

@@ -88,11 +88,11 @@ fn text(report: &ImportReport) -> String {
     ];
     let mut rows = vec![header.map(str::to_owned)];
     for tally in &report.tallies {
-        let left_out: u64 = tally.refused.values().sum();
+        let left_out: u64 = tally.rejected.values().sum();
         let mut reasons = tally
-            .refused
+            .rejected
             .iter()
-            .map(|(why, count)| format!("{count}: {why}"));
+            .map(|(cause, count)| format!("{count}: {cause}"));
         let numbers = [tally.read, tally.taken, tally.known, left_out].map(|it| it.to_string());
         let [read, taken, known, left_out] = numbers;
         let first = reasons.next().unwrap_or_default();

@@ -99,7 +99,7 @@ impl Transfer<'_> {
                 digests: new.iter().map(|user| user.digest.clone()).collect(),
                 salts: self.salts.to_vec(),
             };
-            let hashes: Vec<String> = self.ask("/import/digests", &request).await?;
+            let hashes: Vec<String> = self.send_request("/import/digests", &request).await?;
             let new = new.into_iter().zip(hashes).map(|(user, hash)| {
                 let new = OldUser {
                     old: user.old,
@@ -126,7 +126,7 @@ impl Transfer<'_> {
             let results = self.send(&records.collect::<Vec<_>>()).await?;
             let mut taken = Vec::new();
             for ((name, mut user), result) in users.into_iter().zip(results) {
-                if result == ImportResult::Refused(Rejection::NameTaken) && number < NAMES_MAX {
+                if result == ImportResult::Rejected(Rejection::NameTaken) && number < NAMES_MAX {
                     user.name = format!("{}-{number}", usable_name(&name));
                     taken.push((name, user));
                     continue;
@@ -180,12 +180,12 @@ impl Transfer<'_> {
                         records.push(OldRecord::Video(video));
                         sent.push(name);
                     }
-                    Err(why) => tally.skip_named(&name, &why),
+                    Err(reason) => tally.skip_named(&name, &reason),
                 }
             }
             for (name, result) in sent.iter().zip(self.send(&records).await?) {
                 match result {
-                    ImportResult::Refused(why) => tally.skip_named(name, &why.to_string()),
+                    ImportResult::Rejected(reason) => tally.skip_named(name, &reason.to_string()),
                     result => tally.add(&result),
                 }
             }
@@ -212,7 +212,7 @@ impl Transfer<'_> {
         Ok(rest)
     }
 
-    /// Uploads the video's file. The inner error says why the cluster rejected it.
+    /// Uploads the video's file. The inner error reports why the cluster rejected it.
     async fn store(&self, video: GoyinVideo) -> Result<std::result::Result<OldVideo, String>> {
         let mut pause = PAUSE_MIN;
         loop {
@@ -220,7 +220,7 @@ impl Transfer<'_> {
                 return Ok(Err("its file is missing".to_owned()));
             };
             match client::upload(self.node, "/import/video", file).await {
-                Ok(VideoResponse::Refused(why)) => return Ok(Err(why)),
+                Ok(VideoResponse::Rejected(reason)) => return Ok(Err(reason)),
                 Ok(VideoResponse::Stored { video: blob, cover }) => {
                     return Ok(Ok(OldVideo {
                         old: video.old,
@@ -259,7 +259,7 @@ impl Transfer<'_> {
     /// Queries which of these old ids were already imported.
     async fn known(&self, noun: OldNoun, old: Vec<u64>) -> Result<Vec<bool>> {
         let request = KnownRequest { noun, old };
-        self.ask("/import/known", &request).await
+        self.send_request("/import/known", &request).await
     }
 
     /// Writes records to the log. Sending a record twice has no further effect.
@@ -267,10 +267,14 @@ impl Transfer<'_> {
         if records.is_empty() {
             return Ok(Vec::new());
         }
-        self.ask("/import", &records).await
+        self.send_request("/import", &records).await
     }
 
-    async fn ask<A: Serialize, T: DeserializeOwned>(&self, path: &str, body: &A) -> Result<T> {
+    async fn send_request<A: Serialize, T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &A,
+    ) -> Result<T> {
         let mut pause = PAUSE_MIN;
         loop {
             match client::post(self.node, path, body).await {
@@ -307,13 +311,13 @@ fn usable_name(name: &str) -> String {
 /// MySQL's default collation (`utf8mb4_0900_ai_ci`) ignores case and accents. yin ignores only case.
 fn without_accents(name: &str) -> Option<String> {
     // Latin, Greek and Cyrillic accents, Hebrew and Arabic vowel points, and the voicing marks of kana.
-    let is_accent = |letter: &char| matches!(letter, '\u{300}'..='\u{36f}' | '\u{5b0}'..='\u{5bc}' | '\u{64b}'..='\u{652}' | '\u{3099}'..='\u{309a}');
+    let is_accent = |character: &char| matches!(character, '\u{300}'..='\u{36f}' | '\u{5b0}'..='\u{5bc}' | '\u{64b}'..='\u{652}' | '\u{3099}'..='\u{309a}');
     let folded = fold_name(name);
     let mut plain = String::new();
-    for letter in folded.chars() {
-        match letter {
+    for character in folded.chars() {
+        match character {
             // The collation takes this as a letter of its own.
-            'й' => plain.push(letter),
+            'й' => plain.push(character),
             // Unicode does not decompose these, but the collation does.
             'æ' => plain.push_str("ae"),
             'œ' => plain.push_str("oe"),
@@ -321,7 +325,7 @@ fn without_accents(name: &str) -> Option<String> {
             'đ' | 'ð' => plain.push('d'),
             'ħ' => plain.push('h'),
             'ł' => plain.push('l'),
-            _ => plain.extend(letter.nfd().filter(|part| !is_accent(part)).nfc()),
+            _ => plain.extend(character.nfd().filter(|part| !is_accent(part)).nfc()),
         }
     }
     (plain != folded).then_some(plain)

@@ -1,6 +1,6 @@
 //! Explains a problem with the bucket in one line that names the setting to change.
 use storage::blob::config::BucketConfigError;
-use storage::blob::problem::{Problem, Right};
+use storage::blob::problem::{Permission, Problem};
 
 use crate::config::settings::S3Config;
 
@@ -23,19 +23,19 @@ pub(super) fn of(problem: &Problem, s3: &S3Config) -> String {
         Some(endpoint) => endpoint.to_owned(),
     };
     match problem {
-        Problem::NoAnswer { why } => format!(
-            "the S3 server {server} does not respond ({why}): start it, or change s3.endpoint (http or \
+        Problem::NoResponse { reason } => format!(
+            "the S3 server {server} does not respond ({reason}): start it, or change s3.endpoint (http or \
              https, host, port)"
         ),
-        Problem::Failing { why } => {
-            format!("the S3 server {server} reports a server error ({why}): check its log")
+        Problem::Failing { reason } => {
+            format!("the S3 server {server} reports a server error ({reason}): check its log")
         }
-        Problem::Clock { why } => format!(
-            "the clocks of this machine and the S3 server {server} differ too much ({why}): synchronize them"
+        Problem::Clock { reason } => format!(
+            "the clocks of this machine and the S3 server {server} differ too much ({reason}): synchronize them"
         ),
-        Problem::Certificate { why } => of_certificate(why, &server, s3),
-        Problem::NotS3 { why } => format!(
-            "{server} is not an S3 server ({why}): change host or port in s3.endpoint{}{}",
+        Problem::Certificate { reason } => of_certificate(reason, &server, s3),
+        Problem::NotS3 { reason } => format!(
+            "{server} is not an S3 server ({reason}): change host or port in s3.endpoint{}{}",
             or_without_path(s3),
             or_path_style(s3)
         ),
@@ -47,8 +47,8 @@ pub(super) fn of(problem: &Problem, s3: &S3Config) -> String {
             or_without_path(s3),
             or_path_style(s3)
         ),
-        Problem::NoKeys { why } => format!(
-            "the S3 keys are missing or have expired ({why}): set YIN_S3_ACCESS_KEY and YIN_S3_SECRET_KEY, \
+        Problem::NoKeys { reason } => format!(
+            "the S3 keys are missing or have expired ({reason}): set YIN_S3_ACCESS_KEY and YIN_S3_SECRET_KEY, \
              or check the AWS_… variables and this machine's IAM role"
         ),
         Problem::AccessKey => format!(
@@ -65,7 +65,7 @@ pub(super) fn of(problem: &Problem, s3: &S3Config) -> String {
                 "the bucket {bucket:?} is not in the region {region:?}: set s3.region = {expected:?}"
             )
         }
-        Problem::Rights { missing } if missing.len() == Right::ALL.len() => format!(
+        Problem::Rights { missing } if missing.len() == Permission::ALL.len() => format!(
             "the keys have no permissions on the bucket {bucket:?}: change s3.bucket if it belongs to \
              another account, or allow them {}",
             actions(missing)
@@ -75,15 +75,15 @@ pub(super) fn of(problem: &Problem, s3: &S3Config) -> String {
              YIN_S3_ACCESS_KEY and YIN_S3_SECRET_KEY",
             actions(missing)
         ),
-        Problem::Refused { right, why } => {
-            format!("the bucket {bucket:?} rejects {}: {why}", right.action())
+        Problem::Rejected { right, reason } => {
+            format!("the bucket {bucket:?} rejects {}: {reason}", right.action())
         }
     }
 }
 
-fn of_certificate(why: &str, server: &str, s3: &S3Config) -> String {
-    // rustls refuses such a certificate even if it is trusted, and has no words for that.
-    if why.contains("CaUsedAsEndEntity") {
+fn of_certificate(reason: &str, server: &str, s3: &S3Config) -> String {
+    // rustls rejects such a certificate even if it is trusted, and has no words for that.
+    if reason.contains("CaUsedAsEndEntity") {
         return format!(
             "the S3 server {server} uses a CA certificate, the default of `openssl req -x509`, as its \
              server certificate: recreate it with `-addext basicConstraints=critical,CA:FALSE`, and set \
@@ -91,13 +91,13 @@ fn of_certificate(why: &str, server: &str, s3: &S3Config) -> String {
         );
     }
     format!(
-        "no trusted connection to the S3 server {server} ({why}): set SSL_CERT_FILE to the issuer of its \
+        "no trusted connection to the S3 server {server} ({reason}): set SSL_CERT_FILE to the issuer of its \
          certificate, or start s3.endpoint with http:// if it does not use TLS{}",
         or_path_style(s3)
     )
 }
 
-fn actions<'a>(rights: impl IntoIterator<Item = &'a Right>) -> String {
+fn actions<'a>(rights: impl IntoIterator<Item = &'a Permission>) -> String {
     let actions: Vec<_> = rights.into_iter().map(|right| right.action()).collect();
     actions.join(", ")
 }
@@ -113,7 +113,7 @@ fn or_without_path(s3: &S3Config) -> &'static str {
     }
 }
 
-/// Also suggests path style, where a server without it could answer the same.
+/// Also suggests path style, where a server without it could respond to the same.
 fn or_path_style(s3: &S3Config) -> &'static str {
     let is_own_server = s3
         .endpoint
@@ -139,21 +139,27 @@ mod tests {
     }
 
     #[test]
-    fn each_problem_is_one_line_that_says_what_to_change() {
-        let why = || "why".to_owned();
-        let some = [Right::DeleteObject, Right::ListBucket];
+    fn each_problem_is_one_line_that_reports_what_to_change() {
+        let reason = || "reason".to_owned();
+        let some = [Permission::DeleteObject, Permission::ListBucket];
         for (problem, words) in [
-            (Problem::NoAnswer { why: why() }, "change s3.endpoint"),
-            (Problem::Failing { why: why() }, "check its log"),
-            (Problem::Clock { why: why() }, "clock"),
-            (Problem::Certificate { why: why() }, "SSL_CERT_FILE"),
             (
-                Problem::NotS3 { why: why() },
+                Problem::NoResponse { reason: reason() },
+                "change s3.endpoint",
+            ),
+            (Problem::Failing { reason: reason() }, "check its log"),
+            (Problem::Clock { reason: reason() }, "clock"),
+            (Problem::Certificate { reason: reason() }, "SSL_CERT_FILE"),
+            (
+                Problem::NotS3 { reason: reason() },
                 "change host or port in s3.endpoint",
             ),
             (Problem::PathStyle, "set s3.path_style = true"),
             (Problem::NoBucket, "change s3.bucket"),
-            (Problem::NoKeys { why: why() }, "set YIN_S3_ACCESS_KEY"),
+            (
+                Problem::NoKeys { reason: reason() },
+                "set YIN_S3_ACCESS_KEY",
+            ),
             (Problem::AccessKey, "change YIN_S3_ACCESS_KEY"),
             (Problem::SecretKey, "change YIN_S3_SECRET_KEY"),
             (
@@ -171,14 +177,14 @@ mod tests {
             ),
             (
                 Problem::Rights {
-                    missing: Right::ALL.into(),
+                    missing: Permission::ALL.into(),
                 },
                 "change s3.bucket",
             ),
             (
-                Problem::Refused {
-                    right: Right::PutObject,
-                    why: why(),
+                Problem::Rejected {
+                    right: Permission::PutObject,
+                    reason: reason(),
                 },
                 "rejects s3:PutObject: why",
             ),

@@ -38,7 +38,9 @@ pub(crate) struct Destination {
     bucket: String,
     region: String,
     path_style: bool,
-    answer_timeout_ms: u64,
+    // The stored name, which release 0.9.0 reads too.
+    #[serde(rename = "answer_timeout_ms")]
+    response_timeout_ms: u64,
     /// The access key, the secret key and the session token. `None`: AWS provides them.
     keys: Option<(String, String, Option<String>)>,
 }
@@ -125,7 +127,7 @@ impl Destination {
             bucket: s3.bucket.clone(),
             region: s3.region.clone(),
             path_style: s3.path_style,
-            answer_timeout_ms: s3.answer_timeout_ms,
+            response_timeout_ms: s3.response_timeout_ms,
             keys: keys.map(|it| (it.access_key, it.secret_key, it.session_token)),
         })
     }
@@ -143,7 +145,7 @@ impl Destination {
             bucket: self.bucket.clone(),
             region: self.region.clone(),
             path_style: self.path_style,
-            answer_timeout_ms: self.answer_timeout_ms,
+            response_timeout_ms: self.response_timeout_ms,
             saved_keys,
             ..S3Config::default()
         }

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 use super::{DataDirectory, STARTS, is_there};
 
 /// Prefix of directories with corrupt data. A number follows.
-const DAMAGED: &str = "damaged-";
+const CORRUPT: &str = "damaged-";
 /// A complete new node. While this directory exists, its files are being moved into place.
 const REPAIRED: &str = "repaired.tmp";
 /// What each node has. The identity is last, because with it the directory belongs to the node.
@@ -22,11 +22,11 @@ impl DataDirectory {
     }
 
     /// Returns the directories with corrupt data that no operator has removed.
-    pub(crate) fn kept_damage(&self) -> Result<Vec<PathBuf>> {
+    pub(crate) fn kept_corruption(&self) -> Result<Vec<PathBuf>> {
         let mut kept = Vec::new();
         for entry in fs::read_dir(&self.path).context("reading the data directory")? {
             let name = entry?.file_name();
-            let number = name.to_str().and_then(|name| name.strip_prefix(DAMAGED));
+            let number = name.to_str().and_then(|name| name.strip_prefix(CORRUPT));
             if number.is_some_and(|number| number.parse::<u32>().is_ok()) {
                 kept.push(self.path.join(name));
             }
@@ -64,9 +64,9 @@ impl DataDirectory {
     }
 
     fn move_aside(&self, names: &[&str]) -> Result<PathBuf> {
-        let kept = self.kept_damage()?;
+        let kept = self.kept_corruption()?;
         let mut candidates =
-            (1..=kept.len() + 1).map(|number| self.path.join(format!("{DAMAGED}{number}")));
+            (1..=kept.len() + 1).map(|number| self.path.join(format!("{CORRUPT}{number}")));
         let aside = candidates
             .find(|it| !kept.contains(it))
             .expect("there are more candidates than directories");

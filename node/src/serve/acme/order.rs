@@ -23,7 +23,7 @@ use transport::tls::{valid_from, valid_until};
 
 use super::client::Ca;
 use super::secrets::{OpenOrder, PAUSE_MAX_S, Request, Secrets};
-use super::{WITHIN, read_state};
+use super::{TIMEOUT, read_state};
 use crate::membership::admission::ClusterAdmission;
 use crate::random;
 
@@ -50,7 +50,7 @@ pub(super) struct OrderCertificate {
 struct Plan {
     chain: String,
     renew_s: u64,
-    ask_s: u64,
+    request_s: u64,
 }
 
 /// The first certificate of a chain.
@@ -131,7 +131,7 @@ impl OrderCertificate {
     async fn commit(&mut self) -> Result<()> {
         if let Some(state) = self.uncommitted.clone() {
             let update = UpdateAcme { state }.into();
-            if let Reply::Rejected(rejection) = self.node.replica.propose(update, WITHIN).await? {
+            if let Reply::Rejected(rejection) = self.node.replica.propose(update, TIMEOUT).await? {
                 bail!("storing the ACME state: {rejection}");
             }
             self.uncommitted = None;
@@ -167,7 +167,7 @@ impl OrderCertificate {
         {
             return Ok(true);
         }
-        if self.plan.chain != state.chain || now_s >= self.plan.ask_s {
+        if self.plan.chain != state.chain || now_s >= self.plan.request_s {
             self.plan_renewal(&state.chain, now_s).await?;
         }
         Ok(now_s >= self.plan.renew_s)
@@ -180,14 +180,14 @@ impl OrderCertificate {
             chain.clone_into(&mut self.plan.chain);
             self.plan.renew_s = leaf.renewal_s(None, self.jitter);
         }
-        self.plan.ask_s = now_s + HOUR_S;
+        self.plan.request_s = now_s + HOUR_S;
         let Some(id) = &leaf.id else { return Ok(()) };
         match self.ca.suggestion(id).await {
             Ok(None) => {}
             Ok(Some(it)) => {
                 self.plan.renew_s = leaf.renewal_s(Some(it.window_s), self.jitter);
                 let delay_s = it.retry_after_s.unwrap_or(6 * HOUR_S);
-                self.plan.ask_s = now_s + delay_s.clamp(60, 24 * HOUR_S);
+                self.plan.request_s = now_s + delay_s.clamp(60, 24 * HOUR_S);
                 let at = calendar(self.plan.renew_s);
                 tracing::info!(at, "scheduled the HTTPS renewal as the CA suggests");
             }

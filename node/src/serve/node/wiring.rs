@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::Https;
-use api::seam::SystemRandom;
+use api::runtime::SystemRandom;
 use jobs::Job;
 use jobs::media::MediaJobs;
 use jobs::name_index::NameIndexer;

@@ -54,7 +54,7 @@ pub(super) struct Sender {
     unknown: Pool,
     users: HashMap<UserId, Arc<Semaphore>>,
     services: HashMap<String, Arc<Semaphore>>,
-    /// By origin, contact and expiry time. Apple asks for at most one new token per hour.
+    /// By origin, contact and expiry time. Apple requests at most one new token per hour.
     tokens: HashMap<(String, String, i64), String>,
 }
 
@@ -128,7 +128,8 @@ impl Sender {
     ) -> Result<(RequestBuilder, [Arc<Semaphore>; 3])> {
         // Again, because this node may trust other origins than the one that accepted the subscription.
         let endpoint = Endpoint::parse(&device.endpoint, &self.trusted_origins);
-        let Endpoint { url, is_trusted } = endpoint.map_err(|why| anyhow!("the endpoint {why}"))?;
+        let Endpoint { url, is_trusted } =
+            endpoint.map_err(|reason| anyhow!("the endpoint {reason}"))?;
         let origin = url.origin().ascii_serialization();
         let is_known = is_trusted || is_browser_service(&url);
         let pool = if is_known { &self.known } else { &self.unknown };

@@ -32,9 +32,9 @@ const LINES_MAX: usize = 4_096;
 const FILES: u64 = 8;
 /// Smaller files would make the log a heap of files.
 const FILE_BYTES_MIN: u64 = 64 << 10;
-/// The pause after the disk refused a line.
+/// The pause after the disk rejected a line.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// How often the log on standard error repeats that the disk refuses.
+/// How often the log on standard error repeats that the disk rejects.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// Where the lines go, and how many are kept.
@@ -61,7 +61,7 @@ impl DiskOptions {
 
 enum DiskCommand {
     Line(String),
-    /// Answered once all earlier lines are written.
+    /// Responded once all earlier lines are written.
     Flush(SyncSender<()>),
 }
 
@@ -115,15 +115,15 @@ impl DiskLog {
     }
 
     /// Waits until all lines so far are written, or the time ends.
-    pub(crate) fn flush(&self, within: Duration) {
+    pub(crate) fn flush(&self, timeout: Duration) {
         if self.unread.lock().is_some() {
             return;
         }
         let (done, is_done) = sync_channel(1);
         // A full queue means that the disk hangs, so waiting is useless.
         if self.queue.try_send(DiskCommand::Flush(done)).is_ok() {
-            // The caller continues, even if the answer is late.
-            let _ = is_done.recv_timeout(within);
+            // The caller continues, even if the response is late.
+            let _ = is_done.recv_timeout(timeout);
         }
     }
 }
@@ -159,8 +159,8 @@ struct OpenFile {
 struct DiskWriter {
     options: DiskOptions,
     newest: Option<OpenFile>,
-    /// Lines that the disk refused, since the last notice about them.
-    refused: u64,
+    /// Lines that the disk rejected, since the last notice about them.
+    rejected: u64,
     retry_at: Option<Instant>,
     warned_at: Option<Instant>,
 }
@@ -170,7 +170,7 @@ impl DiskWriter {
         Self {
             options,
             newest: None,
-            refused: 0,
+            rejected: 0,
             retry_at: None,
             warned_at: None,
         }
@@ -186,50 +186,50 @@ impl DiskWriter {
                 }
             }
             if self.retry_at.is_none() {
-                self.tell_losses(dropped);
+                self.report_losses(dropped);
             }
         }
     }
 
     /// Writes how many lines are missing here.
-    fn tell_losses(&mut self, dropped: &AtomicU64) {
-        let lost = self.refused + dropped.swap(0, Ordering::Relaxed);
+    fn report_losses(&mut self, dropped: &AtomicU64) {
+        let lost = self.rejected + dropped.swap(0, Ordering::Relaxed);
         if lost == 0 {
             return;
         }
-        self.refused = 0;
-        let why = "log lines were dropped: the disk was full or too slow";
+        self.rejected = 0;
+        let reason = "log lines were dropped: the disk was full or too slow";
         if self
-            .try_write(&line::notice(lost, why, module_path!()))
+            .try_write(&line::notice(lost, reason, module_path!()))
             .is_err()
         {
-            self.refused = lost;
+            self.rejected = lost;
         }
     }
 
     fn write(&mut self, line: &str) {
         let is_pause = |retry_at: Instant| Instant::now() < retry_at;
         if self.retry_at.is_some_and(is_pause) {
-            return self.refuse();
+            return self.reject();
         }
         match self.try_write(line) {
             Ok(()) => self.retry_at = None,
             Err(error) => {
-                self.refuse();
+                self.reject();
                 self.retry_at = Some(Instant::now() + RETRY_AFTER);
                 self.warn(&error);
             }
         }
     }
 
-    fn refuse(&mut self) {
-        self.refused += 1;
+    fn reject(&mut self) {
+        self.rejected += 1;
         count_lost("disk", 1);
     }
 
     fn warn(&mut self, error: &io::Error) {
-        let is_told = |warned_at: Instant| warned_at.elapsed() < WARN_EVERY;
-        if !self.warned_at.is_some_and(is_told) {
+        let is_reported = |warned_at: Instant| warned_at.elapsed() < WARN_EVERY;
+        if !self.warned_at.is_some_and(is_reported) {
             self.warned_at = Some(Instant::now());
             tracing::warn!(
                 %error,
@@ -240,7 +240,7 @@ impl DiskWriter {
         }
     }
 
-    /// After an error, the next call opens a file anew.
+    /// After an error, the next call opens a file again.
     fn try_write(&mut self, line: &str) -> io::Result<()> {
         let mut newest = match self.newest.take() {
             Some(newest) if newest.bytes < self.file_bytes_max() => newest,
@@ -256,7 +256,7 @@ impl DiskWriter {
         (self.options.bytes_max / FILES).max(FILE_BYTES_MIN)
     }
 
-    /// Opens the newest file if it has room, or the next one. Deletes the oldest files first.
+    /// Opens the newest file if it has space, or the next one. Deletes the oldest files first.
     fn open(&self) -> io::Result<OpenFile> {
         let folder = &self.options.folder;
         fs::create_dir_all(folder)?;
@@ -278,7 +278,7 @@ impl DiskWriter {
         Ok(OpenFile { file, bytes: 0 })
     }
 
-    /// Makes room for one more full file. The newest file always stays.
+    /// Makes space for one more full file. The newest file always stays.
     fn delete_oldest(&self, files: &[(u64, PathBuf)]) -> io::Result<()> {
         let free = free_space::free_bytes(&self.options.folder)?;
         let files_max = if free < self.options.reserve_bytes {
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_with_little_room_keeps_two_files() {
+    fn a_disk_with_little_space_keeps_two_files() {
         let folder = tempfile::tempdir().unwrap();
         let line = format!("{}\n", "x".repeat(1_000));
         let write = |reserve_bytes: u64| {
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn losses_are_counted_and_told_once_the_disk_takes_lines_again() {
+    fn losses_are_counted_and_reported_once_the_disk_takes_lines_again() {
         let folder = tempfile::tempdir().unwrap();
         let place = folder.path().join(FOLDER);
         // No folder can be made there, even by root.
@@ -408,12 +408,12 @@ mod tests {
         let dropped = AtomicU64::new(5);
         writer.write("one\n");
         writer.write("two\n");
-        assert_eq!(writer.refused, 2);
+        assert_eq!(writer.rejected, 2);
         fs::remove_file(&place).unwrap();
         writer.write("still in the pause\n");
         writer.retry_at = Some(Instant::now());
         writer.write("back\n");
-        writer.tell_losses(&dropped);
+        writer.report_losses(&dropped);
         let text = text(folder.path());
         let (first, notice) = text.split_once('\n').unwrap();
         assert_eq!(first, "back");

@@ -36,11 +36,11 @@ pub(crate) fn time(at: Timestamp) -> String {
     format!("{at:.6}")
 }
 
-/// Returns the line that says how many lines were `lost`, and why. No event can say it, because it would wait
+/// Returns the line that reports how many lines were `lost`, and why. No event can say it, because it would wait
 /// in the same queue.
-pub(crate) fn notice(lost: u64, why: &str, target: &str) -> String {
+pub(crate) fn notice(lost: u64, reason: &str, target: &str) -> String {
     let mut line = begin(Level::WARN, None);
-    push(&mut line, "message", &why);
+    push(&mut line, "message", &reason);
     push(&mut line, "lines", &lost);
     push(&mut line, "target", &target);
     line.push_str("}\n");
@@ -262,8 +262,8 @@ mod tests {
     }
 
     #[test]
-    fn the_head_of_a_line_tells_time_and_level() {
-        let line = notice(3, "why", "here");
+    fn the_head_of_a_line_has_time_and_level() {
+        let line = notice(3, "reason", "here");
         let head = HeadOfLine::of(&line).unwrap();
         assert_eq!(head.level, Level::WARN);
         assert!(head.time <= time(Timestamp::now()).as_str());

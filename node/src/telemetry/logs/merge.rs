@@ -56,21 +56,21 @@ impl LogMerger {
         }
     }
 
-    /// Adds the answers. A node with a problem has no more lines for now. Neither has one without an answer: it has
+    /// Adds the responses. A node with a problem has no more lines for now. Neither has one without a response: it has
     /// left the cluster.
     pub(crate) fn add(&mut self, pages: Vec<NodeLogPage>) {
         for node in self.nodes.values_mut() {
             node.is_end |= node.waiting.is_empty();
         }
-        for answer in pages {
-            let node = self.nodes.entry(answer.node).or_default();
-            if answer.problem.is_some() {
+        for response in pages {
+            let node = self.nodes.entry(response.node).or_default();
+            if response.problem.is_some() {
                 node.is_end = true;
                 continue;
             }
-            node.waiting.extend(answer.page.lines);
-            node.next = answer.page.next;
-            node.is_end = answer.page.is_end;
+            node.waiting.extend(response.page.lines);
+            node.next = response.page.next;
+            node.is_end = response.page.is_end;
         }
     }
 
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_does_not_answer_holds_up_no_other() {
+    fn a_node_that_does_not_respond_holds_up_no_other() {
         let mut merger = LogMerger::default();
         let silent = NodeLogPage {
             problem: Some("node 2 cannot be reached".to_owned()),

@@ -12,7 +12,7 @@ use crate::telemetry::logs::line::HeadOfLine;
 
 /// The size of the lines in a page. One line may make it longer.
 const PAGE_BYTES: u64 = 512 << 10;
-/// How much of the files one page reads at most. A page may have few lines, or none, if few are asked for.
+/// How much of the files one page reads at most. A page may have few lines, or none, if few are requested.
 const READ_BYTES_MAX: u64 = 16 << 20;
 
 /// Which lines to read. Older builds ignore fields that they do not know.
@@ -47,7 +47,7 @@ pub(crate) struct LogPage {
 /// Reads the next page of the log in `folder`. Waits for the disk.
 ///
 /// # Errors
-/// When the disk refuses, or `query.level` is no level.
+/// When the disk rejects, or `query.level` is no level.
 pub(crate) fn read(folder: &Path, query: &LogQuery) -> io::Result<LogPage> {
     let level = match query.level.as_str() {
         "" => Level::TRACE,
@@ -55,7 +55,7 @@ pub(crate) fn read(folder: &Path, query: &LogQuery) -> io::Result<LogPage> {
             .parse::<Level>()
             .map_err(|error| io::Error::new(ErrorKind::InvalidInput, error))?,
     };
-    let is_asked_for = |line: &str| {
+    let is_requested = |line: &str| {
         HeadOfLine::of(line)
             .is_some_and(|head| head.level <= level && head.time >= query.since.as_str())
     };
@@ -99,9 +99,9 @@ pub(crate) fn read(folder: &Path, query: &LogQuery) -> io::Result<LogPage> {
             }
             page.next.offset += length;
             read_bytes += length;
-            // A line that a failing disk damaged is no text, and left out.
+            // A line that a failing disk corrupt is no text, and left out.
             if let Ok(line) = std::str::from_utf8(&bytes)
-                && is_asked_for(line)
+                && is_requested(line)
             {
                 page_bytes += length;
                 page.lines.push(line.to_owned());
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_join_without_a_gap_and_go_on_in_new_files() {
+    fn pages_join_without_a_gap_and_continue_in_new_files() {
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path();
         assert_eq!(read_all(&folder.join("none"), LogQuery::default()), [""; 0]);
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_asked_lines_are_read() {
+    fn only_the_requested_lines_are_read() {
         let folder = tempfile::tempdir().unwrap();
         let levels = ["ERROR", "INFO", "WARN", "DEBUG", "ERROR"];
         let lines = (10..).zip(levels).map(|(at, level)| line(at, level));

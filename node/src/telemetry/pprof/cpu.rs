@@ -108,7 +108,7 @@ mod tests {
     use super::*;
     use crate::telemetry::pprof::sampler::Sampling;
 
-    /// Returns the processor time that this thread has used.
+    /// Returns the CPU time that this thread has used.
     fn used() -> Duration {
         let time = clock_gettime(ClockId::ThreadCPUTime);
         let seconds = time.tv_sec.try_into().unwrap();

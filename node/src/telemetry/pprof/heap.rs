@@ -20,10 +20,10 @@ pub(crate) fn file() -> Result<Vec<u8>, ErrorResponse> {
         ));
     };
     jemalloc.dump_pprof().map_err(|error| {
-        let why = format!(
+        let reason = format!(
             "could not write the profile to a temporary file: {error:#}. Set TMPDIR to a writable directory\n"
         );
-        (StatusCode::INTERNAL_SERVER_ERROR, why)
+        (StatusCode::INTERNAL_SERVER_ERROR, reason)
     })
 }
 

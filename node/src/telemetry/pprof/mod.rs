@@ -31,7 +31,7 @@ const SECONDS: u64 = 30;
 const NOT_FOUND_TEXT: &str = "not found: use /debug/pprof/profile?seconds=30, /debug/pprof/heap or \
                             /debug/pprof/block?seconds=30\n";
 
-/// The status and the text of an answer without a profile.
+/// The status and the text of a response without a profile.
 type ErrorResponse = (StatusCode, String);
 
 #[derive(Clone)]
@@ -46,7 +46,7 @@ struct PprofQuery {
     seconds: Option<u64>,
 }
 
-/// Returns the answers of the port for profiles.
+/// Returns the responses of the port for profiles.
 pub(crate) fn router(metrics: PrometheusHandle) -> Router {
     let state = PprofState {
         metrics,
@@ -65,10 +65,10 @@ impl PprofState {
     fn begin(&self) -> Result<OwnedMutexGuard<()>, ErrorResponse> {
         let guard = Arc::clone(&self.in_progress).try_lock_owned();
         guard.map_err(|_| {
-            let why = format!(
+            let reason = format!(
                 "another profile is in progress: try again when it has finished, in at most {SECONDS_MAX} s\n"
             );
-            (StatusCode::CONFLICT, why)
+            (StatusCode::CONFLICT, reason)
         })
     }
 }
@@ -79,8 +79,8 @@ impl PprofQuery {
         if (1..=SECONDS_MAX).contains(&seconds) {
             return Ok(Duration::from_secs(seconds));
         }
-        let why = format!("`seconds` must be from 1 to {SECONDS_MAX}\n");
-        Err((StatusCode::BAD_REQUEST, why))
+        let reason = format!("`seconds` must be from 1 to {SECONDS_MAX}\n");
+        Err((StatusCode::BAD_REQUEST, reason))
     }
 }
 
@@ -94,12 +94,12 @@ async fn profile(
     let sampling = Sampling::start().map_err(failed)?;
     tokio::time::sleep(time).await;
     let make = || cpu::file(&sampling.end()?);
-    answer(guard, move || make().map_err(failed)).await
+    respond(guard, move || make().map_err(failed)).await
 }
 
-/// Which functions asked for the memory that is in use now.
+/// Which functions requested the memory that is in use now.
 async fn heap(State(state): State<PprofState>) -> Result<Response, ErrorResponse> {
-    answer(state.begin()?, heap::file).await
+    respond(state.begin()?, heap::file).await
 }
 
 /// Where requests waited in the next seconds, or since the start of this node if the request names none.
@@ -116,11 +116,11 @@ async fn block(
         tokio::time::sleep(time).await;
     }
     let waits = read();
-    answer(guard, move || waits.file(&before, lasted).map_err(failed)).await
+    respond(guard, move || waits.file(&before, lasted).map_err(failed)).await
 }
 
 /// Makes the file on a thread of its own. The next profile may begin when it is done.
-async fn answer(
+async fn respond(
     guard: OwnedMutexGuard<()>,
     make: impl FnOnce() -> Result<Vec<u8>, ErrorResponse> + Send + 'static,
 ) -> Result<Response, ErrorResponse> {
@@ -141,6 +141,6 @@ async fn answer(
 }
 
 fn failed(error: impl Display) -> ErrorResponse {
-    let why = format!("profiling failed: {error}\n");
-    (StatusCode::INTERNAL_SERVER_ERROR, why)
+    let reason = format!("profiling failed: {error}\n");
+    (StatusCode::INTERNAL_SERVER_ERROR, reason)
 }

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 /// CPU time between two samples.
 pub(crate) const PERIOD: Duration = Duration::from_millis(10);
-/// `setitimer` counts the processor time of the whole process with this timer. The crate `libc` lacks it.
+/// `setitimer` counts the CPU time of the whole process with this timer. The crate `libc` lacks it.
 const ITIMER_PROF: c_int = 2;
 /// Deeper stacks lose their outermost functions.
 const DEPTH_MAX: usize = 256;
@@ -26,7 +26,7 @@ const DEPTH_MAX: usize = 256;
 /// processor, with 170 functions in each stack.
 const WORDS_MAX: usize = 1 << 20;
 /// A handler takes microseconds, but its thread may have to wait for a processor.
-const SETTLE_WITHIN: Duration = Duration::from_secs(5);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The samples: the depth of a stack, then its addresses, then the next depth. A depth of 0 ends them. The
 /// system only gives memory to the part that was used.
@@ -55,7 +55,7 @@ impl Sampling {
     /// Begins a profile.
     ///
     /// # Errors
-    /// When the last one has not ended completely, or the system refuses the timer.
+    /// When the last one has not ended completely, or the system rejects the timer.
     pub(crate) fn start() -> io::Result<Self> {
         if IN_HANDLER.load(SeqCst) > 0 {
             return Err(io::Error::other(
@@ -86,7 +86,7 @@ impl Sampling {
         drop(self);
         let ended = Instant::now();
         while IN_HANDLER.load(SeqCst) > 0 {
-            if ended.elapsed() > SETTLE_WITHIN {
+            if ended.elapsed() > SETTLE_TIMEOUT {
                 return Err(io::Error::other(
                     "a thread is still recording its stack: this machine is too busy to profile",
                 ));
@@ -106,7 +106,7 @@ impl Drop for Sampling {
     }
 }
 
-/// Ends the profile that may be running. A program that replaces itself needs this: the timer would go on,
+/// Ends the profile that may be running. A program that replaces itself needs this: the timer would continue,
 /// and its signal would end the new program.
 pub(crate) fn halt() {
     IS_ON.store(false, SeqCst);

@@ -39,18 +39,18 @@ impl Waits {
                 continue;
             };
             let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
-            let Some((histogram, figure)) = HISTOGRAMS
+            let Some((histogram, number)) = HISTOGRAMS
                 .into_iter()
                 .find_map(|it| Some((it, name.strip_prefix(it)?)))
             else {
                 continue;
             };
-            if figure != "_count" && figure != "_sum" {
+            if number != "_count" && number != "_sum" {
                 continue;
             }
             let labels = labels.trim_end_matches('}').to_owned();
             let sum = waits.0.entry((histogram, labels)).or_default();
-            if figure == "_count" {
+            if number == "_count" {
                 sum.count = value.parse().unwrap_or_default();
             } else {
                 let time = Duration::try_from_secs_f64(value.parse().unwrap_or_default());

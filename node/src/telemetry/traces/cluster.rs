@@ -28,7 +28,7 @@ use crate::config::operators::TraceConfig;
 use crate::telemetry::traces::export::Exporter;
 use crate::telemetry::traces::tree::{NodeSteps, StepInfo, Trace};
 
-/// Asks another node for its part of traces. An older build refuses it.
+/// Queries another node for its part of traces. An older build rejects it.
 const TRACES: Service = Service {
     number: 80,
     class: TrafficClass::Bulk,
@@ -38,24 +38,24 @@ const TRACES: Service = Service {
 /// How long traces are kept, and how many at most: about 2 MB.
 const KEEP: Duration = Duration::from_secs(600);
 const KEPT_MAX: usize = 1_024;
-/// The other nodes apply a write a moment after its client has the answer.
+/// The other nodes apply a write a moment after its client has the response.
 const SETTLE: Duration = Duration::from_millis(250);
 /// Requests whose traces are built together.
 const BATCH_MAX: usize = 512;
-/// How long another node may take to answer.
-const WITHIN: Duration = Duration::from_secs(2);
+/// How long another node may take to respond.
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a stopping node still sends traces to the collector.
 const LAST_TRACES: Duration = Duration::from_secs(1);
 /// How many requests of one route are shown, and how many failed ones in all.
 const SLOWEST_SHOWN: usize = 2;
 const FAILED_SHOWN: usize = 20;
 
-/// A query to another node, as JSON. Newer builds may add questions, which older ones refuse.
+/// A query to another node, as JSON. Newer builds may add requests, which older ones reject.
 #[derive(Debug, Serialize, Deserialize)]
 enum TraceQuery {
-    /// What did you do for these log entries? The answer is a list of [`StepInfo`].
+    /// What did you do for these log entries? The response is a list of [`StepInfo`].
     Steps(Vec<u64>),
-    /// Which requests failed or took long? The answer is a [`RecentTraces`].
+    /// Which requests failed or took long? The response is a [`RecentTraces`].
     Recent,
 }
 
@@ -84,7 +84,7 @@ pub(crate) struct ClusterTraces {
 }
 
 impl ClusterTraces {
-    /// Adds the service through which other nodes ask for traces.
+    /// Adds the service through which other nodes request traces.
     ///
     /// # Errors
     /// When the collector's URL is invalid.
@@ -126,13 +126,13 @@ impl ClusterTraces {
     /// Returns the traces of all nodes.
     pub(crate) async fn recent(&self, members: &MemberList) -> RecentTraces {
         let query = TraceQuery::Recent;
-        let asked = self.ask_others::<RecentTraces>(members, &query).await;
+        let requested = self.query_others::<RecentTraces>(members, &query).await;
         let mut all = self.own_recent();
-        for (peer, answer) in asked {
-            match answer {
-                Ok((_, told)) => {
-                    all.failed.extend(told.failed);
-                    all.slowest.extend(told.slowest);
+        for (peer, response) in requested {
+            match response {
+                Ok((_, reported)) => {
+                    all.failed.extend(reported.failed);
+                    all.slowest.extend(reported.slowest);
                 }
                 Err(error) => {
                     tracing::debug!(%error, "could not fetch traces from a peer");
@@ -158,16 +158,18 @@ impl ClusterTraces {
         }
         let own = NodeSteps {
             node: self.network.me().0,
-            told: Instant::now(),
+            reported: Instant::now(),
             steps: self.own_steps(&entries),
         };
-        let asked = self.ask_others(members, &TraceQuery::Steps(entries)).await;
+        let requested = self
+            .query_others(members, &TraceQuery::Steps(entries))
+            .await;
         let mut all = vec![own];
-        for (peer, answer) in asked {
-            match answer {
-                Ok((told, steps)) => all.push(NodeSteps {
+        for (peer, response) in requested {
+            match response {
+                Ok((reported, steps)) => all.push(NodeSteps {
                     node: peer.0,
-                    told,
+                    reported,
                     steps,
                 }),
                 Err(error) => tracing::debug!(%error, "could not fetch write timings from a peer"),
@@ -176,9 +178,9 @@ impl ClusterTraces {
         all
     }
 
-    /// Asks all other living nodes at once. Each answer comes with the time at which it was given, which is
-    /// halfway between query and answer.
-    async fn ask_others<T: DeserializeOwned>(
+    /// Asks all other living nodes at once. Each response comes with the time at which it was given, which is
+    /// halfway between query and response.
+    async fn query_others<T: DeserializeOwned>(
         &self,
         members: &MemberList,
         query: &TraceQuery,
@@ -187,22 +189,24 @@ impl ClusterTraces {
         let body = Bytes::from(serde_json::to_vec(query).expect("numbers can be written"));
         let others = members.values().filter(|it| it.is_alive && it.peer != me);
         let others: Vec<PeerId> = others.map(|it| it.peer).collect();
-        let asked = others.into_iter().map(|peer| self.ask(peer, body.clone()));
-        let asked: Vec<_> = asked.collect();
-        join_all(asked).await
+        let requested = others
+            .into_iter()
+            .map(|peer| self.send_request(peer, body.clone()));
+        let requested: Vec<_> = requested.collect();
+        join_all(requested).await
     }
 
-    async fn ask<T: DeserializeOwned>(
+    async fn send_request<T: DeserializeOwned>(
         &self,
         peer: PeerId,
         query: Bytes,
     ) -> (PeerId, anyhow::Result<(Instant, T)>) {
         let began = Instant::now();
-        let asked = self.network.request(peer, TRACES, query, WITHIN).await;
-        let told = began + began.elapsed() / 2;
-        let answer = asked.map_err(anyhow::Error::from);
-        let read = answer.and_then(|answer| Ok(serde_json::from_slice(&answer)?));
-        (peer, read.map(|answer| (told, answer)))
+        let requested = self.network.request(peer, TRACES, query, TIMEOUT).await;
+        let reported = began + began.elapsed() / 2;
+        let response = requested.map_err(anyhow::Error::from);
+        let read = response.and_then(|response| Ok(serde_json::from_slice(&response)?));
+        (peer, read.map(|response| (reported, response)))
     }
 
     fn own_steps(&self, entries: &[u64]) -> Vec<StepInfo> {
@@ -277,13 +281,13 @@ impl Job for BuildTraces {
 impl Handler for ClusterTraces {
     fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
         Box::pin(async move {
-            let refuse = |error: serde_json::Error| HandlerError(error.to_string());
-            let query: TraceQuery = serde_json::from_slice(&body).map_err(refuse)?;
-            let answer = match query {
+            let reject = |error: serde_json::Error| HandlerError(error.to_string());
+            let query: TraceQuery = serde_json::from_slice(&body).map_err(reject)?;
+            let response = match query {
                 TraceQuery::Steps(entries) => serde_json::to_vec(&self.own_steps(&entries)),
                 TraceQuery::Recent => serde_json::to_vec(&self.own_recent()),
             };
-            Ok(answer.map_err(refuse)?.into())
+            Ok(response.map_err(reject)?.into())
         })
     }
 }

@@ -24,7 +24,7 @@ const WAITING_MAX: usize = 2_048;
 /// Traces in one request.
 const BATCH_MAX: usize = 256;
 /// How long the collector may take for one request.
-const WITHIN: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The way to the collector.
 #[derive(Debug)]
@@ -40,13 +40,13 @@ impl Exporter {
     /// Sends a trace later, unless too many wait.
     pub(crate) fn send(&self, trace: Trace) {
         if self.0.try_send(trace).is_err() {
-            metrics::counter!("yin_traces_lost_total", "why" => "queue").increment(1);
+            metrics::counter!("yin_traces_lost_total", "reason" => "queue").increment(1);
         }
     }
 }
 
 async fn send_all(collector: Url, mut waiting: mpsc::Receiver<Trace>) {
-    let client = match Client::builder().timeout(WITHIN).build() {
+    let client = match Client::builder().timeout(TIMEOUT).build() {
         Ok(client) => client,
         Err(error) => {
             tracing::error!(%error, "could not create the client for the trace collector");
@@ -59,9 +59,11 @@ async fn send_all(collector: Url, mut waiting: mpsc::Receiver<Trace>) {
         let count = u64::try_from(batch.len()).unwrap_or(u64::MAX);
         let body = request(&batch).encode_to_vec();
         batch.clear();
-        let asked = client.post(collector.clone()).body(body);
-        let asked = asked.header(CONTENT_TYPE, "application/x-protobuf").send();
-        match asked.await.and_then(Response::error_for_status) {
+        let requested = client.post(collector.clone()).body(body);
+        let requested = requested
+            .header(CONTENT_TYPE, "application/x-protobuf")
+            .send();
+        match requested.await.and_then(Response::error_for_status) {
             Ok(_) => {
                 metrics::counter!("yin_traces_sent_total").increment(count);
                 if std::mem::take(&mut is_away) {
@@ -69,7 +71,8 @@ async fn send_all(collector: Url, mut waiting: mpsc::Receiver<Trace>) {
                 }
             }
             Err(error) => {
-                metrics::counter!("yin_traces_lost_total", "why" => "collector").increment(count);
+                metrics::counter!("yin_traces_lost_total", "reason" => "collector")
+                    .increment(count);
                 if !std::mem::replace(&mut is_away, true) {
                     // The URL may have a key in its query.
                     let error = anyhow::Error::from(error.without_url());
@@ -143,8 +146,8 @@ fn wire(
         nodes.entry(child.node).or_default().push(child_span);
     }
     let began_us = trace.began_us.saturating_add_signed(span.after_us);
-    let is_asking = span.id != 0 || span.name == "forward";
-    let kind = if is_asking {
+    let is_requesting = span.id != 0 || span.name == "forward";
+    let kind = if is_requesting {
         SpanKind::Client
     } else {
         SpanKind::Internal

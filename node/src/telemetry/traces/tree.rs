@@ -55,7 +55,7 @@ pub(crate) struct StepInfo {
 /// The steps of one node, and when it told them.
 pub(crate) struct NodeSteps {
     pub(crate) node: u64,
-    pub(crate) told: Instant,
+    pub(crate) reported: Instant,
     pub(crate) steps: Vec<StepInfo>,
 }
 
@@ -81,7 +81,7 @@ impl Trace {
         self.root.took_us.saturating_sub(self.waited_us)
     }
 
-    /// Builds the trace of a request that `me` answered. `now_us` is the present time.
+    /// Builds the trace of a request that `me` responded. `now_us` is the present time.
     pub(crate) fn new(me: u64, request: FinishedRequest, nodes: &[NodeSteps], now_us: u64) -> Self {
         let mut children: Vec<Span> = Vec::with_capacity(request.steps.len());
         for step in &request.steps {
@@ -137,12 +137,12 @@ fn entry_spans(
 ) -> Vec<Span> {
     let (mut lead, mut syncs, mut others) = (Vec::new(), Vec::new(), Vec::new());
     for node in nodes {
-        let told_us = signed(micros(node.told.saturating_duration_since(began)));
+        let announced_to_us = signed(micros(node.reported.saturating_duration_since(began)));
         for step in node.steps.iter().filter(|step| step.entry == entry.index) {
             let span = Span {
                 name: step.name.clone(),
                 node: node.node,
-                after_us: told_us.saturating_sub(signed(step.began_us_ago)),
+                after_us: announced_to_us.saturating_sub(signed(step.began_us_ago)),
                 took_us: step.took_us,
                 ..Span::default()
             };
@@ -166,7 +166,7 @@ fn entry_spans(
             name: "forward".to_owned(),
             node: write.node,
             after_us: write.after_us,
-            took_us: micros(entry.answered_after),
+            took_us: micros(entry.responded_after),
             children: lead,
             ..Span::default()
         };
@@ -206,7 +206,7 @@ pub(crate) fn example() -> Trace {
         span: None,
         entry: Some(WrittenEntry {
             index: 9,
-            answered_after: ms(15),
+            responded_after: ms(15),
         }),
     };
     let request = FinishedRequest {
@@ -226,7 +226,7 @@ pub(crate) fn example() -> Trace {
     };
     let steps = |node, steps: &[(&str, u64, u64)]| NodeSteps {
         node,
-        told: began + ms(40),
+        reported: began + ms(40),
         steps: steps
             .iter()
             .map(|(name, ago, took)| StepInfo {

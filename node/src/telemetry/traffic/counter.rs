@@ -141,10 +141,10 @@ impl HourCount {
 
 impl PlaceMetrics {
     fn of(&mut self, place: Option<Place>) -> &Counter {
-        let has_room = self.places.len() < SERIES_MAX;
+        let has_capacity = self.places.len() < SERIES_MAX;
         match place {
             None => &self.unknown,
-            Some(place) if has_room || self.places.contains_key(&place) => {
+            Some(place) if has_capacity || self.places.contains_key(&place) => {
                 let known = self.places.entry(place);
                 known.or_insert_with_key(|it| feeds_from(&it.country, &it.region, &it.city))
             }
@@ -184,7 +184,7 @@ mod tests {
         let first = counter.news(NODE);
         assert_eq!(totals(&first), [(10, 1)]);
         assert_eq!(first[0].traffic.unknown, 1);
-        // The answer to the first report is late.
+        // The response to the first report is late.
         counter.count(CLIENT);
         counter.set_reported(&first[0]);
         let second = counter.news(NODE);

@@ -50,8 +50,8 @@ impl ReportTraffic {
             let reply = reply.context("proposing a traffic report")?;
             // A rejected report is not resent either.
             self.feeds.set_reported(&report);
-            if let Reply::Rejected(why) = reply {
-                bail!("the cluster rejected a traffic report: {why}");
+            if let Reply::Rejected(reason) = reply {
+                bail!("the cluster rejected a traffic report: {reason}");
             }
         }
         Ok(())

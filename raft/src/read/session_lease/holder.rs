@@ -9,24 +9,24 @@ use std::time::Duration;
 use super::SessionKey;
 use crate::message::{Revocation, SessionGrant, SessionResponse};
 
-/// With more sessions, this node forgets some, and asks the leader at their next read.
+/// With more sessions, this node forgets some, and queries the leader at their next read.
 const HELD_MAX: usize = 50_000;
 
-/// What this node holds, and the questions that it has under way.
+/// What this node holds, and the requests that it has in progress.
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
 pub(crate) struct HeldSessions {
-    /// How long an answer is good for.
+    /// How long a response is good for.
     trust: Duration,
-    /// The latest term in which this node believes a leader. It ignores answers of earlier leaders.
+    /// The latest term in which this node believes a leader. It ignores responses of earlier leaders.
     term: u64,
     /// The leader's decision with which this node's lease began.
     began: u64,
     /// When the lease is over.
     until: Duration,
     sessions: BTreeMap<SessionKey, HeldSession>,
-    questions: BTreeMap<u64, PendingRequest>,
-    last_question: u64,
+    requests: BTreeMap<u64, PendingRequest>,
+    last_request: u64,
     /// When a held session was last read.
     used: Duration,
 }
@@ -44,11 +44,11 @@ struct PendingRequest {
     sent: Duration,
     /// Sorted.
     sessions: Vec<SessionKey>,
-    /// Revocations that came meanwhile: the answer may be older than they are.
+    /// Revocations that came meanwhile: the response may be older than they are.
     revoked: BTreeMap<SessionKey, u64>,
 }
 
-/// Permission to answer a read. The node first reaches `index`, then takes its view of the state, then checks
+/// Permission to respond to a read. The node first reaches `index`, then takes its view of the state, then checks
 /// with [`HeldSessions::is_valid`] that the permission still holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ReadPermission {
@@ -74,8 +74,8 @@ impl HeldSessions {
             began: 0,
             until: Duration::ZERO,
             sessions: BTreeMap::new(),
-            questions: BTreeMap::new(),
-            last_question: 0,
+            requests: BTreeMap::new(),
+            last_request: 0,
             used: Duration::ZERO,
         }
     }
@@ -120,56 +120,56 @@ impl HeldSessions {
         !self.sessions.is_empty() && now < self.used + idle
     }
 
-    /// Notes a question about these sorted `sessions` before it is sent. Returns its number, for
-    /// [`HeldSessions::answered`].
-    pub(crate) fn ask(&mut self, sessions: Vec<SessionKey>, now: Duration) -> u64 {
-        self.last_question += 1;
-        let question = PendingRequest {
+    /// Notes a request about these sorted `sessions` before it is sent. Returns its number, for
+    /// [`HeldSessions::on_response`].
+    pub(crate) fn request(&mut self, sessions: Vec<SessionKey>, now: Duration) -> u64 {
+        self.last_request += 1;
+        let request = PendingRequest {
             sent: now,
             sessions,
             revoked: BTreeMap::new(),
         };
-        self.questions.insert(self.last_question, question);
-        self.last_question
+        self.requests.insert(self.last_request, request);
+        self.last_request
     }
 
-    /// Takes the leader's answer, or notes that there is none. Returns a permission for each session of the
-    /// question; `None` where the node has to ask again.
-    pub(crate) fn answered(
+    /// Takes the leader's response, or notes that there is none. Returns a permission for each session of the
+    /// request; `None` where the node has to ask again.
+    pub(crate) fn on_response(
         &mut self,
-        question: u64,
-        answer: Option<&SessionResponse>,
+        request: u64,
+        response: Option<&SessionResponse>,
         now: Duration,
     ) -> Vec<Option<ReadPermission>> {
-        let Some(question) = self.questions.remove(&question) else {
+        let Some(request) = self.requests.remove(&request) else {
             return Vec::new();
         };
-        let none = || vec![None; question.sessions.len()];
+        let none = || vec![None; request.sessions.len()];
         let Some(SessionResponse::Given {
             term,
             index,
             lease,
             sessions: grants,
-        }) = answer
+        }) = response
         else {
             return none();
         };
-        if *term < self.term || grants.len() != question.sessions.len() {
+        if *term < self.term || grants.len() != request.sessions.len() {
             return none();
         }
         self.follow(*term);
-        let until = question.sent + self.trust;
+        let until = request.sent + self.trust;
         if let Some(began) = *lease {
             self.renew(began, until);
         }
-        let grants = question.sessions.iter().zip(grants);
+        let grants = request.sessions.iter().zip(grants);
         grants
             .map(|(session, grant)| {
                 let basis = match *grant {
                     SessionGrant::Later => return None,
                     SessionGrant::Once => Basis::Once { until },
                     SessionGrant::Holder { number } => {
-                        let revoked = question.revoked.get(session);
+                        let revoked = request.revoked.get(session);
                         if number < self.began || revoked.is_some_and(|by| *by >= number) {
                             return None;
                         }
@@ -187,7 +187,7 @@ impl HeldSessions {
             .collect()
     }
 
-    /// Gives up the sessions that a leader takes back.
+    /// Gives up the sessions that a leader revokes.
     pub(crate) fn revoke(&mut self, revocation: &Revocation) {
         if revocation.term < self.term {
             // Everything of that leader was given up before.
@@ -199,9 +199,9 @@ impl HeldSessions {
             if held.is_some_and(|held| held.number <= revocation.number) {
                 self.sessions.remove(session);
             }
-            for question in self.questions.values_mut() {
-                if question.sessions.binary_search(session).is_ok() {
-                    let revoked = question.revoked.entry(*session).or_default();
+            for request in self.requests.values_mut() {
+                if request.sessions.binary_search(session).is_ok() {
+                    let revoked = request.revoked.entry(*session).or_default();
                     *revoked = revocation.number.max(*revoked);
                 }
             }
@@ -224,7 +224,7 @@ impl HeldSessions {
 
     fn renew(&mut self, began: u64, until: Duration) {
         if began < self.began {
-            // The answer is late: this node has a newer lease.
+            // The response is late: this node has a newer lease.
             return;
         }
         if began > self.began {
@@ -258,7 +258,7 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    fn answer(term: u64, lease: u64, grants: &[SessionGrant]) -> SessionResponse {
+    fn respond(term: u64, lease: u64, grants: &[SessionGrant]) -> SessionResponse {
         SessionResponse::Given {
             term,
             index: 7,
@@ -275,17 +275,17 @@ mod tests {
         }
     }
 
-    /// Holds the session of ANN by decision 5 of term 1. The question was sent at 100 ms.
+    /// Holds the session of ANN by decision 5 of term 1. The request was sent at 100 ms.
     fn holder() -> (HeldSessions, ReadPermission) {
         let mut held = HeldSessions::new(TRUST);
-        let question = held.ask(vec![ANN], ms(100));
-        let granted = answer(1, 4, &[SessionGrant::Holder { number: 5 }]);
-        let permission = held.answered(question, Some(&granted), ms(300))[0].unwrap();
+        let request = held.request(vec![ANN], ms(100));
+        let granted = respond(1, 4, &[SessionGrant::Holder { number: 5 }]);
+        let permission = held.on_response(request, Some(&granted), ms(300))[0].unwrap();
         (held, permission)
     }
 
     #[test]
-    fn a_lease_counts_from_its_question() {
+    fn a_lease_counts_from_its_request() {
         let (mut held, permission) = holder();
         assert_eq!(permission.index, 7);
         assert_eq!(held.permission(ANN, ms(699)), Some(permission));
@@ -297,11 +297,11 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_goes_on_and_a_new_lease_begins_with_nothing() {
+    fn a_renewal_continues_and_a_new_lease_begins_with_nothing() {
         let (mut held, permission) = holder();
         let mut renew = |lease, sent| {
-            let question = held.ask(Vec::new(), sent);
-            held.answered(question, Some(&answer(1, lease, &[])), sent);
+            let request = held.request(Vec::new(), sent);
+            held.on_response(request, Some(&respond(1, lease, &[])), sent);
             held.permission(ANN, sent)
         };
         assert_eq!(renew(4, ms(650)), Some(permission));
@@ -310,31 +310,31 @@ mod tests {
     }
 
     #[test]
-    fn a_revocation_overtakes_the_grant_that_it_takes_back() {
+    fn a_revocation_overtakes_the_grant_that_it_revokes() {
         let (mut held, _) = holder();
-        let question = held.ask(vec![ANN, BOB], ms(200));
+        let request = held.request(vec![ANN, BOB], ms(200));
         held.revoke(&revocation(1, 9));
         assert_eq!(held.permission(ANN, ms(210)), None);
         let [early, late] = [9, 10].map(|number| SessionGrant::Holder { number });
-        let answered = held.answered(question, Some(&answer(1, 4, &[early, early])), ms(220));
-        assert!(answered[0].is_none() && answered[1].is_some());
-        let question = held.ask(vec![ANN], ms(230));
+        let responded = held.on_response(request, Some(&respond(1, 4, &[early, early])), ms(220));
+        assert!(responded[0].is_none() && responded[1].is_some());
+        let request = held.request(vec![ANN], ms(230));
         held.revoke(&revocation(1, 9));
-        let answered = held.answered(question, Some(&answer(1, 4, &[late])), ms(240));
-        assert!(answered[0].is_some(), "a repeated revocation");
+        let responded = held.on_response(request, Some(&respond(1, 4, &[late])), ms(240));
+        assert!(responded[0].is_some(), "a repeated revocation");
     }
 
     #[test]
     fn a_later_leader_ends_everything() {
         let (mut held, permission) = holder();
-        let question = held.ask(vec![ANN], ms(200));
+        let request = held.request(vec![ANN], ms(200));
         held.follow(2);
         assert!(!held.is_valid(ANN, &permission, ms(210)));
-        let old = answer(1, 4, &[SessionGrant::Once]);
-        assert_eq!(held.answered(question, Some(&old), ms(220)), [None]);
-        let question = held.ask(vec![ANN], ms(230));
-        let new = answer(2, 1, &[SessionGrant::Once]);
-        let once = held.answered(question, Some(&new), ms(240))[0].unwrap();
+        let old = respond(1, 4, &[SessionGrant::Once]);
+        assert_eq!(held.on_response(request, Some(&old), ms(220)), [None]);
+        let request = held.request(vec![ANN], ms(230));
+        let new = respond(2, 1, &[SessionGrant::Once]);
+        let once = held.on_response(request, Some(&new), ms(240))[0].unwrap();
         assert!(held.is_valid(ANN, &once, ms(829)) && !held.is_valid(ANN, &once, ms(830)));
         assert_eq!(held.permission(ANN, ms(250)), None, "it was for one read");
         held.revoke(&revocation(3, 1));
@@ -342,11 +342,11 @@ mod tests {
     }
 
     #[test]
-    fn without_an_answer_every_session_has_to_ask_again() {
+    fn without_a_response_every_session_is_requested_again() {
         let mut held = HeldSessions::new(TRUST);
-        let question = held.ask(vec![ANN, BOB], ms(0));
-        assert_eq!(held.answered(question, None, ms(10)), [None, None]);
-        assert!(held.questions.is_empty());
+        let request = held.request(vec![ANN, BOB], ms(0));
+        assert_eq!(held.on_response(request, None, ms(10)), [None, None]);
+        assert!(held.requests.is_empty());
         assert!(!held.is_in_use(ms(1_000), ms(10)));
     }
 }

@@ -18,14 +18,14 @@ use crate::core::Core;
 use crate::message::{Revocation, Revoked, SessionGrant, SessionResponse, Yielded, service};
 use crate::read::read_index;
 
-/// Answers a question of `node` about these sorted `sessions`, within the time `left`.
-pub(crate) async fn answer(
+/// Responds to a request of `node` about these sorted `sessions`, within the time `left`.
+pub(crate) async fn respond(
     core: &Core,
     node: u64,
     sessions: &[SessionKey],
     left: Duration,
 ) -> SessionResponse {
-    let given = give(core, node, sessions, Instant::now() + left).await;
+    let given = grant(core, node, sessions, Instant::now() + left).await;
     given.unwrap_or(SessionResponse::NotLeader)
 }
 
@@ -33,7 +33,7 @@ pub(crate) async fn answer(
 /// their writes through `node` are committed, and before they are acknowledged.
 ///
 /// Returns false if that is not certain by `deadline`.
-pub(crate) async fn take_back(
+pub(crate) async fn revoke_leases(
     core: &Core,
     node: u64,
     sessions: &[SessionKey],
@@ -126,7 +126,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     }
 }
 
-async fn give(
+async fn grant(
     core: &Core,
     node: u64,
     sessions: &[SessionKey],
@@ -140,7 +140,7 @@ async fn give(
     core.sessions.lead(leadership.term);
     let term = until_open(core, deadline).await?;
     let may_hold = may_hold(core, node);
-    let taken = core.sessions.ask(term, node, sessions, may_hold)?;
+    let taken = core.sessions.request(term, node, sessions, may_hold)?;
     let (confirmed, taken_back) = join(
         read_index::confirm(&raft),
         revoke(core, term, &taken.revocations),
@@ -167,7 +167,7 @@ async fn give(
 }
 
 impl super::SessionLeases {
-    fn ask(
+    fn request(
         &self,
         term: u64,
         node: u64,
@@ -176,10 +176,10 @@ impl super::SessionLeases {
     ) -> Option<ReceivedRequest> {
         let mut state = self.lock();
         let now = self.clock.since_boot();
-        // This leader is one of the voters that will confirm the answer.
+        // This leader is one of the voters that will confirm the response.
         state.heard.note(term, now);
         let table = state.table_of(term)?;
-        Some(table.ask(node, sessions, may_hold, now))
+        Some(table.request(node, sessions, may_hold, now))
     }
 
     fn grants(
@@ -192,10 +192,10 @@ impl super::SessionLeases {
         let mut state = self.lock();
         let now = self.clock.since_boot();
         let table = state.table_of(term)?;
-        Some(table.answer(node, sessions, taken, now))
+        Some(table.respond(node, sessions, taken, now))
     }
 
-    /// Did `node` not answer the last revocation? Its lease is soon over.
+    /// Did `node` not respond to the last revocation? Its lease is soon over.
     fn is_silent(&self, node: u64) -> bool {
         let state = self.lock();
         let table = state.table.as_ref();
@@ -241,7 +241,7 @@ struct RevocationResults {
 /// Has all nodes give up what `revocations` name.
 async fn revoke(core: &Core, term: u64, revocations: &Revocations) -> RevocationResults {
     let nodes = revocations.nodes.iter();
-    let asking = nodes.map(|(node, sessions)| async move {
+    let pending = nodes.map(|(node, sessions)| async move {
         let revocation = Revocation {
             term,
             number: revocations.number,
@@ -250,10 +250,10 @@ async fn revoke(core: &Core, term: u64, revocations: &Revocations) -> Revocation
         (*node, sessions, revoke_at(core, *node, revocation).await)
     });
     let mut taken = RevocationResults::default();
-    for (node, sessions, answer) in join_all(asking).await {
+    for (node, sessions, response) in join_all(pending).await {
         let mut state = core.sessions.lock();
         let table = state.table.as_mut().filter(|it| it.term == term);
-        if let Some(Revoked { applied }) = answer {
+        if let Some(Revoked { applied }) = response {
             taken.applied = taken.applied.max(applied);
             if let Some(it) = table {
                 it.table.confirm(node, revocations);
@@ -279,12 +279,12 @@ async fn revoke_at(core: &Core, node: u64, revocation: Revocation) -> Option<Rev
     let body = codec::encode(&revocation);
     // A learner may be further away than the profile says, which is about voters.
     let round_trip = core.network.round_trip(PeerId(node));
-    let within = core.heartbeat() * 2 + round_trip.unwrap_or_default();
-    let asking = core
+    let timeout = core.heartbeat() * 2 + round_trip.unwrap_or_default();
+    let pending = core
         .network
-        .request(PeerId(node), service::REVOKE, body, within);
-    match asking.await {
-        Ok(answer) => codec::decode(service::REVOKE.name, &answer).ok(),
+        .request(PeerId(node), service::REVOKE, body, timeout);
+    match pending.await {
+        Ok(response) => codec::decode(service::REVOKE.name, &response).ok(),
         Err(error) => {
             tracing::debug!(%error, peer = node, "could not revoke a node's session lease");
             None
@@ -296,9 +296,9 @@ async fn revoke_at(core: &Core, node: u64, revocation: Revocation) -> Option<Rev
 async fn open(core: &Core, term: u64) {
     let (wait, clock) = (core.sessions.timing.wait, &core.clock);
     let (members, voters) = electorate(core, term);
-    let asked = members.clone().unwrap_or_default();
+    let requested = members.clone().unwrap_or_default();
     let mut opening = TermOpening::new(clock.since_boot(), wait, members, voters);
-    let yielding = asked.into_iter();
+    let yielding = requested.into_iter();
     let mut yielding: FuturesUnordered<_> = yielding
         .map(|node| async move { (node, yield_at(core, node, term).await) })
         .collect();
@@ -309,9 +309,9 @@ async fn open(core: &Core, term: u64) {
         }
         tokio::select! {
             biased;
-            Some((node, answer)) = yielding.next(), if !yielding.is_empty() => {
-                if let Some(answer) = answer {
-                    opening.yielded(node, &answer, clock.since_boot());
+            Some((node, response)) = yielding.next(), if !yielding.is_empty() => {
+                if let Some(response) = response {
+                    opening.yielded(node, &response, clock.since_boot());
                 }
             }
             () = sleep(opens_at - now) => {}
@@ -356,9 +356,9 @@ async fn yield_at(core: &Core, node: u64, term: u64) -> Option<Yielded> {
         return member::yield_leases(core, term).await;
     }
     let body = codec::encode(&term);
-    let within = core.election();
-    let asking = core
+    let timeout = core.election();
+    let pending = core
         .network
-        .request(PeerId(node), service::YIELD, body, within);
-    codec::decode(service::YIELD.name, &asking.await.ok()?).ok()
+        .request(PeerId(node), service::YIELD, body, timeout);
+    codec::decode(service::YIELD.name, &pending.await.ok()?).ok()
 }

@@ -23,14 +23,14 @@ use crate::leader_breaker::{self, RequestOrigin};
 use crate::message::{Revocation, Revoked, SessionResponse, Yielded, service};
 use crate::read::pacer::Pacer;
 
-/// Reads that may wait for a question; more are refused.
+/// Reads that may wait for a request; more are rejected.
 pub(crate) const WAITING_MAX: usize = 16_384;
-/// Questions under way at once while the leader is near. With fewer, each is about more reads, which is
+/// Requests in progress at once while the leader is near. With fewer, each is about more reads, which is
 /// cheaper; with more, a read waits less.
-const QUESTIONS_AT_ONCE: usize = 2;
-/// Reads that share one question.
+const REQUESTS_AT_ONCE: usize = 2;
+/// Reads that share one request.
 const SHARED_MAX: usize = 1_024;
-/// Renewals under way at once, so that a node which is far from the leader has a lease all the time.
+/// Renewals in progress at once, so that a node which is far from the leader has a lease all the time.
 const RENEWALS_MAX: usize = 4;
 /// A node keeps its lease for this long after the last read of a session that it holds.
 const IDLE: Duration = Duration::from_secs(60);
@@ -38,7 +38,7 @@ const IDLE: Duration = Duration::from_secs(60);
 /// A read that waits for the leader. It gets a permission, or `None` when it should ask again.
 pub(crate) struct QueuedSession {
     session: SessionKey,
-    answer: oneshot::Sender<Option<ReadPermission>>,
+    response: oneshot::Sender<Option<ReadPermission>>,
 }
 
 /// Returns a view with everything that clients with this `token` wrote or saw before, at any node.
@@ -47,7 +47,7 @@ pub(crate) struct QueuedSession {
 /// As [`crate::replica::Replica::read`].
 pub(crate) async fn read(
     core: &Core,
-    asker: RequestOrigin,
+    requester: RequestOrigin,
     token: TokenHash,
     deadline: Instant,
 ) -> Result<Reading, Error> {
@@ -57,7 +57,7 @@ pub(crate) async fn read(
     loop {
         let permission = match core.sessions.permission(session) {
             Some(permission) => permission,
-            None => leader_breaker::ask(core, asker, fetch(core, session, deadline)).await?,
+            None => leader_breaker::call(core, requester, fetch(core, session, deadline)).await?,
         };
         let index = *index.get_or_insert(permission.index);
         if !core.applied.progress.reach(index, deadline).await {
@@ -88,10 +88,10 @@ pub(crate) fn read_at_once(core: &Core, token: TokenHash) -> Result<Option<Readi
     Ok(is_valid.then_some(reading))
 }
 
-/// Asks the leader about the sessions of all reads that wait, until the replica stops.
+/// Queries the leader about the sessions of all reads that wait, until the replica stops.
 pub(crate) async fn run(core: Arc<Core>, mut queue: mpsc::Receiver<QueuedSession>) {
     let mut stopping = core.stopping.subscribe();
-    let mut pacer = Pacer::new(QUESTIONS_AT_ONCE);
+    let mut pacer = Pacer::new(REQUESTS_AT_ONCE);
     let mut under_way = FuturesUnordered::new();
     let mut waiting = Vec::new();
     loop {
@@ -111,7 +111,7 @@ pub(crate) async fn run(core: Arc<Core>, mut queue: mpsc::Receiver<QueuedSession
     }
 }
 
-/// Renews this node's lease while its sessions are in use, and finds out how old its answers can be while
+/// Renews this node's lease while its sessions are in use, and finds out how old its responses can be while
 /// clients want to know. Runs until the replica stops.
 pub(crate) async fn keep(core: Arc<Core>) {
     let mut stopping = core.stopping.subscribe();
@@ -136,10 +136,10 @@ pub(crate) async fn keep(core: Arc<Core>) {
 
 async fn renew(core: &Core) {
     metrics::counter!("yin_raft_lease_renewals_total").increment(1);
-    ask(core, Vec::new()).await;
+    request(core, Vec::new()).await;
 }
 
-/// Gives up the sessions that a leader takes back.
+/// Gives up the sessions that a leader revokes.
 ///
 /// # Errors
 /// When this node cannot read its state, and so cannot tell what it has shown.
@@ -155,8 +155,8 @@ pub(crate) fn revoke(core: &Core, revocation: &Revocation) -> Result<Revoked, Er
 pub(crate) async fn yield_leases(core: &Core, term: u64) -> Option<Yielded> {
     let mut leadership = core.leadership.subscribe();
     // The result holds a lock on the watch, so it must be dropped on this line.
-    let is_told = leadership.wait_for(|now| now.term >= term).await.is_ok();
-    is_told.then(|| core.sessions.yield_leases(term))
+    let is_reported = leadership.wait_for(|now| now.term >= term).await.is_ok();
+    is_reported.then(|| core.sessions.yield_leases(term))
 }
 
 impl super::SessionLeases {
@@ -173,7 +173,7 @@ impl super::SessionLeases {
             .is_valid(session, permission, self.clock.since_boot())
     }
 
-    /// Has the node find out soon how old its answers can be.
+    /// Has the node find out soon how old its responses can be.
     pub(crate) fn want_age(&self) {
         if !self.is_age_wanted.swap(true, Ordering::Relaxed) {
             self.wanted.notify_one();
@@ -220,10 +220,10 @@ async fn fetch(
     loop {
         leadership.mark_unchanged();
         core.raft()?;
-        let (answer, permission) = oneshot::channel();
+        let (response, permission) = oneshot::channel();
         core.sessions
             .waiting
-            .try_send(QueuedSession { session, answer })
+            .try_send(QueuedSession { session, response })
             .map_err(|_| core.unavailable("too many reads are waiting for the leader"))?;
         match timeout_at(deadline, permission).await {
             Ok(Ok(Some(permission))) => return Ok(permission),
@@ -250,51 +250,51 @@ async fn share(core: &Core, reads: Vec<QueuedSession>) {
     let mut sessions: Vec<SessionKey> = reads.iter().map(|read| read.session).collect();
     sessions.sort_unstable();
     sessions.dedup();
-    let permissions = ask(core, sessions.clone()).await;
+    let permissions = request(core, sessions.clone()).await;
     for read in reads {
         let place = sessions.binary_search(&read.session).ok();
         let permission = place.and_then(|place| permissions.get(place).copied().flatten());
         // Fails if the reader has given up.
-        let _ = read.answer.send(permission);
+        let _ = read.response.send(permission);
     }
     core.sessions.wanted.notify_one();
 }
 
-/// Asks the leader about these sorted `sessions`, and renews this node's lease. Returns a permission for each
-/// session, or fewer when there is no answer.
-async fn ask(core: &Core, sessions: Vec<SessionKey>) -> Vec<Option<ReadPermission>> {
+/// Queries the leader about these sorted `sessions`, and renews this node's lease. Returns a permission for each
+/// session, or fewer when there is no response.
+async fn request(core: &Core, sessions: Vec<SessionKey>) -> Vec<Option<ReadPermission>> {
     let mut leadership = core.leadership.subscribe();
     let led = *leadership.borrow_and_update();
     let sent = core.clock.since_boot();
-    let question = core.sessions.lock().held.ask(sessions.clone(), sent);
-    let answer = tokio::select! {
-        answer = ask_leader(core, led, &sessions) => answer,
+    let request = core.sessions.lock().held.request(sessions.clone(), sent);
+    let response = tokio::select! {
+        response = query_leader(core, led, &sessions) => response,
         // The old leader may not reach a quorum any more.
         _ = leadership.changed() => None,
     };
-    if let Some(SessionResponse::Given { index, .. }) = &answer {
+    if let Some(SessionResponse::Given { index, .. }) = &response {
         core.proofs
             .note(sent, *index, core.applied.progress.applied());
     }
     let now = core.clock.since_boot();
     let mut state = core.sessions.lock();
-    state.held.answered(question, answer.as_ref(), now)
+    state.held.on_response(request, response.as_ref(), now)
 }
 
-async fn ask_leader(
+async fn query_leader(
     core: &Core,
     Leadership { leader, .. }: Leadership,
     sessions: &[SessionKey],
 ) -> Option<SessionResponse> {
-    let (leader, within) = (leader?, core.election());
+    let (leader, timeout) = (leader?, core.election());
     if leader == core.me() {
-        return Some(leader::answer(core, leader, sessions, within).await);
+        return Some(leader::respond(core, leader, sessions, timeout).await);
     }
     let peer = PeerId(leader);
     let body = codec::encode(&sessions);
-    let asking = core.network.request(peer, service::SESSIONS, body, within);
-    match asking.await {
-        Ok(answer) => codec::decode(service::SESSIONS.name, &answer).ok(),
+    let pending = core.network.request(peer, service::SESSIONS, body, timeout);
+    match pending.await {
+        Ok(response) => codec::decode(service::SESSIONS.name, &response).ok(),
         Err(error) => {
             tracing::debug!(%error, leader, "the leader did not respond to a session lease request");
             None

@@ -59,11 +59,11 @@ impl TermOpening {
         }
     }
 
-    /// Notes that `node` has given up its leases. Its answer arrived `now`.
-    pub(crate) fn yielded(&mut self, node: u64, answer: &Yielded, now: Duration) {
-        let ago = Duration::from_millis(answer.heard_ms_ago);
+    /// Notes that `node` has given up its leases. Its response arrived `now`.
+    pub(crate) fn yielded(&mut self, node: u64, response: &Yielded, now: Duration) {
+        let ago = Duration::from_millis(response.heard_ms_ago);
         self.heard.insert(node, now.saturating_sub(ago));
-        if let Some(lent) = &answer.lent {
+        if let Some(lent) = &response.lent {
             self.holders = Some(lent.clone());
         }
     }
@@ -137,18 +137,18 @@ mod tests {
         nodes.iter().copied().collect()
     }
 
-    /// Node 1 leads. Returns in how many milliseconds it may acknowledge writes, after these answers: the
+    /// Node 1 leads. Returns in how many milliseconds it may acknowledge writes, after these responses: the
     /// node, when it last heard of an earlier leader, and the nodes with leases if it was that leader.
-    fn opens_in(voters: &[&[u64]], answers: &[(u64, u64, Option<&[u64]>)]) -> u128 {
+    fn opens_in(voters: &[&[u64]], responses: &[(u64, u64, Option<&[u64]>)]) -> u128 {
         let members = set(&[1, 2, 3, 4]);
         let voters = voters.iter().map(|voters| set(voters)).collect();
         let mut opening = TermOpening::new(NOTICED, WAIT, Some(members), voters);
-        for (node, heard_ms_ago, lent) in answers {
-            let answer = Yielded {
+        for (node, heard_ms_ago, lent) in responses {
+            let response = Yielded {
                 heard_ms_ago: *heard_ms_ago,
                 lent: lent.map(set),
             };
-            opening.yielded(*node, &answer, NOTICED);
+            opening.yielded(*node, &response, NOTICED);
         }
         opening.opens_at().saturating_sub(NOTICED).as_millis()
     }
@@ -179,8 +179,8 @@ mod tests {
         // Node 2 handed over, and knows that only nodes 2 and 3 have leases.
         let lent: Option<&[u64]> = Some(&[2, 3]);
         assert_eq!(opens_in(three, &[(1, 0, None), (2, 0, lent)]), 800);
-        let told = [(1, 0, None), (2, 0, lent), (3, 0, None)];
-        assert_eq!(opens_in(three, &told), 0);
+        let reported = [(1, 0, None), (2, 0, lent), (3, 0, None)];
+        assert_eq!(opens_in(three, &reported), 0);
     }
 
     #[test]
@@ -200,7 +200,7 @@ mod tests {
         heard.note(2, ms(400));
         assert_eq!(heard.before(2, ms(900)), ms(300));
         assert_eq!(heard.before(3, ms(900)), ms(400));
-        // A message of the old leader was under way.
+        // A message of the old leader was in progress.
         heard.note(1, ms(500));
         assert_eq!(heard.before(2, ms(900)), ms(500));
         assert_eq!(heard.before(3, ms(900)), ms(500));

@@ -13,13 +13,13 @@ use std::time::Duration;
 use super::SessionKey;
 use crate::message::SessionGrant;
 
-/// Sessions in the table, about 100 bytes each. The reads of others ask the leader every time.
+/// Sessions in the table, about 100 bytes each. The reads of others query the leader every time.
 const SESSIONS_MAX: usize = 100_000;
 /// With more sessions, the leader lets the oldest node lease end. Sessions that are still in use come back.
 const SESSIONS_MANY: usize = SESSIONS_MAX / 4 * 3;
 /// A younger lease is not ended for that reason.
 const OLD: Duration = Duration::from_secs(600);
-/// How many sessions each question checks for whether they can be forgotten.
+/// How many sessions each request checks for whether they can be forgotten.
 const SWEPT_AT_ONCE: usize = 64;
 
 /// What one leader has granted in one term.
@@ -48,7 +48,7 @@ struct NodeLease {
     /// It is over at this time, unless the node renews it.
     until: Duration,
     /// When the node last asked.
-    asked: Duration,
+    requested: Duration,
     /// It is not renewed any more. When it is over, the node can get a new one.
     is_ending: bool,
     /// The node did not confirm a revocation.
@@ -65,20 +65,20 @@ struct SessionOwner {
     /// Whether it is the holder: it reads without asking.
     is_holder: bool,
     /// When it last asked.
-    asked: Duration,
+    requested: Duration,
     /// Until then, other nodes may finish reads for which they asked.
     others_until: Duration,
     /// Earlier holders that have not confirmed that they stopped, and the decisions that made them holders.
     unconfirmed: Vec<(u64, u64)>,
 }
 
-/// A question that the table has taken. It is answered after the revocations and a read index.
+/// A request that the table has taken. It is served after the revocations and a read index.
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
 pub(crate) struct ReceivedRequest {
     /// The decision with which the node's lease began; `None` if it is not renewed.
     pub(crate) lease: Option<u64>,
-    /// The decision about each session, in the order of the question. `None`: it is not in the table.
+    /// The decision about each session, in the order of the request. `None`: it is not in the table.
     numbers: Vec<Option<u64>>,
     pub(crate) revocations: Revocations,
 }
@@ -106,9 +106,9 @@ impl LeaseTable {
         }
     }
 
-    /// Takes a question of `node`, which wants to read in `sessions`. It becomes their holder if it
+    /// Takes a request of `node`, which wants to read in `sessions`. It becomes their holder if it
     /// `may_hold` and no other node can still read in them.
-    pub(crate) fn ask(
+    pub(crate) fn request(
         &mut self,
         node: u64,
         sessions: &[SessionKey],
@@ -117,8 +117,8 @@ impl LeaseTable {
     ) -> ReceivedRequest {
         self.sweep(now);
         let lease = self.renew(node, may_hold, now);
-        let sessions_asked = sessions.iter();
-        let numbers = sessions_asked
+        let sessions_requested = sessions.iter();
+        let numbers = sessions_requested
             .map(|session| self.take_over(node, *session, lease.is_some(), now))
             .collect();
         ReceivedRequest {
@@ -128,8 +128,8 @@ impl LeaseTable {
         }
     }
 
-    /// Answers a question that was taken before. The caller has confirmed the leadership since then.
-    pub(crate) fn answer(
+    /// Responds to a request that was taken before. The caller has confirmed the leadership since then.
+    pub(crate) fn respond(
         &mut self,
         node: u64,
         sessions: &[SessionKey],
@@ -180,7 +180,7 @@ impl LeaseTable {
         }
     }
 
-    /// Is it no use to ask `node` for a session, because it did not answer lately?
+    /// Is it no use to ask `node` for a session, because it did not respond lately?
     pub(crate) fn is_silent(&self, node: u64) -> bool {
         self.nodes.get(&node).is_some_and(|lease| lease.is_silent)
     }
@@ -198,10 +198,10 @@ impl LeaseTable {
         self.barred.remove(&node);
     }
 
-    /// Returns the nodes that may still use an answer of this leader.
+    /// Returns the nodes that may still use a response of this leader.
     pub(crate) fn lent(&self, now: Duration) -> BTreeSet<u64> {
         let nodes = self.nodes.iter();
-        let nodes = nodes.filter(|(_, lease)| now < lease.asked + self.wait);
+        let nodes = nodes.filter(|(_, lease)| now < lease.requested + self.wait);
         nodes.map(|(node, _)| *node).collect()
     }
 
@@ -211,13 +211,13 @@ impl LeaseTable {
             began: self.last_number,
             since: now,
             until: now,
-            asked: now,
+            requested: now,
             is_ending: false,
             is_silent: false,
         };
         let may_hold = may_hold && !self.barred.contains(&node);
         let lease = self.nodes.entry(node).or_insert(next);
-        lease.asked = now;
+        lease.requested = now;
         if now >= lease.until {
             *lease = next;
         }
@@ -247,7 +247,7 @@ impl LeaseTable {
                 node,
                 number,
                 is_holder: has_lease && now >= self.untracked_until,
-                asked: now,
+                requested: now,
                 others_until: self.untracked_until,
                 unconfirmed: Vec::new(),
             };
@@ -259,7 +259,7 @@ impl LeaseTable {
         } else if !owner.is_held(&self.nodes, now) {
             owner.number = number;
         }
-        owner.asked = now;
+        owner.requested = now;
         if owner.number == number {
             owner.is_holder = has_lease && now >= owner.others_until;
         }
@@ -274,7 +274,7 @@ impl LeaseTable {
         lease: Option<u64>,
         now: Duration,
     ) -> SessionGrant {
-        // A session that was forgotten meanwhile was asked for so long ago that the answer is void.
+        // A session that was forgotten meanwhile was requested so long ago that the response is void.
         let Some(owner) = self.sessions.get(&session) else {
             return SessionGrant::Once;
         };
@@ -289,7 +289,7 @@ impl LeaseTable {
             (true, Some(_)) if number == Some(owner.number) => SessionGrant::Holder {
                 number: owner.number,
             },
-            // It became the holder by another question, whose answer says so.
+            // It became the holder by another request, whose response reports it.
             (true, _) => SessionGrant::Once,
         }
     }
@@ -312,7 +312,7 @@ impl LeaseTable {
         }
     }
 
-    /// Forgets some of the sessions in which no node can read without asking again. Makes room if there are
+    /// Forgets some of the sessions in which no node can read without asking again. Makes space if there are
     /// many.
     fn sweep(&mut self, now: Duration) {
         let from = self.swept.map_or(Bound::Unbounded, Bound::Excluded);
@@ -328,7 +328,8 @@ impl LeaseTable {
                 self.sessions.remove(&session);
             }
         }
-        self.nodes.retain(|_, lease| now < lease.asked + self.wait);
+        self.nodes
+            .retain(|_, lease| now < lease.requested + self.wait);
         if self.sessions.len() > SESSIONS_MANY && !self.nodes.values().any(|it| it.is_ending) {
             let oldest = self.nodes.values_mut().min_by_key(|lease| lease.since);
             if let Some(oldest) = oldest.filter(|lease| now >= lease.since + OLD) {
@@ -359,11 +360,11 @@ impl SessionOwner {
         }
         let is_open = |(holder, by): &(u64, u64)| !is_over(nodes, *holder, *by, now);
         self.unconfirmed.retain(is_open);
-        self.others_until = self.others_until.max(self.asked + wait);
+        self.others_until = self.others_until.max(self.requested + wait);
         self.node = node;
         self.number = number;
         self.is_holder = false;
-        self.asked = now;
+        self.requested = now;
     }
 
     fn is_held(&self, nodes: &BTreeMap<u64, NodeLease>, now: Duration) -> bool {
@@ -379,7 +380,7 @@ impl SessionOwner {
     /// Is it certain that no node can read in this session without asking again?
     fn is_free(&self, nodes: &BTreeMap<u64, NodeLease>, wait: Duration, now: Duration) -> bool {
         now >= self.others_until
-            && now >= self.asked + wait
+            && now >= self.requested + wait
             && !self.is_held(nodes, now)
             && !self.is_awaited(nodes, now)
     }
@@ -403,14 +404,14 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    /// Asks for one session, and has all old holders confirm at once. Returns the grant and the old holders.
-    fn ask(table: &mut LeaseTable, node: u64, now: Duration) -> (SessionGrant, Vec<u64>) {
-        let taken = table.ask(node, &[ANN], true, now);
+    /// Requests one session, and has all old holders confirm at once. Returns the grant and the old holders.
+    fn request(table: &mut LeaseTable, node: u64, now: Duration) -> (SessionGrant, Vec<u64>) {
+        let taken = table.request(node, &[ANN], true, now);
         let holders: Vec<u64> = taken.revocations.nodes.keys().copied().collect();
         for holder in &holders {
             table.confirm(*holder, &taken.revocations);
         }
-        (table.answer(node, &[ANN], &taken, now)[0], holders)
+        (table.respond(node, &[ANN], &taken, now)[0], holders)
     }
 
     fn is_holder(grant: SessionGrant) -> bool {
@@ -420,45 +421,45 @@ mod tests {
     #[test]
     fn a_client_that_moves_takes_its_session_along() {
         let mut table = LeaseTable::new(WAIT);
-        let (grant, holders) = ask(&mut table, 2, ms(0));
+        let (grant, holders) = request(&mut table, 2, ms(0));
         assert!(is_holder(grant) && holders.is_empty());
         for renewed in [500, 1_000] {
-            table.ask(2, &[], true, ms(renewed));
+            table.request(2, &[], true, ms(renewed));
         }
-        let (grant, holders) = ask(&mut table, 3, ms(1_500));
+        let (grant, holders) = request(&mut table, 3, ms(1_500));
         assert!(is_holder(grant) && holders == [2]);
         // It goes back at once: until the client stays, each read asks.
-        let (grant, holders) = ask(&mut table, 2, ms(1_600));
+        let (grant, holders) = request(&mut table, 2, ms(1_600));
         assert!(grant == SessionGrant::Once && holders == [3]);
-        assert_eq!(ask(&mut table, 3, ms(1_700)).0, SessionGrant::Once);
-        assert_eq!(ask(&mut table, 3, ms(2_300)).0, SessionGrant::Once);
-        assert!(is_holder(ask(&mut table, 3, ms(2_400)).0));
+        assert_eq!(request(&mut table, 3, ms(1_700)).0, SessionGrant::Once);
+        assert_eq!(request(&mut table, 3, ms(2_300)).0, SessionGrant::Once);
+        assert!(is_holder(request(&mut table, 3, ms(2_400)).0));
     }
 
     #[test]
     fn a_silent_holder_keeps_its_session_until_its_lease_is_over() {
         let mut table = LeaseTable::new(WAIT);
-        ask(&mut table, 2, ms(0));
-        table.ask(2, &[], true, ms(700));
+        request(&mut table, 2, ms(0));
+        table.request(2, &[], true, ms(700));
         let silent = table.write(3, &[ANN], ms(1_000));
         assert_eq!(silent.nodes, BTreeMap::from([(2, vec![ANN])]));
         table.end(2);
         assert!(table.is_silent(2));
-        assert_eq!(table.ask(2, &[], true, ms(1_100)).lease, None);
-        let taken = table.ask(3, &[ANN], true, ms(1_200));
-        let grants = table.answer(3, &[ANN], &taken, ms(1_499));
+        assert_eq!(table.request(2, &[], true, ms(1_100)).lease, None);
+        let taken = table.request(3, &[ANN], true, ms(1_200));
+        let grants = table.respond(3, &[ANN], &taken, ms(1_499));
         assert_eq!(grants, [SessionGrant::Later]);
         assert!(!table.write(3, &[ANN], ms(1_499)).is_empty());
         assert!(table.write(3, &[ANN], ms(1_500)).is_empty());
-        // With its next lease, it begins anew.
-        let lease = table.ask(2, &[], true, ms(1_500)).lease;
+        // With its next lease, it begins again.
+        let lease = table.request(2, &[], true, ms(1_500)).lease;
         assert!(lease > taken.lease && !table.is_silent(2));
     }
 
     #[test]
-    fn only_another_nodes_write_takes_a_session_back() {
+    fn only_another_nodes_write_revokes_a_session() {
         let mut table = LeaseTable::new(WAIT);
-        ask(&mut table, 2, ms(0));
+        request(&mut table, 2, ms(0));
         assert!(table.write(2, &[ANN], ms(10)).is_empty());
         assert!(table.write(3, &[SessionKey(9)], ms(10)).is_empty());
         let revocations = table.write(3, &[ANN], ms(10));
@@ -474,36 +475,36 @@ mod tests {
     fn nodes_without_a_lease_read_once() {
         let mut table = LeaseTable::new(WAIT);
         table.untracked_until = ms(100);
-        assert_eq!(ask(&mut table, 2, ms(50)).0, SessionGrant::Once);
-        assert!(is_holder(ask(&mut table, 2, ms(100)).0));
+        assert_eq!(request(&mut table, 2, ms(50)).0, SessionGrant::Once);
+        assert!(is_holder(request(&mut table, 2, ms(100)).0));
         assert_eq!(table.bar(2), ms(900));
-        assert_eq!(ask(&mut table, 2, ms(1_000)).0, SessionGrant::Once);
+        assert_eq!(request(&mut table, 2, ms(1_000)).0, SessionGrant::Once);
         table.readmit(2);
-        assert!(is_holder(ask(&mut table, 2, ms(1_100)).0));
+        assert!(is_holder(request(&mut table, 2, ms(1_100)).0));
         assert_eq!(table.lent(ms(1_100)), BTreeSet::from([2]));
         assert!(table.lent(ms(1_900)).is_empty());
     }
 
     #[test]
-    fn a_full_table_refuses_sessions_and_idle_ones_make_room() {
+    fn a_full_table_rejects_sessions_and_idle_ones_make_space() {
         let mut table = LeaseTable::new(WAIT);
         let all: Vec<SessionKey> = (0..=SESSIONS_MAX as u64).map(SessionKey).collect();
-        let taken = table.ask(2, &all, true, ms(0));
-        let grants = table.answer(2, &all, &taken, ms(0));
+        let taken = table.request(2, &all, true, ms(0));
+        let grants = table.respond(2, &all, &taken, ms(0));
         assert!(is_holder(grants[0]));
         assert_eq!(grants.last(), Some(&SessionGrant::Once));
         assert_eq!(table.sessions.len(), SESSIONS_MAX);
         // The node renews its lease until that is old, and then lets it end.
         let mut now = ms(0);
-        while table.ask(2, &[], true, now).lease == taken.lease {
+        while table.request(2, &[], true, now).lease == taken.lease {
             now += WAIT / 2;
         }
         assert!((OLD..OLD + WAIT).contains(&now));
         for _ in 0..2 * SESSIONS_MAX / SWEPT_AT_ONCE {
             now += WAIT / 2;
-            table.ask(2, &[], true, now);
+            table.request(2, &[], true, now);
         }
         assert!(table.sessions.is_empty());
-        assert!(is_holder(ask(&mut table, 2, now).0));
+        assert!(is_holder(request(&mut table, 2, now).0));
     }
 }

@@ -14,7 +14,7 @@ use transport::token::{PlainJoinToken, hash_secret};
 use crate::support::*;
 
 /// Admits a node that knows the secret.
-struct Doorkeeper {
+struct SecretAdmission {
     cluster: Cluster,
     token_hash: [u8; 32],
     next: AtomicU64,
@@ -23,7 +23,7 @@ struct Doorkeeper {
     pause: Duration,
 }
 
-impl Admission for Doorkeeper {
+impl Admission for SecretAdmission {
     fn admit(&self, request: JoinRequest) -> HandlerFuture<'_, JoinGrant> {
         Box::pin(async move {
             let busy = self.busy.fetch_add(1, Ordering::SeqCst) + 1;
@@ -46,18 +46,18 @@ impl Admission for Doorkeeper {
     }
 }
 
-struct Door {
+struct JoinServer {
     node: Arc<Endpoint>,
     token: PlainJoinToken,
-    keeper: Arc<Doorkeeper>,
+    keeper: Arc<SecretAdmission>,
 }
 
-impl Door {
-    fn new(pause: Duration) -> Door {
+impl JoinServer {
+    fn new(pause: Duration) -> JoinServer {
         let cluster = Cluster::new();
         let token = PlainJoinToken::generate(&cluster.authority.certificate());
         let node = cluster.node(1);
-        let keeper = Arc::new(Doorkeeper {
+        let keeper = Arc::new(SecretAdmission {
             cluster,
             token_hash: token.hash(),
             next: AtomicU64::new(2),
@@ -65,17 +65,17 @@ impl Door {
             busiest: AtomicUsize::new(0),
             pause,
         });
-        Door {
+        JoinServer {
             node,
             token,
             keeper,
         }
     }
 
-    fn open() -> Door {
-        let door = Door::new(Duration::ZERO);
-        door.node.set_admission(door.keeper.clone());
-        door
+    fn open() -> JoinServer {
+        let server = JoinServer::new(Duration::ZERO);
+        server.node.set_admission(server.keeper.clone());
+        server
     }
 
     fn address(&self) -> String {
@@ -127,19 +127,19 @@ fn join_requests_of_older_builds_are_understood_and_theirs_understand_ours() {
     assert_eq!(postcard::from_bytes::<JoinRequest>(&bytes).unwrap(), ours);
 }
 
-async fn knock(door: &Door, token: &PlainJoinToken) -> Result<JoinGrant, JoinError> {
+async fn knock(server: &JoinServer, token: &PlainJoinToken) -> Result<JoinGrant, JoinError> {
     let node = CertificateRequest::generate().unwrap();
-    let address = [door.address()];
+    let address = [server.address()];
     bounded(join(&address, token, request(token, &node), PLENTY)).await
 }
 
 #[tokio::test]
 async fn a_new_node_joins_and_is_one_of_them() {
-    let door = Door::open();
-    door.node.serve(echo());
+    let server = JoinServer::open();
+    server.node.serve(echo());
     let new = CertificateRequest::generate().unwrap();
-    let request = request(&door.token, &new);
-    let grant = bounded(join(&[door.address()], &door.token, request, PLENTY)).await;
+    let request = request(&server.token, &new);
+    let grant = bounded(join(&[server.address()], &server.token, request, PLENTY)).await;
     let grant = grant.unwrap();
     assert_eq!((grant.peer, &*grant.cluster_id), (PeerId(2), CLUSTER));
     let identity = NodeIdentity {
@@ -150,64 +150,71 @@ async fn a_new_node_joins_and_is_one_of_them() {
         key: new.key,
     };
     let two = bind(identity, LOOPBACK).unwrap();
-    two.set_address(PeerId(1), door.node.local_addr());
+    two.set_address(PeerId(1), server.node.local_addr());
     assert_eq!(
-        bounded(ask(&two, 1, FORWARD, b"hello")).await.unwrap(),
+        bounded(send_request(&two, 1, FORWARD, b"hello"))
+            .await
+            .unwrap(),
         "hello"
     );
 }
 
 #[tokio::test]
 async fn a_token_of_another_cluster_is_noticed_before_the_secret_is_sent() {
-    let door = Door::open();
-    let mut token = door.token.clone();
+    let server = JoinServer::open();
+    let mut token = server.token.clone();
     token.ca_digest[0] ^= 1;
-    let error = knock(&door, &token).await.unwrap_err();
+    let error = knock(&server, &token).await.unwrap_err();
     assert!(matches!(error, JoinError::WrongCluster { .. }), "{error}");
     assert_eq!(
-        door.keeper.busiest.load(Ordering::SeqCst),
+        server.keeper.busiest.load(Ordering::SeqCst),
         0,
         "the secret was sent"
     );
 }
 
 #[tokio::test]
-async fn a_wrong_secret_is_refused_in_words() {
-    let door = Door::open();
-    let mut token = door.token.clone();
+async fn a_wrong_secret_is_rejected_as_text() {
+    let server = JoinServer::open();
+    let mut token = server.token.clone();
     token.secret[0] ^= 1;
-    let error = knock(&door, &token).await.unwrap_err();
+    let error = knock(&server, &token).await.unwrap_err();
     assert_eq!(
         error,
-        JoinError::Refused("this join token is not valid".into())
+        JoinError::Rejected("this join token is not valid".into())
     );
 }
 
 #[tokio::test]
 async fn joining_waits_for_a_node_that_is_still_starting() {
-    let door = Door::new(Duration::ZERO);
-    let (node, keeper) = (door.node.clone(), door.keeper.clone());
+    let server = JoinServer::new(Duration::ZERO);
+    let (node, keeper) = (server.node.clone(), server.keeper.clone());
     tokio::spawn(async move {
         sleep(Duration::from_millis(600)).await;
         node.set_admission(keeper);
     });
-    knock(&door, &door.token).await.unwrap();
+    knock(&server, &server.token).await.unwrap();
 }
 
 #[tokio::test]
-async fn the_first_address_that_answers_will_do() {
-    let door = Door::open();
+async fn the_first_address_that_responds_will_do() {
+    let server = JoinServer::open();
     let dead = std::net::UdpSocket::bind(LOOPBACK).unwrap();
     let dead = dead.local_addr().unwrap().to_string();
-    let stranger = Cluster::new().node(1);
+    let outsider = Cluster::new().node(1);
     let new = CertificateRequest::generate().unwrap();
-    let addresses = [dead, stranger.local_addr().to_string(), door.address()];
-    let asked = join(&addresses, &door.token, request(&door.token, &new), PLENTY);
-    bounded(asked).await.unwrap();
+    let addresses = [dead, outsider.local_addr().to_string(), server.address()];
+    let requested = join(
+        &addresses,
+        &server.token,
+        request(&server.token, &new),
+        PLENTY,
+    );
+    bounded(requested).await.unwrap();
 }
 
 #[tokio::test]
-async fn nobody_there_is_said_in_time() {
+async fn an_unreachable_server_is_reported_in_time() {
     let token = PlainJoinToken::generate(b"any");
     let new = CertificateRequest::generate().unwrap();
     let none = join(&[], &token, request(&token, &new), PLENTY).await;
@@ -215,12 +222,12 @@ async fn nobody_there_is_said_in_time() {
     soon(Duration::from_secs(5), || async {
         let started = Instant::now();
         let addresses = ["127.0.0.1:9".to_owned(), "no such host:1".to_owned()];
-        let within = Duration::from_secs(1);
-        let error = join(&addresses, &token, request(&token, &new), within)
+        let timeout = Duration::from_secs(1);
+        let error = join(&addresses, &token, request(&token, &new), timeout)
             .await
             .unwrap_err();
         assert!(
-            matches!(&error, JoinError::NoAnswer(why) if why.contains("127.0.0.1:9")),
+            matches!(&error, JoinError::NoResponse(reason) if reason.contains("127.0.0.1:9")),
             "{error}"
         );
         started.elapsed()
@@ -230,47 +237,47 @@ async fn nobody_there_is_said_in_time() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_crowd_gets_in_a_few_at_a_time() {
-    let door = Arc::new(Door::new(Duration::from_millis(50)));
-    door.node.set_admission(door.keeper.clone());
+    let server = Arc::new(JoinServer::new(Duration::from_millis(50)));
+    server.node.set_admission(server.keeper.clone());
     let mut crowd = JoinSet::new();
     for _ in 0..20 {
-        let door = door.clone();
-        crowd.spawn(async move { knock(&door, &door.token).await.unwrap().peer });
+        let server = server.clone();
+        crowd.spawn(async move { knock(&server, &server.token).await.unwrap().peer });
     }
     let mut peers = bounded(crowd.join_all()).await;
     peers.sort();
     peers.dedup();
     assert_eq!(peers.len(), 20);
-    let busiest = door.keeper.busiest.load(Ordering::SeqCst);
+    let busiest = server.keeper.busiest.load(Ordering::SeqCst);
     assert!((1..=8).contains(&busiest), "{busiest} at once");
 }
 
 #[tokio::test]
 async fn junk_and_endless_requests_are_broken_off() {
-    let door = Door::open();
+    let server = JoinServer::open();
     let connect = || async {
-        let (cluster, to) = (&door.keeper.cluster, door.node.local_addr());
+        let (cluster, to) = (&server.keeper.cluster, server.node.local_addr());
         raw_client(cluster, None, b"yin-join/1", to).await.unwrap()
     };
     let connection = connect().await;
     let (mut send, mut receive) = connection.open_bi().await.unwrap();
     send.write_all(&[1, 2, 3]).await.unwrap();
     send.finish().unwrap();
-    let answer = bounded(receive.read_to_end(1000)).await.unwrap();
-    assert_eq!(answer[..2], [1, 1]);
+    let response = bounded(receive.read_to_end(1000)).await.unwrap();
+    assert_eq!(response[..2], [1, 1]);
 
     let connection = connect().await;
     let (mut send, _receive) = connection.open_bi().await.unwrap();
     // This fails as soon as the other end closes.
     let _ = send.write_all(&[1; 200_000]).await;
     bounded(connection.closed()).await;
-    knock(&door, &door.token).await.unwrap();
+    knock(&server, &server.token).await.unwrap();
 }
 
-/// Answers every request with the same grant.
-struct Liar(JoinGrant);
+/// Responds to every request with the same grant.
+struct FixedGrant(JoinGrant);
 
-impl Admission for Liar {
+impl Admission for FixedGrant {
     fn admit(&self, _request: JoinRequest) -> HandlerFuture<'_, JoinGrant> {
         Box::pin(async move { Ok(self.0.clone()) })
     }
@@ -297,15 +304,15 @@ async fn a_grant_that_does_not_fit_is_not_taken() {
     lies[4].certificate = cluster.identity(5).certificate;
     let address = [node.local_addr().to_string()];
     for (number, lie) in lies.into_iter().enumerate() {
-        node.set_admission(Arc::new(Liar(lie)));
+        node.set_admission(Arc::new(FixedGrant(lie)));
         let error = bounded(join(&address, &token, request(&token, &new), PLENTY)).await;
         let error = error.unwrap_err();
         assert!(
-            matches!(error, JoinError::BadAnswer { .. }),
+            matches!(error, JoinError::BadResponse { .. }),
             "lie {number}: {error}"
         );
     }
-    node.set_admission(Arc::new(Liar(good.clone())));
+    node.set_admission(Arc::new(FixedGrant(good.clone())));
     let grant = bounded(join(&address, &token, request(&token, &new), PLENTY)).await;
     assert_eq!(grant, Ok(good));
 }

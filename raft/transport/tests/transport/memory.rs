@@ -18,12 +18,12 @@ fn pair(handlers: Handlers) -> (Hub, Arc<MemoryNetwork>, Arc<MemoryNetwork>) {
     (hub, one, two)
 }
 
-async fn ask(from: &MemoryNetwork, to: u64, within: Duration) -> Result<Bytes, Error> {
-    from.request(PeerId(to), FORWARD, "x".into(), within).await
+async fn send_request(from: &MemoryNetwork, to: u64, timeout: Duration) -> Result<Bytes, Error> {
+    from.request(PeerId(to), FORWARD, "x".into(), timeout).await
 }
 
 #[tokio::test]
-async fn it_answers_and_refuses() {
+async fn it_responds_and_rejects() {
     let (_hub, one, _two) = pair(handlers(|from, body, _| async move {
         if body.is_empty() {
             return Err(HandlerError("empty".into()));
@@ -31,14 +31,14 @@ async fn it_answers_and_refuses() {
         Ok([format!("{from}:").as_bytes(), &body].concat().into())
     }));
     for service in SERVICES {
-        let answer = one.request(PeerId(2), service, "hi".into(), PLENTY).await;
-        assert_eq!(answer.unwrap(), "1:hi");
-        let refused = one.request(PeerId(2), service, Bytes::new(), PLENTY).await;
+        let response = one.request(PeerId(2), service, "hi".into(), PLENTY).await;
+        assert_eq!(response.unwrap(), "1:hi");
+        let rejected = one.request(PeerId(2), service, Bytes::new(), PLENTY).await;
         assert_eq!(
-            refused,
-            Err(Error::Refused {
+            rejected,
+            Err(Error::Rejected {
                 peer: PeerId(2),
-                why: "empty".into()
+                reason: "empty".into()
             })
         );
     }
@@ -59,7 +59,7 @@ async fn cuts_and_delays_act_on_one_direction() {
         },
     );
     let started = Instant::now();
-    ask(&one, 2, PLENTY).await.unwrap();
+    send_request(&one, 2, PLENTY).await.unwrap();
     assert!(started.elapsed() >= delay, "{:?}", started.elapsed());
     assert_eq!(one.round_trip(PeerId(2)), Some(delay));
 
@@ -69,14 +69,14 @@ async fn cuts_and_delays_act_on_one_direction() {
     };
     hub.set_link(PeerId(1), PeerId(2), far);
     let started = Instant::now();
-    let late = ask(&one, 2, delay / 2).await;
-    assert!(matches!(late, Err(Error::NoAnswer { .. })), "{late:?}");
+    let late = send_request(&one, 2, delay / 2).await;
+    assert!(matches!(late, Err(Error::NoResponse { .. })), "{late:?}");
     assert!(started.elapsed() >= delay / 2, "{:?}", started.elapsed());
 
     hub.cut(PeerId(1), PeerId(2));
     for (from, to) in [(&one, 2), (&two, 1)] {
-        let cut = ask(from, to, delay).await;
-        assert!(matches!(cut, Err(Error::NoAnswer { .. })), "{cut:?}");
+        let cut = send_request(from, to, delay).await;
+        assert!(matches!(cut, Err(Error::NoResponse { .. })), "{cut:?}");
     }
     let gone = Link {
         fault: LinkFault::Unreachable,
@@ -84,12 +84,12 @@ async fn cuts_and_delays_act_on_one_direction() {
     };
     hub.set_link(PeerId(1), PeerId(2), gone);
     assert!(matches!(
-        ask(&one, 2, PLENTY).await,
+        send_request(&one, 2, PLENTY).await,
         Err(Error::Unreachable { .. })
     ));
     hub.heal();
-    ask(&one, 2, PLENTY).await.unwrap();
-    ask(&two, 1, PLENTY).await.unwrap();
+    send_request(&one, 2, PLENTY).await.unwrap();
+    send_request(&two, 1, PLENTY).await.unwrap();
 }
 
 #[tokio::test]
@@ -97,18 +97,18 @@ async fn a_crashed_node_comes_back_with_new_handlers() {
     let (hub, one, two) = pair(echo());
     hub.leave(PeerId(2));
     assert!(matches!(
-        ask(&one, 2, PLENTY).await,
+        send_request(&one, 2, PLENTY).await,
         Err(Error::Unreachable { .. })
     ));
     assert!(matches!(
-        ask(&two, 1, PLENTY).await,
+        send_request(&two, 1, PLENTY).await,
         Err(Error::Unreachable { .. })
     ));
     let again = hub.join(PeerId(2));
     again.serve(handlers(|_, _, _| async { Ok("again".into()) }));
-    assert_eq!(ask(&one, 2, PLENTY).await.unwrap(), "again");
+    assert_eq!(send_request(&one, 2, PLENTY).await.unwrap(), "again");
     assert!(matches!(
-        ask(&two, 1, PLENTY).await,
+        send_request(&two, 1, PLENTY).await,
         Err(Error::Unreachable { .. })
     ));
 }
@@ -127,34 +127,34 @@ async fn log_requests_begin_in_order_and_none_waits_for_the_one_before_it() {
             Ok(body)
         }
     }));
-    let mut asked = tokio::task::JoinSet::new();
+    let mut requested = tokio::task::JoinSet::new();
     for number in 0..10_u8 {
         let one = one.clone();
-        asked.spawn(async move {
+        requested.spawn(async move {
             let body = Bytes::copy_from_slice(&[number]);
             one.request(PeerId(2), LOG, body, PLENTY).await.unwrap();
         });
     }
-    asked.join_all().await;
+    requested.join_all().await;
     assert_eq!(*order.lock(), (0..10).collect::<Vec<u8>>());
 }
 
 #[tokio::test]
 async fn transfers_end_whole_or_broken() {
-    let (tell, mut told) = mpsc::channel(4);
+    let (report, mut reported) = mpsc::channel(4);
     let (hub, one, _two) = pair(receiver(move |_, _, mut chunks| {
-        let tell = tell.clone();
+        let report = report.clone();
         async move {
-            tell.send("begun").await.unwrap();
+            report.send("begun").await.unwrap();
             let mut bytes = 0;
             while let Some(chunk) = chunks.recv().await {
                 let Ok(chunk) = chunk else {
-                    tell.send("broken").await.unwrap();
+                    report.send("broken").await.unwrap();
                     return Err(HandlerError("broken".into()));
                 };
                 bytes += chunk.len();
             }
-            tell.send("whole").await.unwrap();
+            report.send("whole").await.unwrap();
             Ok(Bytes::from(bytes.to_string()))
         }
     }));
@@ -163,12 +163,12 @@ async fn transfers_end_whole_or_broken() {
         send.send(Bytes::from_static(b"12345")).await.unwrap();
     }
     drop(send);
-    let answer = one
+    let response = one
         .transfer(PeerId(2), BULK, Bytes::new(), chunks, PLENTY)
         .await;
-    assert_eq!(answer.unwrap(), "50");
-    assert_eq!(bounded(told.recv()).await, Some("begun"));
-    assert_eq!(bounded(told.recv()).await, Some("whole"));
+    assert_eq!(response.unwrap(), "50");
+    assert_eq!(bounded(reported.recv()).await, Some("begun"));
+    assert_eq!(bounded(reported.recv()).await, Some("whole"));
 
     let (send, chunks) = mpsc::channel(10);
     let transfer = tokio::spawn({
@@ -179,9 +179,9 @@ async fn transfers_end_whole_or_broken() {
         }
     });
     send.send(Bytes::from_static(b"12345")).await.unwrap();
-    assert_eq!(bounded(told.recv()).await, Some("begun"));
+    assert_eq!(bounded(reported.recv()).await, Some("begun"));
     transfer.abort();
-    assert_eq!(bounded(told.recv()).await, Some("broken"));
+    assert_eq!(bounded(reported.recv()).await, Some("broken"));
 
     let (send, chunks) = mpsc::channel(10);
     let stalled = Duration::from_millis(300);
@@ -193,10 +193,13 @@ async fn transfers_end_whole_or_broken() {
         // On a machine that stood still, the transfer is given up by now.
         let _ = send.send(Bytes::from_static(b"12345")).await;
     };
-    let (answer, ()) = tokio::join!(transfer, cut);
-    assert!(matches!(answer, Err(Error::NoAnswer { .. })), "{answer:?}");
-    assert_eq!(bounded(told.recv()).await, Some("begun"));
-    assert_eq!(bounded(told.recv()).await, Some("broken"));
+    let (response, ()) = tokio::join!(transfer, cut);
+    assert!(
+        matches!(response, Err(Error::NoResponse { .. })),
+        "{response:?}"
+    );
+    assert_eq!(bounded(reported.recv()).await, Some("begun"));
+    assert_eq!(bounded(reported.recv()).await, Some("broken"));
 }
 
 #[tokio::test]

@@ -20,16 +20,16 @@ async fn a_message_reaches_an_address_whose_node_is_not_known() {
         (message.from, &message.body[..]),
         (PeerId(1), &b"first"[..])
     );
-    // One port serves both directions, so the answer arrives there.
+    // One port serves both directions, so the response arrives there.
     assert_eq!(message.address, one.local_addr());
-    let mut answers = one.messages().unwrap();
+    let mut responses = one.messages().unwrap();
     two.message(message.address, "second".into());
-    assert_eq!(bounded(answers.recv()).await.unwrap().body, "second");
+    assert_eq!(bounded(responses.recv()).await.unwrap().body, "second");
     assert_eq!((one.sent().messages, two.sent().messages), (1, 1));
 }
 
 #[tokio::test]
-async fn a_connection_by_address_goes_on_when_the_node_becomes_known() {
+async fn a_connection_by_address_continues_when_the_node_becomes_known() {
     let cluster = Cluster::new();
     let (one, two) = (cluster.node(1), cluster.node(2));
     two.serve(echo());
@@ -38,7 +38,7 @@ async fn a_connection_by_address_goes_on_when_the_node_becomes_known() {
     bounded(inbox.recv()).await.unwrap();
     one.set_address(PeerId(2), two.local_addr());
     assert!(one.round_trip(PeerId(2)).is_some());
-    bounded(ask(&one, 2, FORWARD, b"x")).await.unwrap();
+    bounded(send_request(&one, 2, FORWARD, b"x")).await.unwrap();
     one.message(two.local_addr(), "again".into());
     bounded(inbox.recv()).await.unwrap();
     assert_eq!(two.connections(), 1);
@@ -56,7 +56,7 @@ async fn who_claims_anothers_address_does_not_get_its_messages() {
             one.set_address(peer, two.local_addr());
         }
         if is_connected {
-            bounded(ask(&one, 2, FORWARD, b"x")).await.unwrap();
+            bounded(send_request(&one, 2, FORWARD, b"x")).await.unwrap();
         }
         one.message(two.local_addr(), "hello".into());
         assert_eq!(bounded(inbox.recv()).await.unwrap().body, "hello");
@@ -93,8 +93,8 @@ async fn a_flood_into_the_void_blocks_nobody() {
         started.elapsed()
     })
     .await;
-    bounded(ask(&one, 2, FORWARD, b"x")).await.unwrap();
-    // After the flood there is room again.
+    bounded(send_request(&one, 2, FORWARD, b"x")).await.unwrap();
+    // After the flood there is space again.
     bounded(async {
         loop {
             one.message(two.local_addr(), "still here".into());
@@ -117,10 +117,10 @@ async fn a_node_that_reads_no_messages_keeps_a_bounded_number() {
             Bytes::copy_from_slice(&number.to_be_bytes()),
         );
         if number % 50 == 0 {
-            bounded(ask(&one, 2, URGENT, b"x")).await.unwrap();
+            bounded(send_request(&one, 2, URGENT, b"x")).await.unwrap();
         }
     }
-    bounded(ask(&one, 2, FORWARD, b"x")).await.unwrap();
+    bounded(send_request(&one, 2, FORWARD, b"x")).await.unwrap();
     let mut inbox = two.messages().unwrap();
     let mut kept = 0;
     while let Ok(Some(_)) = timeout(Duration::from_millis(200), inbox.recv()).await {

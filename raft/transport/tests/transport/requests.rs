@@ -15,13 +15,13 @@ use transport::network::{
 use crate::support::*;
 
 #[tokio::test]
-async fn every_lane_answers_and_says_who_asked() {
+async fn every_traffic_class_responds_and_identifies_the_caller() {
     let (one, _two) = Cluster::new().pair(handlers(|from, body, _| async move {
         Ok([format!("{from}:").as_bytes(), &body].concat().into())
     }));
     for service in SERVICES {
-        let answer = bounded(ask(&one, 2, service, b"hello")).await;
-        assert_eq!(answer.unwrap(), "1:hello", "{service:?}");
+        let response = bounded(send_request(&one, 2, service, b"hello")).await;
+        assert_eq!(response.unwrap(), "1:hello", "{service:?}");
     }
     assert!(one.round_trip(PeerId(2)).is_some());
     let sent = SentCounts {
@@ -32,37 +32,48 @@ async fn every_lane_answers_and_says_who_asked() {
 }
 
 #[tokio::test]
-async fn both_ask_each_other() {
+async fn both_peers_call_each_other() {
     let (one, two) = Cluster::new().pair(echo());
     one.serve(echo());
-    assert_eq!(bounded(ask(&one, 2, FORWARD, b"a")).await.unwrap(), "a");
-    assert_eq!(bounded(ask(&two, 1, FORWARD, b"b")).await.unwrap(), "b");
+    assert_eq!(
+        bounded(send_request(&one, 2, FORWARD, b"a")).await.unwrap(),
+        "a"
+    );
+    assert_eq!(
+        bounded(send_request(&two, 1, FORWARD, b"b")).await.unwrap(),
+        "b"
+    );
 }
 
 #[tokio::test]
-async fn a_refusal_carries_the_handlers_words() {
-    let refuse = handlers(|_, _, _| async { Err(HandlerError("not the leader".into())) });
-    let (one, _two) = Cluster::new().pair(refuse);
+async fn a_rejection_carries_the_handlers_words() {
+    let reject = handlers(|_, _, _| async { Err(HandlerError("not the leader".into())) });
+    let (one, _two) = Cluster::new().pair(reject);
     for service in SERVICES {
-        let refused = Error::Refused {
+        let rejected = Error::Rejected {
             peer: PeerId(2),
-            why: "not the leader".into(),
+            reason: "not the leader".into(),
         };
-        assert_eq!(bounded(ask(&one, 2, service, b"")).await, Err(refused));
+        assert_eq!(
+            bounded(send_request(&one, 2, service, b"")).await,
+            Err(rejected)
+        );
     }
 }
 
 #[tokio::test]
-async fn an_unknown_service_is_refused_in_words() {
+async fn an_unknown_service_is_rejected_as_text() {
     let (one, _two) = Cluster::new().pair(echo());
     for class in [
         TrafficClass::Urgent,
         TrafficClass::Log,
         TrafficClass::Forward,
     ] {
-        let answer = bounded(ask(&one, 2, service(99, class, "newer"), b"")).await;
-        match answer {
-            Err(Error::Refused { why, .. }) => assert!(why.contains("service 99"), "{why}"),
+        let response = bounded(send_request(&one, 2, service(99, class, "newer"), b"")).await;
+        match response {
+            Err(Error::Rejected { reason, .. }) => {
+                assert!(reason.contains("service 99"), "{reason}")
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -73,11 +84,11 @@ async fn requests_wait_until_the_peer_serves() {
     let cluster = Cluster::new();
     let (one, two) = (cluster.node(1), cluster.node(2));
     meet(&[&one, &two]);
-    let asked = tokio::spawn(async move { ask(&one, 2, FORWARD, b"early").await });
+    let requested = tokio::spawn(async move { send_request(&one, 2, FORWARD, b"early").await });
     sleep(Duration::from_millis(100)).await;
-    assert!(!asked.is_finished());
+    assert!(!requested.is_finished());
     two.serve(echo());
-    assert_eq!(bounded(asked).await.unwrap().unwrap(), "early");
+    assert_eq!(bounded(requested).await.unwrap().unwrap(), "early");
 }
 
 #[tokio::test]
@@ -100,16 +111,16 @@ async fn log_requests_begin_in_order_and_none_waits_for_the_one_before_it() {
         }
     }));
     // Connect first: callers that wait for a dial may continue in any order.
-    bounded(ask(&one, 2, LOG, &[0])).await.unwrap();
-    let mut asked = JoinSet::new();
+    bounded(send_request(&one, 2, LOG, &[0])).await.unwrap();
+    let mut requested = JoinSet::new();
     for number in 1..=4 * AT_ONCE {
         let one = one.clone();
-        asked.spawn(async move {
-            let answer = ask(&one, 2, LOG, &[number]).await.unwrap();
-            assert_eq!(answer[..], [number]);
+        requested.spawn(async move {
+            let response = send_request(&one, 2, LOG, &[number]).await.unwrap();
+            assert_eq!(response[..], [number]);
         });
     }
-    bounded(asked.join_all()).await;
+    bounded(requested.join_all()).await;
     assert_eq!(*order.lock(), (0..=4 * AT_ONCE).collect::<Vec<u8>>());
 }
 
@@ -124,15 +135,18 @@ async fn a_thousand_forwarded_requests_are_handled_at_once() {
             Ok(body)
         }
     }));
-    let mut asked = JoinSet::new();
+    let mut requested = JoinSet::new();
     for number in 0..1000_u32 {
         let one = one.clone();
-        asked.spawn(async move {
+        requested.spawn(async move {
             let body = number.to_be_bytes();
-            assert_eq!(ask(&one, 2, FORWARD, &body).await.unwrap()[..], body);
+            assert_eq!(
+                send_request(&one, 2, FORWARD, &body).await.unwrap()[..],
+                body
+            );
         });
     }
-    bounded(asked.join_all()).await;
+    bounded(requested.join_all()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -150,12 +164,12 @@ async fn more_forwarded_requests_than_fit_wait_their_turn() {
             Ok(body)
         }
     }));
-    let mut asked = JoinSet::new();
+    let mut requested = JoinSet::new();
     for _ in 0..5000 {
         let one = one.clone();
-        asked.spawn(async move { ask(&one, 2, FORWARD, b"x").await.unwrap() });
+        requested.spawn(async move { send_request(&one, 2, FORWARD, b"x").await.unwrap() });
     }
-    assert_eq!(bounded(asked.join_all()).await.len(), 5000);
+    assert_eq!(bounded(requested.join_all()).await.len(), 5000);
     let peak = peak.load(Ordering::SeqCst);
     assert!((100..=1024).contains(&peak), "{peak} at once");
 }
@@ -170,11 +184,13 @@ async fn a_slow_forwarded_request_holds_up_no_other() {
     }));
     let slow = tokio::spawn({
         let one = one.clone();
-        async move { ask(&one, 2, FORWARD, b"slow").await }
+        async move { send_request(&one, 2, FORWARD, b"slow").await }
     });
     for _ in 0..10 {
         assert_eq!(
-            bounded(ask(&one, 2, FORWARD, b"quick")).await.unwrap(),
+            bounded(send_request(&one, 2, FORWARD, b"quick"))
+                .await
+                .unwrap(),
             "quick"
         );
     }
@@ -182,9 +198,9 @@ async fn a_slow_forwarded_request_holds_up_no_other() {
     slow.abort();
 }
 
-/// Sends a request that is not answered. Returns the time that its handler was given, and how long it ran. It
+/// Sends a request that is not served. Returns the time that its handler was given, and how long it ran. It
 /// does not even begin if this machine stands still for the whole time.
-async fn unanswered(service: Service, within: Duration) -> Option<(Duration, Duration)> {
+async fn unacknowledged(service: Service, timeout: Duration) -> Option<(Duration, Duration)> {
     let (dropped, was_dropped) = oneshot::channel::<()>();
     let (dropped, begun) = (Mutex::new(Some(dropped)), Arc::new(Mutex::new(None)));
     let seen = begun.clone();
@@ -198,14 +214,14 @@ async fn unanswered(service: Service, within: Duration) -> Option<(Duration, Dur
         }
     }));
     let started = Instant::now();
-    let answer = bounded(one.request(PeerId(2), service, Bytes::new(), within)).await;
+    let response = bounded(one.request(PeerId(2), service, Bytes::new(), timeout)).await;
     assert!(
-        matches!(answer, Err(Error::NoAnswer { .. })),
-        "{service:?}: {answer:?}"
+        matches!(response, Err(Error::NoResponse { .. })),
+        "{service:?}: {response:?}"
     );
-    assert!(started.elapsed() >= within);
+    assert!(started.elapsed() >= timeout);
     let left = (*begun.lock())?;
-    assert!(left <= within, "{left:?}");
+    assert!(left <= timeout, "{left:?}");
     // The channel closes when the handler's future is dropped.
     bounded(was_dropped).await.unwrap_err();
     Some((left, started.elapsed()))
@@ -215,10 +231,10 @@ async fn unanswered(service: Service, within: Duration) -> Option<(Duration, Dur
 async fn the_deadline_goes_along_and_ends_the_handler() {
     'services: for service in SERVICES {
         // A busy machine needs more time.
-        for within in [300, 1_000, 3_000, 5_000].map(Duration::from_millis) {
-            if let Some((left, ran)) = unanswered(service, within).await
-                && left > within / 6
-                && ran < 3 * within
+        for timeout in [300, 1_000, 3_000, 5_000].map(Duration::from_millis) {
+            if let Some((left, ran)) = unacknowledged(service, timeout).await
+                && left > timeout / 6
+                && ran < 3 * timeout
             {
                 continue 'services;
             }
@@ -228,7 +244,7 @@ async fn the_deadline_goes_along_and_ends_the_handler() {
 }
 
 #[tokio::test]
-async fn large_bodies_pass_and_too_large_ones_are_refused_in_words() {
+async fn large_bodies_pass_and_too_large_ones_are_rejected_as_text() {
     let (one, _two) = Cluster::new().pair(handlers(|_, body, _| async move {
         if body == "too much" {
             return Ok(vec![0; (64 << 20) + 1].into());
@@ -237,16 +253,20 @@ async fn large_bodies_pass_and_too_large_ones_are_refused_in_words() {
     }));
     let large = Bytes::from(vec![7; 10 << 20]);
     for service in SERVICES {
-        let answer = one.request(PeerId(2), service, large.clone(), PLENTY);
-        assert_eq!(bounded(answer).await.unwrap(), large, "{service:?}");
+        let response = one.request(PeerId(2), service, large.clone(), PLENTY);
+        assert_eq!(bounded(response).await.unwrap(), large, "{service:?}");
     }
     let too_large = Bytes::from(vec![7; (64 << 20) + 1]);
-    let answer = bounded(one.request(PeerId(2), FORWARD, too_large, PLENTY)).await;
-    assert!(matches!(&answer, Err(Error::Refused { why, .. }) if why.contains("67108865 bytes")));
-    let answer = bounded(ask(&one, 2, FORWARD, b"too much")).await;
-    assert!(matches!(&answer, Err(Error::Refused { why, .. }) if why.contains("67108865 bytes")));
+    let response = bounded(one.request(PeerId(2), FORWARD, too_large, PLENTY)).await;
+    assert!(
+        matches!(&response, Err(Error::Rejected { reason, .. }) if reason.contains("67108865 bytes"))
+    );
+    let response = bounded(send_request(&one, 2, FORWARD, b"too much")).await;
+    assert!(
+        matches!(&response, Err(Error::Rejected { reason, .. }) if reason.contains("67108865 bytes"))
+    );
     assert_eq!(
-        bounded(ask(&one, 2, FORWARD, b"still there"))
+        bounded(send_request(&one, 2, FORWARD, b"still there"))
             .await
             .unwrap(),
         "still there"
@@ -254,22 +274,22 @@ async fn large_bodies_pass_and_too_large_ones_are_refused_in_words() {
 }
 
 #[tokio::test]
-async fn closing_ends_requests_and_lets_go_of_handlers() {
+async fn closing_ends_requests_and_releases_handlers() {
     let held = Arc::new(());
     let hold = held.clone();
     let (one, two) = Cluster::new().pair(handlers(move |_, body, _| {
         let _held = hold.clone();
         async move { Ok(body) }
     }));
-    bounded(ask(&one, 2, FORWARD, b"x")).await.unwrap();
+    bounded(send_request(&one, 2, FORWARD, b"x")).await.unwrap();
     bounded(two.close()).await;
     until("handlers dropped", || Arc::strong_count(&held) == 1).await;
-    let answer = bounded(ask(&one, 2, FORWARD, b"")).await;
-    assert!(matches!(answer, Err(Error::Unreachable { .. })));
+    let response = bounded(send_request(&one, 2, FORWARD, b"")).await;
+    assert!(matches!(response, Err(Error::Unreachable { .. })));
     bounded(one.close()).await;
-    let answer = bounded(ask(&one, 2, FORWARD, b"x")).await;
+    let response = bounded(send_request(&one, 2, FORWARD, b"x")).await;
     assert!(
-        matches!(answer, Err(Error::Unreachable { .. })),
-        "{answer:?}"
+        matches!(response, Err(Error::Unreachable { .. })),
+        "{response:?}"
     );
 }

@@ -67,7 +67,7 @@ impl Cluster {
         bind(self.identity(peer), LOOPBACK).unwrap()
     }
 
-    /// Makes two nodes that know each other. The second one answers.
+    /// Makes two nodes that know each other. The second one responses.
     pub(crate) fn pair(&self, handlers: Handlers) -> (Arc<Endpoint>, Arc<Endpoint>) {
         let (one, two) = (self.node(1), self.node(2));
         meet(&[&one, &two]);
@@ -105,7 +105,7 @@ pub(crate) fn meet(nodes: &[&Arc<Endpoint>]) {
     }
 }
 
-pub(crate) async fn ask(
+pub(crate) async fn send_request(
     from: &Endpoint,
     to: u64,
     service: Service,
@@ -143,32 +143,32 @@ pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
     }
 }
 
-type Answer = Pin<Box<dyn Future<Output = Result<Bytes, HandlerError>> + Send>>;
+type Reply = Pin<Box<dyn Future<Output = Result<Bytes, HandlerError>> + Send>>;
 type Chunks = mpsc::Receiver<Result<Bytes, Error>>;
 
 struct Closure<F>(F);
 
-impl<F: Fn(PeerId, Bytes, Duration) -> Answer + Send + Sync + 'static> Handler for Closure<F> {
+impl<F: Fn(PeerId, Bytes, Duration) -> Reply + Send + Sync + 'static> Handler for Closure<F> {
     fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
         Box::pin(async move { (self.0)(from, body, left).await })
     }
 }
 
-impl<F: Fn(PeerId, Bytes, Chunks) -> Answer + Send + Sync + 'static> Receiver for Closure<F> {
+impl<F: Fn(PeerId, Bytes, Chunks) -> Reply + Send + Sync + 'static> Receiver for Closure<F> {
     fn receive(&self, from: PeerId, head: Bytes, chunks: Chunks) -> HandlerFuture<'_> {
         Box::pin(async move { (self.0)(from, head, chunks).await })
     }
 }
 
 /// Handlers for all traffic classes from one function.
-pub(crate) fn handlers<F, A>(answer: F) -> Handlers
+pub(crate) fn handlers<F, A>(response: F) -> Handlers
 where
     F: Fn(PeerId, Bytes, Duration) -> A + Send + Sync + 'static,
     A: Future<Output = Result<Bytes, HandlerError>> + Send + 'static,
 {
     let handler: Arc<dyn Handler> = Arc::new(Closure(
-        move |from: PeerId, body: Bytes, left: Duration| -> Answer {
-            Box::pin(answer(from, body, left))
+        move |from: PeerId, body: Bytes, left: Duration| -> Reply {
+            Box::pin(response(from, body, left))
         },
     ));
     Handlers {
@@ -184,7 +184,7 @@ where
     A: Future<Output = Result<Bytes, HandlerError>> + Send + 'static,
 {
     let receiver: Arc<dyn Receiver> = Arc::new(Closure(
-        move |from: PeerId, head: Bytes, chunks: Chunks| -> Answer {
+        move |from: PeerId, head: Bytes, chunks: Chunks| -> Reply {
             Box::pin(receive(from, head, chunks))
         },
     ));

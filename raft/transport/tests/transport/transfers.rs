@@ -24,25 +24,25 @@ fn endless() -> mpsc::Receiver<Bytes> {
 
 /// A receiver that reads everything and reports how the transfer ended.
 fn watching() -> (Handlers, mpsc::Receiver<Result<usize, Error>>) {
-    let (tell, told) = mpsc::channel(4);
+    let (report, reported) = mpsc::channel(4);
     let handlers = receiver(move |_, _, mut chunks| {
-        let tell = tell.clone();
+        let report = report.clone();
         async move {
             let mut bytes = 0;
             while let Some(chunk) = chunks.recv().await {
                 match chunk {
                     Ok(chunk) => bytes += chunk.len(),
                     Err(error) => {
-                        tell.send(Err(error)).await.unwrap();
+                        report.send(Err(error)).await.unwrap();
                         return Err(HandlerError("broken off".into()));
                     }
                 }
             }
-            tell.send(Ok(bytes)).await.unwrap();
+            report.send(Ok(bytes)).await.unwrap();
             Ok(Bytes::from(bytes.to_string()))
         }
     });
-    (handlers, told)
+    (handlers, reported)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -75,22 +75,24 @@ async fn a_hundred_megabytes_arrive_whole_while_requests_pass() {
         }
     });
     while !transfer.is_finished() {
-        bounded(ask(&one, 2, URGENT, b"beat")).await.unwrap();
+        bounded(send_request(&one, 2, URGENT, b"beat"))
+            .await
+            .unwrap();
     }
-    let answer = transfer.await.unwrap().unwrap();
-    assert_eq!(answer, hash.await.unwrap().to_vec());
+    let response = transfer.await.unwrap().unwrap();
+    assert_eq!(response, hash.await.unwrap().to_vec());
     assert_eq!(one.sent().transfers, 1);
 }
 
 #[tokio::test]
 async fn an_empty_transfer_is_one_too() {
-    let (handlers, mut told) = watching();
+    let (handlers, mut reported) = watching();
     let (one, _two) = Cluster::new().pair(handlers);
     let (send, chunks) = mpsc::channel(1);
     drop(send);
-    let answer = bounded(one.transfer(PeerId(2), BULK, Bytes::new(), chunks, PLENTY)).await;
-    assert_eq!(answer.unwrap(), "0");
-    assert_eq!(told.recv().await, Some(Ok(0)));
+    let response = bounded(one.transfer(PeerId(2), BULK, Bytes::new(), chunks, PLENTY)).await;
+    assert_eq!(response.unwrap(), "0");
+    assert_eq!(reported.recv().await, Some(Ok(0)));
     assert_eq!(
         one.sent(),
         SentCounts {
@@ -102,7 +104,7 @@ async fn an_empty_transfer_is_one_too() {
 
 #[tokio::test]
 async fn dropping_the_future_breaks_the_transfer_off() {
-    let (handlers, mut told) = watching();
+    let (handlers, mut reported) = watching();
     let (one, _two) = Cluster::new().pair(handlers);
     let (send, chunks) = mpsc::channel(1);
     let transfer = tokio::spawn({
@@ -116,11 +118,11 @@ async fn dropping_the_future_breaks_the_transfer_off() {
         send.send(Bytes::from(vec![0; CHUNK])).await.unwrap();
     }
     transfer.abort();
-    let end = bounded(told.recv()).await.unwrap();
+    let end = bounded(reported.recv()).await.unwrap();
     assert!(
         matches!(
             end,
-            Err(Error::NoAnswer {
+            Err(Error::NoResponse {
                 peer: PeerId(1),
                 ..
             })
@@ -131,7 +133,7 @@ async fn dropping_the_future_breaks_the_transfer_off() {
 
 #[tokio::test]
 async fn losing_the_connection_breaks_the_transfer_off() {
-    let (handlers, mut told) = watching();
+    let (handlers, mut reported) = watching();
     let (one, _two) = Cluster::new().pair(handlers);
     let transfer = tokio::spawn({
         let one = one.clone();
@@ -142,10 +144,13 @@ async fn losing_the_connection_breaks_the_transfer_off() {
     });
     until("connected", || one.round_trip(PeerId(2)).is_some()).await;
     bounded(one.close()).await;
-    let answer = bounded(transfer).await.unwrap();
-    assert!(matches!(answer, Err(Error::NoAnswer { .. })), "{answer:?}");
-    let end = bounded(told.recv()).await.unwrap();
-    assert!(matches!(end, Err(Error::NoAnswer { .. })), "{end:?}");
+    let response = bounded(transfer).await.unwrap();
+    assert!(
+        matches!(response, Err(Error::NoResponse { .. })),
+        "{response:?}"
+    );
+    let end = bounded(reported.recv()).await.unwrap();
+    assert!(matches!(end, Err(Error::NoResponse { .. })), "{end:?}");
 }
 
 #[tokio::test]
@@ -170,14 +175,17 @@ async fn a_receiver_that_does_not_read_stalls_the_sender_until_it_gives_up() {
                 .await
         }
     });
-    // Meanwhile other requests are answered.
+    // Meanwhile other requests are served.
     while !transfer.is_finished() {
         for service in [URGENT, LOG, FORWARD] {
-            bounded(ask(&one, 2, service, b"x")).await.unwrap();
+            bounded(send_request(&one, 2, service, b"x")).await.unwrap();
         }
     }
-    let answer = transfer.await.unwrap();
-    assert!(matches!(answer, Err(Error::NoAnswer { .. })), "{answer:?}");
+    let response = transfer.await.unwrap();
+    assert!(
+        matches!(response, Err(Error::NoResponse { .. })),
+        "{response:?}"
+    );
     assert!(started.elapsed() >= stalled && started.elapsed() < PLENTY);
     // The receiver learns of it at its next read.
     let mut chunks = parked.lock().await.pop().unwrap();
@@ -188,22 +196,25 @@ async fn a_receiver_that_does_not_read_stalls_the_sender_until_it_gives_up() {
         }
         last
     });
-    assert!(matches!(last.await, Some(Err(Error::NoAnswer { .. }))));
+    assert!(matches!(last.await, Some(Err(Error::NoResponse { .. }))));
 }
 
 #[tokio::test]
 async fn a_sender_without_chunks_stalls_too() {
-    let (handlers, mut told) = watching();
+    let (handlers, mut reported) = watching();
     let (one, _two) = Cluster::new().pair(handlers);
     let (_send, chunks) = mpsc::channel(1);
     let stalled = Duration::from_millis(300);
-    let answer = bounded(one.transfer(PeerId(2), BULK, Bytes::new(), chunks, stalled)).await;
-    assert!(matches!(answer, Err(Error::NoAnswer { .. })), "{answer:?}");
-    assert!(matches!(bounded(told.recv()).await, Some(Err(_))));
+    let response = bounded(one.transfer(PeerId(2), BULK, Bytes::new(), chunks, stalled)).await;
+    assert!(
+        matches!(response, Err(Error::NoResponse { .. })),
+        "{response:?}"
+    );
+    assert!(matches!(bounded(reported.recv()).await, Some(Err(_))));
 }
 
 #[tokio::test]
-async fn a_receiver_may_refuse_before_the_end() {
+async fn a_receiver_may_reject_before_the_end() {
     let handlers = receiver(|_, _, mut chunks| async move {
         chunks.recv().await.unwrap().unwrap();
         Err(HandlerError("disk full".into()))
@@ -211,14 +222,16 @@ async fn a_receiver_may_refuse_before_the_end() {
     let (one, _two) = Cluster::new().pair(handlers);
     for _ in 0..3 {
         let transfer = one.transfer(PeerId(2), BULK, Bytes::new(), endless(), PLENTY);
-        let refused = Error::Refused {
+        let rejected = Error::Rejected {
             peer: PeerId(2),
-            why: "disk full".into(),
+            reason: "disk full".into(),
         };
-        assert_eq!(bounded(transfer).await, Err(refused));
+        assert_eq!(bounded(transfer).await, Err(rejected));
     }
     let unknown = service(77, BULK.class, "newer");
     let transfer = one.transfer(PeerId(2), unknown, Bytes::new(), endless(), PLENTY);
-    let answer = bounded(transfer).await;
-    assert!(matches!(&answer, Err(Error::Refused { why, .. }) if why.contains("service 77")));
+    let response = bounded(transfer).await;
+    assert!(
+        matches!(&response, Err(Error::Rejected { reason, .. }) if reason.contains("service 77"))
+    );
 }

@@ -128,16 +128,16 @@ fn has_pieces(document: &str, term: &str) -> bool {
 fn spells(query: &str, name: &str) -> bool {
     // The offsets in the query up to which the characters so far are spelled.
     let mut reached = 0_u64;
-    for letter in name.chars() {
+    for character in name.chars() {
         let mut starts = std::mem::take(&mut reached) | 1;
         while starts != 0 {
             let at = starts.trailing_zeros() as usize;
             starts &= starts - 1;
             let rest = &query[at..];
-            if rest.starts_with(letter) {
-                reached |= 1 << (at + letter.len_utf8());
+            if rest.starts_with(character) {
+                reached |= 1 << (at + character.len_utf8());
             }
-            for syllable in text::readings(letter) {
+            for syllable in text::readings(character) {
                 let pairs = syllable.bytes().zip(rest.bytes());
                 let common = pairs.take_while(|(a, b)| a == b).count();
                 let ends = [1, text::initial(syllable), syllable.len(), rest.len()];

@@ -137,7 +137,7 @@ fn results_follow_likes_edits_and_deletions() {
 }
 
 #[test]
-fn the_oldest_videos_make_room() {
+fn the_oldest_videos_make_space() {
     let (mut world, videos) = World::new(&["a"], &["#first", "#first too"]);
     (1..CAPACITY).for_each(|_| _ = world.publish("x"));
     let (video, title) = (videos[0], Some("#first again".to_owned()));

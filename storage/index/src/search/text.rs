@@ -39,13 +39,13 @@ pub(super) enum Class {
 }
 
 impl Class {
-    pub(super) fn of(letter: char) -> Self {
-        match letter {
+    pub(super) fn of(character: char) -> Self {
+        match character {
             '0'..='9' => Self::Digit,
             '\u{4e00}'..='\u{9fff}' | '\u{2600}'..='\u{27bf}' | '\u{1f000}'..='\u{1faff}' => {
                 Self::Dense
             }
-            _ if !letter.is_alphanumeric() && !is_combining_mark(letter) => Self::Separator,
+            _ if !character.is_alphanumeric() && !is_combining_mark(character) => Self::Separator,
             '\0'..='\u{dff}' | '\u{10a0}'..='\u{10ff}' | '\u{1e00}'..='\u{1fff}' => Self::Spaced,
             _ => Self::Dense,
         }
@@ -82,16 +82,19 @@ pub(super) fn fold(text: &str) -> String {
         is_accent_or_skin_tone || model::text::is_hidden(it)
     };
     let plain = text.nfkd().filter(|it| !is_ignored(*it));
-    let folded = plain.default_case_fold().nfc().map(|letter| match letter {
-        'ァ'..='ヶ' => char::from_u32(u32::from(letter) - 0x60).unwrap_or(letter),
-        'đ' => 'd',
-        'ı' => 'i',
-        'ł' => 'l',
-        'ø' => 'o',
-        _ if Class::of(letter) == Class::Separator => ' ',
-        '\0'..='\u{33ff}' => letter,
-        _ => *SIMPLIFIED.get(&letter).unwrap_or(&letter),
-    });
+    let folded = plain
+        .default_case_fold()
+        .nfc()
+        .map(|character| match character {
+            'ァ'..='ヶ' => char::from_u32(u32::from(character) - 0x60).unwrap_or(character),
+            'đ' => 'd',
+            'ı' => 'i',
+            'ł' => 'l',
+            'ø' => 'o',
+            _ if Class::of(character) == Class::Separator => ' ',
+            '\0'..='\u{33ff}' => character,
+            _ => *SIMPLIFIED.get(&character).unwrap_or(&character),
+        });
     folded.take(FOLDED_MAX).collect()
 }
 
@@ -119,15 +122,15 @@ pub(super) fn keys(document: &str) -> impl Iterator<Item = &str> {
 pub(super) fn word_grams(folded: &str) -> Vec<Gram> {
     let mut grams = Vec::with_capacity(folded.len());
     let (mut previous, mut state, mut length) = (Class::Separator, SEED, 0);
-    for letter in folded.chars() {
-        let class = Class::of(letter);
+    for character in folded.chars() {
+        let class = Class::of(character);
         if class != std::mem::replace(&mut previous, class) {
             (state, length) = (SEED, 0);
         }
-        (state, length) = (mix(state, letter), length + 1);
+        (state, length) = (mix(state, character), length + 1);
         if class == Class::Dense && length > 1 {
             grams.push(gram(state));
-            (state, length) = (mix(SEED, letter), 1);
+            (state, length) = (mix(SEED, character), 1);
         }
         if class != Class::Separator && length <= PREFIX_MAX {
             grams.push(gram(state));
@@ -149,15 +152,15 @@ where
 {
     let pair = |first, second| gram(mix(mix(!SEED, first), second));
     let (mut grams, mut ends) = (Vec::new(), Vec::new());
-    for letter in name.chars() {
+    for character in name.chars() {
         let before = std::mem::take(&mut ends);
-        if Class::of(letter) == Class::Dense {
-            grams.push(gram(mix(SEED, letter)));
+        if Class::of(character) == Class::Dense {
+            grams.push(gram(mix(SEED, character)));
         } else {
-            grams.extend(before.iter().map(|end| pair(*end, letter)));
-            ends.push(letter);
+            grams.extend(before.iter().map(|end| pair(*end, character)));
+            ends.push(character);
         }
-        for syllable in readings(letter) {
+        for syllable in readings(character) {
             let at = |index: usize| char::from(syllable.as_bytes()[index]);
             grams.extend(before.iter().chain(&[' ']).map(|end| pair(*end, at(0))));
             grams.extend((1..syllable.len()).map(|index| pair(at(index - 1), at(index))));
@@ -170,8 +173,8 @@ where
 }
 
 /// Returns all pinyin syllables of a folded character, as they are typed. Names often use a rare one.
-pub(super) fn readings(letter: char) -> impl Iterator<Item = &'static str> {
-    let known = letter.to_pinyin_multi().into_iter().flatten();
+pub(super) fn readings(character: char) -> impl Iterator<Item = &'static str> {
+    let known = character.to_pinyin_multi().into_iter().flatten();
     let typed = known.flat_map(|reading| match reading.plain() {
         "lü" => ["lv", "lu"],
         "nü" => ["nv", "nu"],
@@ -181,7 +184,7 @@ pub(super) fn readings(letter: char) -> impl Iterator<Item = &'static str> {
     });
     // The readings of 乾, 著 and 藉, which are folded to these.
     let lost = [('干', "qian"), ('着', "zhu"), ('借', "ji")].into_iter();
-    let lost = lost.filter(move |it| it.0 == letter).map(|it| it.1);
+    let lost = lost.filter(move |it| it.0 == character).map(|it| it.1);
     typed
         .chain(lost)
         .filter(|it| !it.is_empty() && it.is_ascii())
@@ -197,8 +200,8 @@ pub(super) fn hash(text: &str) -> u64 {
     text.chars().fold(SEED, mix)
 }
 
-fn mix(state: u64, letter: char) -> u64 {
-    (state.rotate_left(23) ^ u64::from(letter)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+fn mix(state: u64, character: char) -> u64 {
+    (state.rotate_left(23) ^ u64::from(character)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
 fn gram(state: u64) -> Gram {

@@ -128,7 +128,7 @@ impl Measure {
 }
 
 impl Action {
-    /// Returns whether the affected user is told.
+    /// Returns whether the affected user is reported.
     pub(crate) fn has_notice(&self) -> bool {
         match self.measure {
             Measure::LegalHold | Measure::ReleaseHold => false,
@@ -202,13 +202,13 @@ pub fn notices(
 }
 
 impl FileAppeal {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (user, id) = (at.actor()?, self.action);
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (user, id) = (tx.actor()?, self.action);
         let action = Newest(id);
-        if !at.db.has(&key::Notice { user, action })? {
+        if !tx.db.has(&key::Notice { user, action })? {
             return Err(Rejection::ActionNotFound.into());
         }
-        let item = get(&at.db, id)?;
+        let item = get(&tx.db, id)?;
         if !item.can_appeal {
             return Err(Rejection::CannotAppeal.into());
         }
@@ -216,12 +216,12 @@ impl FileAppeal {
         let appeal = Appeal {
             status: AppealStatus::Open,
             text: self.text,
-            created: at.stamp,
+            created: tx.stamp,
         };
-        at.db.put(&key::AppealOf { action: id }, &appeal);
-        at.db.put(&Queue::Appeals.key(id), &());
+        tx.db.put(&key::AppealOf { action: id }, &appeal);
+        tx.db.put(&Queue::Appeals.key(id), &());
         let target = item.action.target;
-        at.emit(Event::AppealFiled { action: id, target });
+        tx.emit(Event::AppealFiled { action: id, target });
         Ok(Reply::Recorded { id })
     }
 }

@@ -39,26 +39,26 @@ pub struct Decide {
 }
 
 impl Decide {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let by = (!self.is_operator).then(|| self.moderator(at));
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let by = (!self.is_operator).then(|| self.moderator(tx));
         let (by, is_automated) = by.transpose()?.unzip();
-        let (target, case) = self.target(&at.db)?;
-        let standing = visibility::standing(&at.db, target.user)?;
+        let (target, case) = self.target(&tx.db)?;
+        let standing = visibility::standing(&tx.db, target.user)?;
         if let Some(by) = by
             && standing.role > Role::User
-            && role::effective(&at.db, by)? < Role::Admin
+            && role::effective(&tx.db, by)? < Role::Admin
         {
             return Err(Rejection::RoleRequired.into());
         }
         let (measure, has_effect) = match self.appeal {
-            Some(appealed) => verdict(&at.db, appealed, self.measure)?,
+            Some(appealed) => verdict(&tx.db, appealed, self.measure)?,
             None => (
                 self.measure,
                 self.measure != Measure::Dismiss || case.is_none(),
             ),
         };
         let expires = match measure {
-            Measure::Suspend(ms) => ms.map(|ms| Timestamp(at.now.0.saturating_add(ms))),
+            Measure::Suspend(ms) => ms.map(|ms| Timestamp(tx.now.0.saturating_add(ms))),
             _ => None,
         };
         let action = Action {
@@ -67,35 +67,35 @@ impl Decide {
             reason: self.reason,
             by,
             is_automated: is_automated.unwrap_or(false),
-            created: at.stamp,
+            created: tx.stamp,
             expires,
             appeal: self.appeal,
             case,
         };
 
         if has_effect {
-            enforce(at, target, measure, standing)?;
+            enforce(tx, target, measure, standing)?;
         }
         match (action.appeal, case) {
             (Some(id), _) if measure == Measure::Dismiss => {
-                close_appeal(at, id, AppealStatus::Upheld)?;
+                close_appeal(tx, id, AppealStatus::Upheld)?;
             }
-            (Some(id), _) => close_appeal(at, id, AppealStatus::Overturned)?,
-            (None, Some(case)) => close_case(at, case, &action)?,
+            (Some(id), _) => close_appeal(tx, id, AppealStatus::Overturned)?,
+            (None, Some(case)) => close_case(tx, case, &action)?,
             (None, None) => {}
         }
-        let id = record(at, &action)?;
+        let id = record(tx, &action)?;
         Ok(Reply::Recorded { id })
     }
 
     /// Returns the actor, and whether it is a service account.
-    fn moderator(&self, at: &Transaction<'_, impl View>) -> Result<(UserId, bool), Error> {
+    fn moderator(&self, tx: &Transaction<'_, impl View>) -> Result<(UserId, bool), Error> {
         use Measure::{Approve, Hold, Label, TakeDown};
-        let user = at.actor()?;
+        let user = tx.actor()?;
         if matches!(self.measure, Hold | Approve | Label(_) | TakeDown)
             && self.appeal.is_none()
-            && at.db.has(&key::ServiceAccount { user })?
-            && role::effective(&at.db, user)? >= Role::Moderator
+            && tx.db.has(&key::ServiceAccount { user })?
+            && role::effective(&tx.db, user)? >= Role::Moderator
         {
             return Ok((user, true));
         }
@@ -103,7 +103,7 @@ impl Decide {
             Measure::SetRole(_) | Measure::ReleaseHold => Role::Admin,
             _ => Role::Moderator,
         };
-        Ok((at.actor_with(needed)?, false))
+        Ok((tx.actor_with(needed)?, false))
     }
 
     /// Returns the target, and its open case unless this decides an appeal.
@@ -169,7 +169,7 @@ fn verdict(view: &impl View, appealed: u64, wanted: Measure) -> Result<(Measure,
 
 /// Applies a measure. `standing` is that of the target's user.
 fn enforce(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     Target { user, subject }: Target,
     measure: Measure,
     standing: Standing,
@@ -177,44 +177,44 @@ fn enforce(
     use Measure as M;
     match (measure, subject) {
         (M::LegalHold, _) => {
-            let since = at.db.read(&key::LegalHold { user })?.unwrap_or(at.now);
-            at.db.put(&key::LegalHold { user }, &since);
-            at.emit(Event::LegalHoldChanged { user });
+            let since = tx.db.read(&key::LegalHold { user })?.unwrap_or(tx.now);
+            tx.db.put(&key::LegalHold { user }, &since);
+            tx.emit(Event::LegalHoldChanged { user });
         }
-        (M::ReleaseHold, _) if at.db.has(&key::LegalHold { user })? => release_hold(at, user)?,
+        (M::ReleaseHold, _) if tx.db.has(&key::LegalHold { user })? => release_hold(tx, user)?,
         _ if standing.state == UserState::Deleted => return Err(Rejection::UserNotFound.into()),
         (M::TakeDown | M::Restore | M::Hold | M::Approve | M::Label(_), Subject::Video(video)) => {
-            moderate_video(at, video, measure)?;
+            moderate_video(tx, video, measure)?;
         }
         (M::TakeDown, Subject::Comment(video, id)) => {
             // Its author may have deleted it since the report.
-            comment::delete(at, video, id)?;
+            comment::delete(tx, video, id)?;
         }
         (M::Suspend(_), _) => {
-            lift(at, Subject::User(user), None)?;
+            lift(tx, Subject::User(user), None)?;
             let state = UserState::Suspended;
-            user::set_standing(at, user, Standing { state, ..standing })?;
+            user::set_standing(tx, user, Standing { state, ..standing })?;
         }
         (M::Unsuspend, _) if standing.state == UserState::Suspended => {
-            lift(at, Subject::User(user), Some(AppealStatus::Overturned))?;
+            lift(tx, Subject::User(user), Some(AppealStatus::Overturned))?;
             let state = UserState::Active;
-            user::set_standing(at, user, Standing { state, ..standing })?;
+            user::set_standing(tx, user, Standing { state, ..standing })?;
         }
-        (M::RemoveComments, _) => deletion::remove_comments_of(at, user)?,
-        (M::ResetAvatar | M::ResetBio | M::ResetDisplayName, _) => reset(at, user, measure)?,
-        (M::SetRole(role), _) => user::set_standing(at, user, Standing { role, ..standing })?,
+        (M::RemoveComments, _) => deletion::remove_comments_of(tx, user)?,
+        (M::ResetAvatar | M::ResetBio | M::ResetDisplayName, _) => reset(tx, user, measure)?,
+        (M::SetRole(role), _) => user::set_standing(tx, user, Standing { role, ..standing })?,
         _ => return Err(Rejection::ActionNotApplicable.into()),
     }
     Ok(())
 }
 
 fn moderate_video(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     measure: Measure,
 ) -> Result<(), Error> {
     use VideoState::{Deleted, Held, Live, TakenDown};
-    let mut record = named(&at.db, &key::VideoById { video })?;
+    let mut record = named(&tx.db, &key::VideoById { video })?;
     let (mut access, subject) = (record.access, Subject::Video(video));
     match (measure, access.state) {
         (_, Deleted) => return Err(Rejection::VideoNotFound.into()),
@@ -222,79 +222,79 @@ fn moderate_video(
         (Measure::TakeDown, _) => access.state = TakenDown,
         (Measure::Hold, Live | Held) => access.state = Held,
         (Measure::Restore, TakenDown) | (Measure::Approve, Held) => {
-            lift(at, subject, Some(AppealStatus::Overturned))?;
+            lift(tx, subject, Some(AppealStatus::Overturned))?;
             access.state = Live;
         }
         _ => return Err(Rejection::ActionNotApplicable.into()),
     }
     if measure == Measure::Approve {
-        record.published = video::next_publish_time(at);
+        record.published = video::next_publish_time(tx);
     }
-    Ok(video::set_access(at, video, &mut record, access)?)
+    Ok(video::set_access(tx, video, &mut record, access)?)
 }
 
-fn reset(at: &mut Transaction<'_, impl View>, user: UserId, measure: Measure) -> Result<(), Fault> {
-    let mut record = named(&at.db, &key::UserById { user })?;
+fn reset(tx: &mut Transaction<'_, impl View>, user: UserId, measure: Measure) -> Result<(), Fault> {
+    let mut record = named(&tx.db, &key::UserById { user })?;
     match measure {
         Measure::ResetBio => record.bio.clear(),
         Measure::ResetDisplayName => record.display_name.clear(),
         _ => {
             record.avatar = None;
-            profile::release_avatars(at, user, None)?;
+            profile::release_avatars(tx, user, None)?;
         }
     }
-    at.db.put(&key::UserById { user }, &record);
-    at.emit(Event::ProfileEdited { user });
+    tx.db.put(&key::UserById { user }, &record);
+    tx.emit(Event::ProfileEdited { user });
     Ok(())
 }
 
 /// Ends a legal hold, and makes the sweep return to the copied texts that it skipped.
-pub(crate) fn release_hold(at: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
-    at.db.delete(&key::LegalHold { user });
-    at.emit(Event::LegalHoldChanged { user });
-    if let Some((oldest, _)) = first(at.db.list::<key::CopiedText>(user, None), 1)?.pop() {
-        let mut progress = named(&at.db, &key::Moderated {})?;
+pub(crate) fn release_hold(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+    tx.db.delete(&key::LegalHold { user });
+    tx.emit(Event::LegalHoldChanged { user });
+    if let Some((oldest, _)) = first(tx.db.list::<key::CopiedText>(user, None), 1)?.pop() {
+        let mut progress = named(&tx.db, &key::Moderated {})?;
         progress.expired = progress.expired.min(oldest.case - 1);
-        at.db.put(&key::Moderated {}, &progress);
+        tx.db.put(&key::Moderated {}, &progress);
     }
     Ok(())
 }
 
 /// Ends the action that is in force for `subject`, if any. Its open appeal gets the status `appeal`.
 fn lift(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     subject: Subject,
     appeal: Option<AppealStatus>,
 ) -> Result<(), Fault> {
-    let Some(id) = at.db.read(&subject.in_force())? else {
+    let Some(id) = tx.db.read(&subject.in_force())? else {
         return Ok(());
     };
-    at.db.delete(&subject.in_force());
-    let action = action::get(&at.db, id)?.action;
+    tx.db.delete(&subject.in_force());
+    let action = action::get(&tx.db, id)?.action;
     if let Some(expires) = action.expires {
         let user = action.target.user;
-        at.db.delete(&key::SuspensionEnd { expires, user });
+        tx.db.delete(&key::SuspensionEnd { expires, user });
     }
-    appeal.map_or(Ok(()), |status| close_appeal(at, id, status))
+    appeal.map_or(Ok(()), |status| close_appeal(tx, id, status))
 }
 
 fn close_appeal(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     action: u64,
     status: AppealStatus,
 ) -> Result<(), Fault> {
-    let appeal = at.db.read(&key::AppealOf { action })?;
+    let appeal = tx.db.read(&key::AppealOf { action })?;
     if let Some(mut appeal) = appeal.filter(|it| it.status == AppealStatus::Open) {
         appeal.status = status;
-        at.db.put(&key::AppealOf { action }, &appeal);
-        at.db.delete(&Queue::Appeals.key(action));
+        tx.db.put(&key::AppealOf { action }, &appeal);
+        tx.db.delete(&Queue::Appeals.key(action));
     }
     Ok(())
 }
 
 /// Closes a case if the action settles it. After a hold or a classifier's label, a person must still decide.
 fn close_case(
-    at: &mut Transaction<'_, impl View>,
+    tx: &mut Transaction<'_, impl View>,
     case: u64,
     action: &Action,
 ) -> Result<(), Fault> {
@@ -305,32 +305,32 @@ fn close_case(
         measure if measure.is_adverse() => CaseStatus::Actioned,
         _ => return Ok(()),
     };
-    let record = named(&at.db, &key::CaseById { case })?;
-    at.db
+    let record = named(&tx.db, &key::CaseById { case })?;
+    tx.db
         .put(&key::CaseById { case }, &Case { status, ..record });
-    at.db.delete(&record.target.subject.open_case());
-    at.db.delete(&Queue::Reports.key(case));
+    tx.db.delete(&record.target.subject.open_case());
+    tx.db.delete(&Queue::Reports.key(case));
     Ok(())
 }
 
 /// Appends to the audit log, and returns the id of the entry.
-fn record(at: &mut Transaction<'_, impl View>, entry: &Action) -> Result<u64, Fault> {
-    let (id, target) = (next_id(at)?, entry.target);
+fn record(tx: &mut Transaction<'_, impl View>, entry: &Action) -> Result<u64, Fault> {
+    let (id, target) = (next_id(tx)?, entry.target);
     let (user, action) = (target.user, Newest(id));
-    at.db.put(&key::ActionById { action }, entry);
-    at.db.put(&key::ActionOn { user, action }, &());
-    if entry.has_notice() && visibility::standing(&at.db, user)?.state != UserState::Deleted {
-        at.db.put(&key::Notice { user, action }, &());
-        notification::add(at, user, Kind::Moderation.about(None, id), None)?;
+    tx.db.put(&key::ActionById { action }, entry);
+    tx.db.put(&key::ActionOn { user, action }, &());
+    if entry.has_notice() && visibility::standing(&tx.db, user)?.state != UserState::Deleted {
+        tx.db.put(&key::Notice { user, action }, &());
+        notification::add(tx, user, Kind::Moderation.about(None, id), None)?;
     }
     if let Some(key) = entry.in_force() {
-        at.db.put(&key, &id);
+        tx.db.put(&key, &id);
     }
     if let Some(expires) = entry.expires {
-        at.db.put(&key::SuspensionEnd { expires, user }, &());
+        tx.db.put(&key::SuspensionEnd { expires, user }, &());
     }
     let (action, kind) = (id, entry.measure.name());
-    at.emit(Event::Decided {
+    tx.emit(Event::Decided {
         action,
         kind,
         target,
@@ -339,29 +339,29 @@ fn record(at: &mut Transaction<'_, impl View>, entry: &Action) -> Result<u64, Fa
 }
 
 /// Ends the timed suspensions that have expired by log time. Their appeals stay open.
-pub(super) fn end_due_suspensions(at: &mut Transaction<'_, impl View>) -> Result<(), Error> {
-    let ends = at.db.list::<key::SuspensionEnd>((), None);
-    let is_due = |key: &key::SuspensionEnd| key.expires <= at.now;
+pub(super) fn end_due_suspensions(tx: &mut Transaction<'_, impl View>) -> Result<(), Error> {
+    let ends = tx.db.list::<key::SuspensionEnd>((), None);
+    let is_due = |key: &key::SuspensionEnd| key.expires <= tx.now;
     let due = ends.take_while(|entry| entry.as_ref().map_or(true, |(key, ())| is_due(key)));
     for (key::SuspensionEnd { user, .. }, ()) in first(due, ENDED_MAX)? {
         let subject = Subject::User(user);
-        lift(at, subject, None)?;
-        let standing = visibility::standing(&at.db, user)?;
+        lift(tx, subject, None)?;
+        let standing = visibility::standing(&tx.db, user)?;
         if standing.state == UserState::Suspended {
             let state = UserState::Active;
-            user::set_standing(at, user, Standing { state, ..standing })?;
+            user::set_standing(tx, user, Standing { state, ..standing })?;
             let action = Action {
                 target: Target { user, subject },
                 measure: Measure::Unsuspend,
                 reason: "the suspension has ended".to_owned(),
                 by: None,
                 is_automated: true,
-                created: at.stamp,
+                created: tx.stamp,
                 expires: None,
                 appeal: None,
                 case: None,
             };
-            record(at, &action)?;
+            record(tx, &action)?;
         }
     }
     Ok(())

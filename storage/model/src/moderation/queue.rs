@@ -45,7 +45,7 @@ pub struct QueueItem {
 
 /// The size of the site. Deleted users and videos are not counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Census {
+pub struct SiteCounts {
     pub users: u64,
     pub videos: u64,
     /// Of videos, renditions and covers.
@@ -127,17 +127,17 @@ impl Queue {
 }
 
 /// Counts users, videos and bytes. Reads every user and video, so it must not run on a request's thread.
-pub fn census(view: &impl View) -> Result<Census, Fault> {
-    let mut census = Census::default();
+pub fn site_counts(view: &impl View) -> Result<SiteCounts, Fault> {
+    let mut site_counts = SiteCounts::default();
     for entry in view.list::<key::UserById>((), None) {
-        census.users += u64::from(entry?.1.standing.state != UserState::Deleted);
+        site_counts.users += u64::from(entry?.1.standing.state != UserState::Deleted);
     }
     for entry in view.list::<key::VideoById>((), None) {
         let (_, video) = entry?;
         if video.access.state != VideoState::Deleted {
-            census.videos += 1;
-            census.stored_bytes += video.blobs().map(|blob| blob.bytes).sum::<u64>();
+            site_counts.videos += 1;
+            site_counts.stored_bytes += video.blobs().map(|blob| blob.bytes).sum::<u64>();
         }
     }
-    Ok(census)
+    Ok(site_counts)
 }

@@ -137,45 +137,45 @@ fn item(view: &impl View, id: u64, report: Report) -> Result<ReportItem, Fault> 
 }
 
 impl FileReport {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        let reporter = (!self.is_guest).then(|| at.actor()).transpose()?;
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let reporter = (!self.is_guest).then(|| tx.actor()).transpose()?;
         let subject = self.subject;
-        let (user, text) = self.look(&at.db, reporter)?;
-        let open = at.db.read(&subject.open_case())?;
+        let (user, text) = self.look(&tx.db, reporter)?;
+        let open = tx.db.read(&subject.open_case())?;
         if let Some((user, case)) = reporter.zip(open.map(Newest))
-            && let Some(id) = at.db.read(&key::ReportBy { user, case })?
+            && let Some(id) = tx.db.read(&key::ReportBy { user, case })?
         {
             return Ok(Reply::Recorded { id });
         }
 
-        let (report, target) = (next_id(at)?, Target { user, subject });
+        let (report, target) = (next_id(tx)?, Target { user, subject });
         let case = open.unwrap_or(report);
-        let mut record = at.db.read(&key::CaseById { case })?.unwrap_or(Case {
+        let mut record = tx.db.read(&key::CaseById { case })?.unwrap_or(Case {
             report_count: 0,
             target,
             status: CaseStatus::Open,
         });
         up(&mut record.report_count)?;
-        at.db.put(&key::CaseById { case }, &record);
+        tx.db.put(&key::CaseById { case }, &record);
         if open.is_none() {
-            at.db.put(&subject.open_case(), &case);
-            at.db.put(&Queue::Reports.key(case), &());
-            at.db.put(&key::CopiedText { user, case }, &text);
+            tx.db.put(&subject.open_case(), &case);
+            tx.db.put(&Queue::Reports.key(case), &());
+            tx.db.put(&key::CopiedText { user, case }, &text);
         }
         let record = Report {
             case,
             reporter,
             category: self.category,
             text: self.text,
-            created: at.stamp,
+            created: tx.stamp,
         };
-        at.db.put(&key::ReportById { report }, &record);
-        at.db.put(&key::ReportIn { case, report }, &());
+        tx.db.put(&key::ReportById { report }, &record);
+        tx.db.put(&key::ReportIn { case, report }, &());
         if let Some(user) = reporter {
             let case = Newest(case);
-            at.db.put(&key::ReportBy { user, case }, &report);
+            tx.db.put(&key::ReportBy { user, case }, &report);
         }
-        at.emit(Event::ReportFiled { report, target });
+        tx.emit(Event::ReportFiled { report, target });
         Ok(Reply::Recorded { id: report })
     }
 

@@ -59,11 +59,11 @@ impl<V: View> Transaction<'_, V> {
 }
 
 impl IssueServiceToken {
-    pub(crate) fn apply(self, at: &mut Transaction<'_, impl View>) -> RuleResult {
-        token::check_unused(at, self.token)?;
-        let user = match user::named(&at.db, &self.name)? {
-            Some(user) if at.db.has(&key::ServiceAccount { user })? => user,
-            _ => user::create(at, self.name, self.password_hash, at.stamp)?,
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        token::check_unused(tx, self.token)?;
+        let user = match user::named(&tx.db, &self.name)? {
+            Some(user) if tx.db.has(&key::ServiceAccount { user })? => user,
+            _ => user::create(tx, self.name, self.password_hash, tx.stamp)?,
         };
         let promote = Decide {
             subject: Some(Subject::User(user)),
@@ -72,13 +72,13 @@ impl IssueServiceToken {
             reason: "a service token was issued".to_owned(),
             is_operator: true,
         };
-        promote.apply(at)?;
+        promote.apply(tx)?;
 
-        at.db.put(&key::ServiceAccount { user }, &());
-        let sessions = token::end_sessions(at, user, |_| true)?;
-        let mut account = account::of(&at.db, user)?;
-        account.tokens = token::grant(at, user, self.token, 0, SERVICE_TOKEN_DAYS)?;
-        at.db.put(&key::AccountOf { user }, &account);
+        tx.db.put(&key::ServiceAccount { user }, &());
+        let sessions = token::end_sessions(tx, user, |_| true)?;
+        let mut account = account::of(&tx.db, user)?;
+        account.tokens = token::grant(tx, user, self.token, 0, SERVICE_TOKEN_DAYS)?;
+        tx.db.put(&key::AccountOf { user }, &account);
         Ok(Reply::SessionsEnded { sessions })
     }
 }

@@ -21,7 +21,7 @@ type Ended = Result<bool, Fault>;
 
 /// One running step.
 struct Step<'t, 'a, V> {
-    at: &'t mut Transaction<'a, V>,
+    tx: &'t mut Transaction<'a, V>,
     id: PurgeId,
     pending: Pending,
     /// The number of keys that this step may still visit.
@@ -32,7 +32,7 @@ struct Step<'t, 'a, V> {
 
 /// Visits up to `budget` keys, and then stores the position or removes the purge from the queue.
 pub(super) fn run<V: View>(
-    at: &mut Transaction<'_, V>,
+    tx: &mut Transaction<'_, V>,
     id: PurgeId,
     mut pending: Pending,
     budget: usize,
@@ -42,15 +42,15 @@ pub(super) fn run<V: View>(
     }
     let mut shared = Vec::new();
     if id.part == Part::References {
-        for entry in list(&at.db, id.part, id.owner).take(SHARED_MAX) {
+        for entry in list(&tx.db, id.part, id.owner).take(SHARED_MAX) {
             let (id, other) = entry?;
-            if other.position == pending.position && hold(&at.db, id, &other)?.is_none() {
+            if other.position == pending.position && hold(&tx.db, id, &other)?.is_none() {
                 shared.push((id, other));
             }
         }
     }
     let mut step = Step {
-        at,
+        tx,
         id,
         pending,
         budget,
@@ -77,7 +77,7 @@ impl<V: View> Step<'_, '_, V> {
             (Part::Video, 0) => self.video_record(),
             (Part::Video, 1) => self.delete_all::<key::FormerFile>(video),
             (Part::Video, 2) => self.each(video, |step, key: key::Favorite, _| {
-                favorite::remove(step.at, key.user, video).map(drop)
+                favorite::remove(step.tx, key.user, video).map(drop)
             }),
             (Part::Video, 3) => self.delete_all::<key::FavoriteEnded>(video),
             (Part::Video, 4) => self.each(video, |step, key: key::CommentOn, _| {
@@ -105,36 +105,36 @@ impl<V: View> Step<'_, '_, V> {
         let has_ended = match stage {
             0 => self.profile(user),
             1 => self.each(user, |step, key: key::AvatarOf, image| {
-                profile::release_avatar(step.at, &key, image);
+                profile::release_avatar(step.tx, &key, image);
                 Ok(())
             }),
             2 => self.each(user, |step, key: key::PublishedBy, ()| {
-                deletion::delete_video(step.at, key.video.0).map(drop)
+                deletion::delete_video(step.tx, key.video.0).map(drop)
             }),
             3 => self.delete_all::<key::UsedKey>(user),
             4 => self.messages(user),
             5 => self.each(user, |step, _: key::FavoriteBy, video| {
-                favorite::remove(step.at, user, video).map(drop)
+                favorite::remove(step.tx, user, video).map(drop)
             }),
             6 => self.each(user, |step, _: key::Following, it| step.follow(user, it)),
             7 => self.each(user, |step, _: key::Follower, it| step.follow(it, user)),
             8 => self.delete_all::<key::FollowEnded>(user),
             9 => self.each(user, |step, key: key::Requested, _| {
-                relation::end_request(step.at, user, key.followee).map(drop)
+                relation::end_request(step.tx, user, key.followee).map(drop)
             }),
             10 => self.each(user, |step, key: key::FollowRequest, _| {
-                relation::end_request(step.at, key.follower, user).map(drop)
+                relation::end_request(step.tx, key.follower, user).map(drop)
             }),
             11 => self.each(user, |step, key: key::BarrierOf, _| {
-                block::store(step.at, user, key.other, Barrier::default());
+                block::store(step.tx, user, key.other, Barrier::default());
                 Ok(())
             }),
             12 => self.delete_all::<key::CopiedText>(user),
             13 => self.each(user, |step, key, report| {
-                moderation::forget_report(step.at, &key, report)
+                moderation::forget_report(step.tx, &key, report)
             }),
             14 => self.each(user, |step, key, ()| {
-                moderation::forget_notice(step.at, &key)
+                moderation::forget_notice(step.tx, &key)
             }),
             _ => return Ok(None),
         };
@@ -158,7 +158,7 @@ impl<V: View> Step<'_, '_, V> {
         mut visit: impl FnMut(&mut Self, K, K::Value) -> Result<(), Fault>,
     ) -> Ended {
         let from = self.pending.position.from.clone();
-        let listed = self.at.db.list_from::<K>(prefix, from).take(self.budget);
+        let listed = self.tx.db.list_from::<K>(prefix, from).take(self.budget);
         let due = listed.take_while(|entry| entry.as_ref().map_or(true, |(key, _)| is_due(key)));
         let entries = due.collect::<Result<Vec<_>, _>>()?;
         let is_last = entries.len() < self.budget;
@@ -182,7 +182,7 @@ impl<V: View> Step<'_, '_, V> {
 
     fn delete_all<K: Key>(&mut self, prefix: impl KeyPart) -> Ended {
         self.each(prefix, |step, key: K, _| {
-            step.at.db.delete(&key);
+            step.tx.db.delete(&key);
             Ok(())
         })
     }
@@ -191,7 +191,7 @@ impl<V: View> Step<'_, '_, V> {
     fn delete_shared<K: Key>(&mut self, user: fn(&K) -> UserId) -> Ended {
         self.each((), |step, key: K, _| {
             if step.shared.iter().any(|(id, _)| id.owner == user(&key)) {
-                step.at.db.delete(&key);
+                step.tx.db.delete(&key);
             }
             Ok(())
         })
@@ -204,7 +204,7 @@ impl<V: View> Step<'_, '_, V> {
             let is_purged = |user| step.shared.iter().any(|(id, _)| id.owner == user);
             group.actors.retain(|it| !is_purged(it.user));
             if group.actors.len() < before {
-                step.at.db.put(&key, &group);
+                step.tx.db.put(&key, &group);
             }
             Ok(())
         })
@@ -213,46 +213,46 @@ impl<V: View> Step<'_, '_, V> {
     fn referenced<K: Key>(&self, key: &K) -> Result<K::Value, Fault> {
         let name = || key::describe(&key.encode());
         let missing = || Fault(format!("{} is referenced but not stored", name()));
-        self.at.db.read(key)?.ok_or_else(missing)
+        self.tx.db.read(key)?.ok_or_else(missing)
     }
 
     fn video_record(&mut self) -> Ended {
         let video = self.id.video;
         let record = self.referenced(&key::VideoById { video })?;
         for key in record.blobs().map(|blob| blob.key.clone()) {
-            self.at.db.delete(&key::UsedBlob { key: key.clone() });
-            replaced::add(self.at, key);
+            self.tx.db.delete(&key::UsedBlob { key: key.clone() });
+            replaced::add(self.tx, key);
         }
-        self.at.db.put(&key::VideoById { video }, &record.stub());
+        self.tx.db.put(&key::VideoById { video }, &record.stub());
         Ok(true)
     }
 
     fn profile(&mut self, user: UserId) -> Ended {
         let record = self.referenced(&key::UserById { user })?;
-        self.at.db.put(&key::UserById { user }, &record.stub());
-        if self.at.db.has(&key::FeedOf { user })? {
-            self.at.db.delete(&key::FeedOf { user });
+        self.tx.db.put(&key::UserById { user }, &record.stub());
+        if self.tx.db.has(&key::FeedOf { user })? {
+            self.tx.db.delete(&key::FeedOf { user });
         }
-        crate::upload::forget(&mut self.at.db, user)?;
-        self.at.db.delete(&key::RecoveryOf { user });
-        notification::forget_user(self.at, user)?;
-        crate::quota::forget_user(self.at, user)?;
+        crate::upload::forget(&mut self.tx.db, user)?;
+        self.tx.db.delete(&key::RecoveryOf { user });
+        notification::forget_user(self.tx, user)?;
+        crate::quota::forget_user(self.tx, user)?;
         Ok(true)
     }
 
     fn follow(&mut self, follower: UserId, followee: UserId) -> Result<(), Fault> {
-        relation::end_follow(self.at, follower, followee)?;
-        self.at.db.delete(&key::FollowEnded { follower, followee });
+        relation::end_follow(self.tx, follower, followee)?;
+        self.tx.db.delete(&key::FollowEnded { follower, followee });
         Ok(())
     }
 
     /// Deletes a comment and its replies, unless one of their authors is under legal hold.
     fn comment(&mut self, video: VideoId, id: CommentId) -> Result<(), Fault> {
-        let authors = comment::authors(&self.at.db, video, id)?;
+        let authors = comment::authors(&self.tx.db, video, id)?;
         self.budget = self.budget.saturating_sub(authors.len().saturating_sub(1));
-        match first_held(&self.at.db, authors)? {
+        match first_held(&self.tx.db, authors)? {
             Some(user) => self.pending.skipped = Some(user),
-            None => drop(comment::delete(self.at, video, id)?),
+            None => drop(comment::delete(self.tx, video, id)?),
         }
         Ok(())
     }
@@ -261,20 +261,20 @@ impl<V: View> Step<'_, '_, V> {
     fn messages(&mut self, user: UserId) -> Ended {
         while self.budget > 0 {
             let Position { from, messages, .. } = self.pending.position.clone();
-            let next = self.at.db.list_from::<key::Inbox>(user, from).next();
+            let next = self.tx.db.list_from::<key::Inbox>(user, from).next();
             let Some((inbox, peer)) = next.transpose()? else {
                 return Ok(true);
             };
             let pair = UserPair::of(user, peer);
             let total = self.referenced(&pair.head())?.messages;
             for (user, peer) in [(user, peer), (peer, user)] {
-                self.at.db.delete(&key::UnreadFrom { user, peer });
+                self.tx.db.delete(&key::UnreadFrom { user, peer });
             }
             for number in (messages + 1..=total).take(self.budget) {
                 let mut message = self.referenced(&pair.message(number))?;
                 if message.from == user {
                     (message.text, message.video) = Default::default();
-                    self.at.db.put(&pair.message(number), &message);
+                    self.tx.db.put(&pair.message(number), &message);
                 }
                 self.budget -= 1;
                 self.pending.position.messages = number;
@@ -287,10 +287,10 @@ impl<V: View> Step<'_, '_, V> {
     }
 
     fn store(self) {
-        self.at.db.put(&self.id.key(), &self.pending);
+        self.tx.db.put(&self.id.key(), &self.pending);
         for (id, mut pending) in self.shared {
             pending.position = self.pending.position.clone();
-            self.at.db.put(&id.key(), &pending);
+            self.tx.db.put(&id.key(), &pending);
         }
     }
 
@@ -301,7 +301,7 @@ impl<V: View> Step<'_, '_, V> {
             self.store();
             return Ok(());
         }
-        let db = &mut self.at.db;
+        let db = &mut self.tx.db;
         db.delete(&self.id.key());
         for (id, _) in &self.shared {
             db.delete(&id.key());

@@ -287,19 +287,22 @@ mod tests {
     #[test]
     fn few_friends_are_in_the_order_of_the_inbox() {
         let me = UserId(5_000);
-        let (town, friends) = with_friends(me);
+        let (fixture, friends) = with_friends(me);
         // The second one is the latest message with a friend.
         for before in [None, Some(MessageId(1_000_003 * 2 % 1_009))] {
             for limit in [0, 1, 7, 66, 67, 500] {
-                let sorted = friends_by_head(&town, me, &friends, before, limit).unwrap();
-                assert_eq!(sorted, friends_in_inbox(&town, me, before, limit).unwrap());
+                let sorted = friends_by_head(&fixture, me, &friends, before, limit).unwrap();
                 assert_eq!(
                     sorted,
-                    friends_with_messages(&town, me, before, limit).unwrap()
+                    friends_in_inbox(&fixture, me, before, limit).unwrap()
+                );
+                assert_eq!(
+                    sorted,
+                    friends_with_messages(&fixture, me, before, limit).unwrap()
                 );
             }
         }
-        let all = friends_by_head(&town, me, &friends, None, 500).unwrap();
+        let all = friends_by_head(&fixture, me, &friends, None, 500).unwrap();
         assert!(all.len() > 60 && all.len() < friends.len());
     }
 }

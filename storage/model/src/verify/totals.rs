@@ -37,13 +37,13 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
 
 fn compare<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     let (stored, mut seen) = (audit.totals.clone(), audit.seen.clone());
-    let founded = audit.view.read(&key::Founded {})?;
+    let bootstrapped = audit.view.read(&key::ClusterIdentity {})?;
     let has_branched = audit.view.has(&key::CurrentTimeline {})?;
     if has_branched {
         seen.nodes = seen.nodes.max(stored.nodes);
     }
     // A new timeline skips ids. Restores before timelines did, too.
-    if has_branched || founded.is_some_and(|identity| identity.epoch > 1) {
+    if has_branched || bootstrapped.is_some_and(|identity| identity.epoch > 1) {
         seen.users = seen.users.max(stored.users);
         seen.videos = seen.videos.max(stored.videos);
         seen.messages = seen.messages.max(stored.messages);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use expect_test::expect;
 use model::account::CodeHash;
 use model::bucket::{Mark, MarkBucket};
-use model::cluster::{AdmitNode, CreateJoinToken, Found, RenewNode};
+use model::cluster::{AdmitNode, Bootstrap, CreateJoinToken, RenewNode};
 use model::command::Operation;
 use model::comment::{AddComment, AddReply};
 use model::favorite::{Like, Unlike};
@@ -171,7 +171,7 @@ fn add_account_data(world: &mut World, video: VideoId) {
 fn found_and_configure(world: &mut World) {
     world.run(
         "",
-        Operation::Found(Found {
+        Operation::Bootstrap(Bootstrap {
             identity: identity(),
             node: node(1),
         }),
@@ -231,7 +231,7 @@ const ALONE: &[&str] = &[
     "FeedTraffic",
     "FollowEnded",
     "FormerFile",
-    "Founded",
+    "ClusterIdentity",
     "Imported",
     "Journal",
     "NameForm",
@@ -262,10 +262,10 @@ const OPTIONAL: &[&str] = &[
 ];
 
 fn found(memory: &Memory, change: (Vec<u8>, Option<Vec<u8>>)) -> Option<Report> {
-    let mut damaged = memory.clone();
-    damaged.commit(Changes::from([change]));
+    let mut corrupted = memory.clone();
+    corrupted.commit(Changes::from([change]));
     // A record that cannot be read makes the recount fail. That counts as found.
-    verify::recount(&damaged)
+    verify::recount(&corrupted)
         .ok()
         .filter(|report| report.difference_count == 0)
 }
@@ -454,7 +454,7 @@ fn wrong_sums_of_traffic_are_found() {
 
 /// The texts that an operator reads.
 #[test]
-fn differences_are_told_in_words() {
+fn differences_are_reported_as_text() {
     let World { mut memory, .. } = world();
     let user = user_named(&memory, "alice");
     let video = first_video(&memory);
@@ -476,7 +476,7 @@ fn differences_are_told_in_words() {
         (key::Favorite { video, user }.encode(), None),
     ]));
     let report = verify::recount(&memory).unwrap();
-    let told: Vec<_> = report
+    let reported: Vec<_> = report
         .differences
         .iter()
         .map(|it| format!("{}: {} but {}", it.what, it.stored, it.recounted))
@@ -485,12 +485,12 @@ fn differences_are_told_in_words() {
         user 1578 follow_count: 9 but 2
         user 1578 work_count: 2 but 1
         user 2734 total_favorited: 6 but 5
-        Favorite { video: VideoId(3758), user: UserId(1578) }, expected from FavoriteBy { user: UserId(1578), sequence: Newest(7) }: nothing but 7"#]].assert_eq(&told.join("\n"));
+        Favorite { video: VideoId(3758), user: UserId(1578) }, expected from FavoriteBy { user: UserId(1578), sequence: Newest(7) }: nothing but 7"#]].assert_eq(&reported.join("\n"));
 }
 
 /// A wrong like count of a video is one difference. Its author's total is right and not reported.
 #[test]
-fn one_damaged_counter_is_one_difference() {
+fn one_corrupt_counter_is_one_difference() {
     let World { mut memory, .. } = world();
     let video = first_video(&memory);
     let wrong = VideoCounts {
@@ -511,7 +511,7 @@ fn one_damaged_counter_is_one_difference() {
 }
 
 #[test]
-fn only_a_thousand_differences_are_told_but_all_are_counted() {
+fn only_a_thousand_differences_are_described_but_all_are_counted() {
     let mut memory = Memory::default();
     let head = Conversation {
         messages: 1,

@@ -60,7 +60,7 @@ pub(crate) fn add_data(world: &mut World, video: VideoId) {
 }
 
 /// The user "gone" has data of every kind and level. All texts and files of that user contain the name.
-struct Town {
+struct Fixture {
     world: World,
     gone: UserId,
     video: VideoId,
@@ -68,7 +68,7 @@ struct Town {
     bobs: VideoId,
 }
 
-impl Town {
+impl Fixture {
     fn new() -> Self {
         let mut world = World::at(1000);
         let [gone, bob, carol, dora] =
@@ -78,22 +78,22 @@ impl Town {
             world.publish("bob", "bob-1"),
         );
         let second = world.publish("gone", "gone-2");
-        let mut town = Self {
+        let mut fixture = Self {
             world,
             gone,
             video,
             bob,
             bobs,
         };
-        let first = town.comment("gone", bobs, None);
-        town.comment("bob", video, None);
-        town.run("", level::raise(level::LATEST));
+        let first = fixture.comment("gone", bobs, None);
+        fixture.comment("bob", video, None);
+        fixture.run("", level::raise(level::LATEST));
         for name in ["gone-a", "gone-b"] {
             let mut image = blob(name, "image/jpeg");
             image.sha256[0] = name.as_bytes()[5];
-            town.run("gone", SetAvatar { image: Some(image) });
+            fixture.run("gone", SetAvatar { image: Some(image) });
         }
-        town.run(
+        fixture.run(
             "",
             IssueResetCode {
                 user: gone,
@@ -101,12 +101,12 @@ impl Town {
                 mailed_to: None,
             },
         );
-        town.world.remove_media(video);
+        fixture.world.remove_media(video);
         let (cleaned, properties) = (
             Some(blob("gone-clean", "video/mp4")),
             properties(Need::Playable),
         );
-        town.run(
+        fixture.run(
             "",
             RecordCleaning {
                 video,
@@ -114,12 +114,12 @@ impl Town {
                 properties,
             },
         );
-        town.comment("carol", bobs, Some(first));
-        let thread = town.comment("bob", bobs, None);
-        town.comment("gone", bobs, Some(thread));
-        town.comment("carol", second, None);
-        town.add_relations([carol, dora], second);
-        town
+        fixture.comment("carol", bobs, Some(first));
+        let thread = fixture.comment("bob", bobs, None);
+        fixture.comment("gone", bobs, Some(thread));
+        fixture.comment("carol", second, None);
+        fixture.add_relations([carol, dora], second);
+        fixture
     }
 
     fn add_relations(&mut self, [carol, dora]: [UserId; 2], second: VideoId) {
@@ -270,14 +270,14 @@ impl Town {
 fn an_account_is_purged_completely_in_steps_of_any_size() {
     let mut previous = usize::MAX;
     for limit in [1, 2, 5, 1000] {
-        let mut town = Town::new();
-        town.run("", ForceDelete::Account(town.gone));
-        let steps = town.purge(limit, |_| ());
+        let mut fixture = Fixture::new();
+        fixture.run("", ForceDelete::Account(fixture.gone));
+        let steps = fixture.purge(limit, |_| ());
         assert!(steps < previous, "{steps} steps of {limit} keys");
         previous = steps;
 
-        assert_eq!(town.kinds_with("gone"), ["ReplacedBlob"]);
-        let kinds = town.kinds_naming(town.gone);
+        assert_eq!(fixture.kinds_with("gone"), ["ReplacedBlob"]);
+        let kinds = fixture.kinds_naming(fixture.gone);
         assert_eq!(
             kinds,
             [
@@ -288,13 +288,16 @@ fn an_account_is_purged_completely_in_steps_of_any_size() {
                 "Inbox"
             ]
         );
-        assert_eq!(town.kinds_naming(town.video), ["VideoById"]);
-        let report = town.world.recount();
+        assert_eq!(fixture.kinds_naming(fixture.video), ["VideoById"]);
+        let report = fixture.world.recount();
         assert_eq!(
             [report.comments, report.favorites, report.follows],
             [1, 0, 0]
         );
-        assert_eq!(town.kinds_with("text: \"bob\""), ["CommentOn", "MessageIn"]);
+        assert_eq!(
+            fixture.kinds_with("text: \"bob\""),
+            ["CommentOn", "MessageIn"]
+        );
     }
 }
 
@@ -335,18 +338,18 @@ fn racing(user: UserId, video: VideoId) -> [Operation; 10] {
 
 #[test]
 fn commands_that_race_with_a_purge_are_rejected() {
-    let mut town = Town::new();
-    let Town {
+    let mut fixture = Fixture::new();
+    let Fixture {
         gone: user, video, ..
-    } = town;
-    town.run(
+    } = fixture;
+    fixture.run(
         "gone",
         DeleteAccount {
             verified_hash: "$h".to_owned(),
         },
     );
-    town.purge(1, |town| {
-        let is_video_deleted = town.kinds_with(&format!("Newest({video:?})")).is_empty();
+    fixture.purge(1, |fixture| {
+        let is_video_deleted = fixture.kinds_with(&format!("Newest({video:?})")).is_empty();
         let job = JobId {
             task: Task::Backfill,
             author: user,
@@ -373,8 +376,8 @@ fn commands_that_race_with_a_purge_are_rejected() {
             .chain(media.into_iter().filter(|_| is_video_deleted))
         {
             for actor in ["gone", "bob"] {
-                let command = town.world.command(Some(actor), operation.clone());
-                let reply = apply(&town.world.memory, command).unwrap().reply;
+                let command = fixture.world.command(Some(actor), operation.clone());
+                let reply = apply(&fixture.world.memory, command).unwrap().reply;
                 assert!(
                     matches!(reply, Reply::Rejected(_)),
                     "{operation:?}: {reply:?}"
@@ -387,59 +390,59 @@ fn commands_that_race_with_a_purge_are_rejected() {
 #[test]
 fn others_may_undo_their_own_actions_at_any_step() {
     for undo_at in 0..60 {
-        let (mut town, mut step) = (Town::new(), 0);
-        let Town {
+        let (mut fixture, mut step) = (Fixture::new(), 0);
+        let Fixture {
             gone: user, video, ..
-        } = town;
-        town.run("", ForceDelete::Account(user));
-        town.purge(1, |town| {
+        } = fixture;
+        fixture.run("", ForceDelete::Account(user));
+        fixture.purge(1, |fixture| {
             if step == undo_at {
-                town.world.run("bob", Unlike { video }.into());
-                town.world.run("bob", Unfollow { user }.into());
+                fixture.world.run("bob", Unlike { video }.into());
+                fixture.world.run("bob", Unfollow { user }.into());
             }
             step += 1;
         });
-        assert_eq!(town.kinds_with("Ended"), [""; 0], "at step {undo_at}");
+        assert_eq!(fixture.kinds_with("Ended"), [""; 0], "at step {undo_at}");
     }
 }
 
 #[test]
 fn a_legal_hold_keeps_everything_that_its_user_owns_or_wrote() {
-    let mut town = Town::new();
-    let Town {
+    let mut fixture = Fixture::new();
+    let Fixture {
         gone,
         video,
         bob,
         bobs,
         ..
-    } = town;
-    town.purge(1000, |_| ());
-    town.set_hold(gone, true);
-    town.run("gone", DeleteVideo { video });
-    town.run("bob", DeleteVideo { video: bobs });
-    town.run("", ForceDelete::Account(gone));
-    let texts = |town: &Town| {
-        let records = town.records().into_iter();
+    } = fixture;
+    fixture.purge(1000, |_| ());
+    fixture.set_hold(gone, true);
+    fixture.run("gone", DeleteVideo { video });
+    fixture.run("bob", DeleteVideo { video: bobs });
+    fixture.run("", ForceDelete::Account(gone));
+    let texts = |fixture: &Fixture| {
+        let records = fixture.records().into_iter();
         records.filter(|it| it.contains("\"gone")).count()
     };
-    let before = texts(&town);
-    town.purge(2, |_| ());
-    assert_eq!(texts(&town), before);
-    assert_eq!(town.kinds_with("bob-1"), ["ReplacedBlob"]);
+    let before = texts(&fixture);
+    fixture.purge(2, |_| ());
+    assert_eq!(texts(&fixture), before);
+    assert_eq!(fixture.kinds_with("bob-1"), ["ReplacedBlob"]);
     let id = PurgeId::of_video(bob, bobs);
-    let reply = town.world.run("", Purge { id, limit: 9 }.into());
+    let reply = fixture.world.run("", Purge { id, limit: 9 }.into());
     assert!(matches!(reply, Reply::Rejected(_)), "{reply:?}");
 
-    town.set_hold(gone, false);
-    town.purge(2, |_| ());
-    assert_eq!(town.kinds_with("gone"), ["ReplacedBlob"]);
-    assert_eq!(town.world.recount().comments, 0);
-    assert_eq!(purge::oldest(&town.world.memory), Ok(None));
+    fixture.set_hold(gone, false);
+    fixture.purge(2, |_| ());
+    assert_eq!(fixture.kinds_with("gone"), ["ReplacedBlob"]);
+    assert_eq!(fixture.world.recount().comments, 0);
+    assert_eq!(purge::oldest(&fixture.world.memory), Ok(None));
 }
 
 #[test]
 fn an_import_adds_nothing_for_a_deleted_user() {
-    let mut town = Town::new();
+    let mut fixture = Fixture::new();
     let user = |old, name: &str| {
         let (name, password_hash) = (name.to_owned(), String::new());
         OldRecord::User(OldUser {
@@ -459,23 +462,24 @@ fn an_import_adds_nothing_for_a_deleted_user() {
             created,
         })
     };
-    town.run(
+    fixture.run(
         "",
         Import {
             records: vec![user(1, "left"), user(2, "stays"), message(1, 1, 2)],
         },
     );
-    let left = model::user::named(&town.world.memory, "left")
+    let left = model::user::named(&fixture.world.memory, "left")
         .unwrap()
         .unwrap();
     let imported = key::Imported { noun: 2, old: 1 }.encode();
-    town.world
+    fixture
+        .world
         .memory
-        .commit(Changes::from([(imported, Some(town.bobs.0.encode()))]));
-    town.run("", ForceDelete::Account(left));
-    town.purge(3, |_| ());
+        .commit(Changes::from([(imported, Some(fixture.bobs.0.encode()))]));
+    fixture.run("", ForceDelete::Account(left));
+    fixture.purge(3, |_| ());
 
-    let before = town.records();
+    let before = fixture.records();
     let records = vec![
         user(1, "other"),
         user(3, "LEFT"),
@@ -498,7 +502,7 @@ fn an_import_adds_nothing_for_a_deleted_user() {
             followee: 1,
         },
     ];
-    town.run("", Import { records });
-    assert_eq!(town.records(), before);
-    assert_eq!(town.kinds_with("left"), [""; 0]);
+    fixture.run("", Import { records });
+    assert_eq!(fixture.records(), before);
+    assert_eq!(fixture.kinds_with("left"), [""; 0]);
 }

@@ -20,7 +20,7 @@ use model::visibility::Access;
 
 /// Frozen: the logs of running clusters use it. Append variants, change none.
 #[test]
-fn commands_are_encoded_as_ever() {
+fn commands_are_encoded_as_before() {
     let mut out = String::new();
     for operation in samples::operations() {
         let command = samples::command(operation);
@@ -66,7 +66,7 @@ fn all_variants<T: Serialize + for<'a> Deserialize<'a>>(samples: &[T]) {
 
 /// Frozen: existing stores use it. A changed record needs a new version and a migration.
 #[test]
-fn records_are_encoded_as_ever() {
+fn records_are_encoded_as_before() {
     let mut out = String::new();
     for reply in samples::replies() {
         line(&mut out, "Reply", &reply);
@@ -429,14 +429,14 @@ fn an_older_record_migrates_when_it_is_read() {
 }
 
 #[test]
-fn a_newer_record_says_so() {
+fn a_newer_record_reports_it() {
     let newer = record::VideoCounts::decode(&[9, 1, 1]).unwrap_err();
     expect!["this replica cannot read its state: a record has version 9, but this build supports at most 2: was it downgraded?"]
         .assert_eq(&newer.to_string());
 }
 
 #[test]
-fn values_can_be_told_in_words() {
+fn values_can_be_described_as_text() {
     let key = [0x21, 0, 0, 0, 0, 0, 0, 8, 1];
     let words = (row(&key).unwrap().describe_value)(&[1, 2, 3]);
     expect!["VideoCounts { favorite_count: 2, comment_count: 3, view_count: 0 }"]
@@ -508,7 +508,7 @@ fn the_largest_id_is_exact_in_float64() {
 
 /// A rejection must tell the user what to do. Its text is no format.
 #[test]
-fn rejections_speak() {
+fn every_rejection_has_a_message() {
     for rejection in samples::rejections() {
         assert!(rejection.to_string().len() > 10, "{rejection:?}");
     }

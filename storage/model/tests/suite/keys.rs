@@ -59,8 +59,8 @@ fn a_key_can_be_given_as_text() {
     let row = key::row(&key::Favorite { video, user }.encode()).unwrap();
     for wrong in [&["x"][..], &["1", "2", "3"]] {
         let parts: Vec<String> = wrong.iter().map(|part| (*part).to_owned()).collect();
-        let why = row.prefix(&parts).unwrap_err();
-        assert!(why.ends_with("Favorite VIDEO USER"), "{why}");
+        let reason = row.prefix(&parts).unwrap_err();
+        assert!(reason.ends_with("Favorite VIDEO USER"), "{reason}");
     }
 }
 
@@ -151,7 +151,7 @@ proptest! {
         let (user, video, time) = (UserId(a), VideoId(b), Timestamp(c));
         let token = TokenHash(hash);
         round_trip(&key::Watermarks {})?;
-        round_trip(&key::Founded {})?;
+        round_trip(&key::ClusterIdentity {})?;
         round_trip(&key::Member { node: NodeId(a) })?;
         round_trip(&key::Joining { token })?;
         round_trip(&key::Configured { name: text.clone() })?;

@@ -198,10 +198,10 @@ fn a_long_reason_counts_for_each_edit() {
         let reply = world.run("nobody", Operation::ChangeSettings(change));
         (reply, setting::revision(&world.memory).unwrap())
     };
-    let (refused, revision) = change(11_000);
+    let (rejected, revision) = change(11_000);
     assert!(
-        matches!(refused, Reply::Rejected(Rejection::InvalidSetting(_))),
-        "{refused:?}"
+        matches!(rejected, Reply::Rejected(Rejection::InvalidSetting(_))),
+        "{rejected:?}"
     );
     assert_eq!(revision, 0);
     assert_eq!(change(10_000), (Reply::Done, 100));
@@ -223,8 +223,8 @@ fn a_counter_below_its_set_stops_the_replica() {
         .memory
         .commit(Changes::from([(key, Some(wrong.encode()))]));
     let command = world.command(Some("alice"), Operation::Unlike(Unlike { video }));
-    let Fault(why) = apply(&world.memory, command).unwrap_err();
-    assert!(why.contains("counter"), "{why}");
+    let Fault(reason) = apply(&world.memory, command).unwrap_err();
+    assert!(reason.contains("counter"), "{reason}");
 }
 
 #[test]
@@ -247,20 +247,20 @@ fn used_up_ids_stop_the_replica() {
         publish.video.key = "other".to_owned();
         publish.cover.key = "another".to_owned();
     }
-    let Fault(why) = apply(&world.memory, publish).unwrap_err();
-    assert!(why.contains("exhausted"), "{why}");
+    let Fault(reason) = apply(&world.memory, publish).unwrap_err();
+    assert!(reason.contains("exhausted"), "{reason}");
 }
 
 #[test]
-fn a_damaged_record_stops_the_replica_and_names_its_kind() {
+fn a_corrupt_record_stops_the_replica_and_names_its_kind() {
     let mut world = World::default();
     let alice = world.register("alice");
     let key = key::UserById { user: alice }.encode();
     world
         .memory
         .commit(Changes::from([(key, Some(vec![1, 200]))]));
-    let Fault(why) = model::user::profile(&world.memory, None, alice).unwrap_err();
-    assert!(why.starts_with("UserById: "), "{why}");
+    let Fault(reason) = model::user::profile(&world.memory, None, alice).unwrap_err();
+    assert!(reason.starts_with("UserById: "), "{reason}");
 }
 
 /// One author's many uploads delay another author's upload by one job at most.

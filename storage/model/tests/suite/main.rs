@@ -19,7 +19,7 @@ mod notifications;
 mod overlay;
 mod privacy;
 mod push;
-mod refounding;
+mod rebootstrap;
 mod samples;
 mod scripts;
 mod site;

@@ -85,19 +85,19 @@ fn only_keys_of_a_list_belong_to_one() {
     assert_eq!(list_of(&[0x30; 17]), None);
 }
 
-/// Compares pages of all lengths with the known answers.
-fn check<T: Copy>(known: &[(T, bool)], ask: impl Fn(&[T]) -> Vec<bool>) {
+/// Compares pages of all lengths with the known responses.
+fn check<T: Copy>(known: &[(T, bool)], send: impl Fn(&[T]) -> Vec<bool>) {
     for length in [0, 1, 7, 8, 9, 30, known.len()] {
         for page in known.chunks(length.max(1)) {
             let page = &page[..length.min(page.len())];
-            let (asked, expected): (Vec<T>, Vec<bool>) = page.iter().copied().unzip();
-            assert_eq!(ask(&asked), expected);
+            let (requested, expected): (Vec<T>, Vec<bool>) = page.iter().copied().unzip();
+            assert_eq!(send(&requested), expected);
         }
     }
 }
 
 #[test]
-fn a_list_and_single_keys_say_the_same() {
+fn a_list_and_single_keys_agree() {
     let mut world = World::at(1_000);
     let viewer = world.register("viewer");
     let mut videos: Vec<(VideoId, bool)> = Vec::new();

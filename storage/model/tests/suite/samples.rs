@@ -8,7 +8,7 @@ use model::backup::{
 };
 use model::bucket::{Mark, MarkBucket};
 use model::cluster::{
-    AdmitNode, CreateJoinToken, Found, Identity, NodeInfo, RenewNode, Renewal, RetireNode,
+    AdmitNode, Bootstrap, CreateJoinToken, Identity, NodeInfo, RenewNode, Renewal, RetireNode,
     WithdrawJoinToken,
 };
 use model::command::{Command, Operation, Reply, RequestId};
@@ -41,11 +41,11 @@ use model::video::{BlobRef, Publish};
 /// Returns an operation's name in scripts, for example `add_comment`.
 pub(crate) fn word(operation: &Operation) -> String {
     let mut word = String::new();
-    for letter in operation.name().chars() {
-        if letter.is_uppercase() && !word.is_empty() {
+    for character in operation.name().chars() {
+        if character.is_uppercase() && !word.is_empty() {
             word.push('_');
         }
-        word.push(letter.to_ascii_lowercase());
+        word.push(character.to_ascii_lowercase());
     }
     word
 }
@@ -389,7 +389,7 @@ fn later_operations() -> Vec<Operation> {
             key: "v".to_owned(),
         }),
         Operation::Sweep(Sweep { limit: 300 }),
-        Operation::Found(Found {
+        Operation::Bootstrap(Bootstrap {
             identity: identity(),
             node: node(1),
         }),
@@ -509,7 +509,7 @@ pub(crate) fn replies() -> Vec<Reply> {
                 ImportResult::Taken,
                 ImportResult::Late,
                 ImportResult::Known,
-                ImportResult::Refused(Rejection::NameTaken),
+                ImportResult::Rejected(Rejection::NameTaken),
             ],
         },
         Reply::SessionsEnded {
@@ -540,7 +540,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
         Rejection::RequestExpired,
         Rejection::InvalidJoinToken,
         Rejection::NodeNotFound,
-        Rejection::AlreadyFounded,
+        Rejection::AlreadyBootstrapped,
         Rejection::InvalidSetting("x".to_owned()),
         Rejection::LevelTooLow { needed: 1 },
         Rejection::LeapTooLong,

@@ -33,7 +33,7 @@ proptest! {
     /// An entry node marks a request by the state that it has applied, which may be up to 54
     /// commands old.
     #[test]
-    fn no_clock_refuses_a_request(steps in stamps(), behind in 0..54_usize) {
+    fn no_clock_rejects_a_request(steps in stamps(), behind in 0..54_usize) {
         let (mut world, video) = raised();
         let mut issued = vec![request_time(&world.memory).unwrap()];
         for step in steps {
@@ -52,15 +52,15 @@ proptest! {
     #[test]
     fn both_times_only_rise(steps in stamps()) {
         let (mut world, video) = raised();
-        let (mut before, mut asked) = (Timestamp(0), Timestamp(0));
+        let (mut before, mut requested) = (Timestamp(0), Timestamp(0));
         for step in steps {
             world.now = world.now.saturating_add_signed(step);
             let like = world.command(Some("alice"), Operation::Like(Like { video }));
             world.apply(like);
             let (now, request) = (log_time(&world.memory).unwrap(), request_time(&world.memory).unwrap());
-            prop_assert!(now >= before && request >= asked);
-            prop_assert!(asked == Timestamp(0) || request.0 - asked.0 <= 60_000);
-            (before, asked) = (now, request);
+            prop_assert!(now >= before && request >= requested);
+            prop_assert!(requested == Timestamp(0) || request.0 - requested.0 <= 60_000);
+            (before, requested) = (now, request);
         }
     }
 }

@@ -59,7 +59,7 @@ fn beyond_the_limit_published_uploads_end_first_and_then_the_oldest() {
     world.run("", level::raise(level::LATEST));
     world.register("alice");
     let mut run =
-        |place: usize, id| world.run("alice", commands(id, 0, Some(0), None)[place].clone());
+        |index: usize, id| world.run("alice", commands(id, 0, Some(0), None)[index].clone());
     for id in 0..UPLOADS_MAX as u64 {
         assert_eq!(run(0, id), Reply::Recorded { id });
     }

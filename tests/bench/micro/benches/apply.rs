@@ -67,6 +67,6 @@ fn apply(
         .with_inputs(|| stage.commands(round, operation))
         .bench_local_values(|commands| {
             let applied = stage.store.borrow().apply(commands);
-            applied.expect("what is new is not refused")
+            applied.expect("what is new is not rejected")
         });
 }

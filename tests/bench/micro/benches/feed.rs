@@ -41,15 +41,15 @@ fn assemble(bencher: Bencher, viewer: Option<usize>) {
     });
 }
 
-/// The whole answer: token check, state reads, page and JSON.
+/// The whole response: token check, state reads, page and JSON.
 #[divan::bench(args = [Kind::Feed, Kind::FeedWithViewer, Kind::User, Kind::V1Me, Kind::V1Latest, Kind::V1ForYou])]
-fn answer(bencher: Bencher, kind: Kind) {
+fn respond(bencher: Bencher, kind: Kind) {
     static OBSERVED: Once = Once::new();
     OBSERVED.call_once(ratchet::observe);
     let served = Served::start(SCALE, VALUE_CACHE_BYTES);
     let mut round = 0;
     bencher.bench_local(|| {
         round += 1;
-        served.ask(kind, round)
+        served.send_request(kind, round)
     });
 }

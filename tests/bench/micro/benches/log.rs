@@ -36,13 +36,13 @@ fn append(bencher: Bencher, together: u64) {
                 let done = done.clone();
                 let entry = (index, bytes::Bytes::from_static(&ENTRY));
                 // The receiver is gone only if the bench has failed already.
-                let tell = Box::new(move |result| drop(done.send(result)));
-                let appended = log.append(vec![entry], tell).await;
+                let report = Box::new(move |result| drop(done.send(result)));
+                let appended = log.append(vec![entry], report).await;
                 appended.expect("the log takes entries");
             }
         });
         for _ in 0..together {
-            let result = synced.recv().expect("every append is answered");
+            let result = synced.recv().expect("every append is served");
             result.expect("the disk syncs");
         }
     });

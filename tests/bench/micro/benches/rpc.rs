@@ -15,7 +15,7 @@ use transport::network::{
 };
 
 const CLUSTER: &str = "micro";
-const WITHIN: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const ECHO: Service = Service {
     number: 1,
     class: TrafficClass::Forward,
@@ -36,7 +36,7 @@ impl Handler for Echo {
 fn request(bencher: Bencher, in_flight: usize) {
     let runtime = Runtime::new().expect("a runtime starts");
     let (one, two) = runtime.block_on(async { pair() });
-    runtime.block_on(ask(&one));
+    runtime.block_on(send_request(&one));
     bencher
         .counter(ItemsCount::new(in_flight))
         .bench_local(|| runtime.block_on(many(&one, in_flight)));
@@ -48,25 +48,25 @@ fn request(bencher: Bencher, in_flight: usize) {
 
 async fn many(from: &Arc<Endpoint>, count: usize) {
     if count == 1 {
-        return ask(from).await;
+        return send_request(from).await;
     }
     let mut requests = JoinSet::new();
     for _ in 0..count {
         let from = Arc::clone(from);
-        requests.spawn(async move { ask(&from).await });
+        requests.spawn(async move { send_request(&from).await });
     }
-    while let Some(answered) = requests.join_next().await {
-        answered.expect("no request panics");
+    while let Some(responded) = requests.join_next().await {
+        responded.expect("no request panics");
     }
 }
 
-async fn ask(from: &Endpoint) {
+async fn send_request(from: &Endpoint) {
     let body = Bytes::from_static(&BODY);
-    let answer = from.request(PeerId(2), ECHO, body, WITHIN).await;
-    assert_eq!(answer.as_deref(), Ok(BODY.as_slice()));
+    let response = from.request(PeerId(2), ECHO, body, TIMEOUT).await;
+    assert_eq!(response.as_deref(), Ok(BODY.as_slice()));
 }
 
-/// Returns two nodes that know each other's address; the second answers requests.
+/// Returns two nodes that know each other's address; the second responses requests.
 fn pair() -> (Arc<Endpoint>, Arc<Endpoint>) {
     let authority = Authority::generate(CLUSTER).expect("an authority is made");
     let [one, two] = [1, 2].map(|peer| {

@@ -63,5 +63,5 @@ impl Stage {
 
 /// Creates a directory on the build's disk, since a temporary file system would sync nothing.
 pub(crate) fn dir() -> TempDir {
-    TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).expect("there is room for a directory")
+    TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).expect("there is space for a directory")
 }

@@ -13,7 +13,7 @@ const WORDS: u32 = if cfg!(debug_assertions) {
     100_000
 };
 
-/// The most processor time for one comment.
+/// The most CPU time for one comment.
 const COST_MAX: Duration = Duration::from_micros(20);
 const ROUNDS: u32 = 20;
 const SEARCHES: u32 = 1_000;
@@ -36,8 +36,8 @@ fn word(number: u32) -> String {
     };
     let mut word = String::new();
     while rest > 0 {
-        let letter = char::from_u32(u32::from(first) + rest % letters);
-        word.push(letter.expect("both ranges have letters only"));
+        let character = char::from_u32(u32::from(first) + rest % letters);
+        word.push(character.expect("both ranges have letters only"));
         rest /= letters;
     }
     word
@@ -79,7 +79,7 @@ fn find(bencher: Bencher, text: &str, characters: usize) {
     }
 }
 
-/// Returns the processor time of one search, in the quickest of some rounds: others share the machine.
+/// Returns the CPU time of one search, in the quickest of some rounds: others share the machine.
 fn cost(comment: &str) -> Duration {
     let rounds = (0..ROUNDS).map(|_| {
         let before = thread_time();

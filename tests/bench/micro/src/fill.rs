@@ -22,11 +22,11 @@ use crate::world::{World, publish, register, token};
 /// Number of commands that are applied and committed together.
 const ROUND: usize = 256;
 /// Without a terminal for the progress bar, a line is printed after this number of commands.
-const TELL_EVERY: usize = 250_000;
+const REPORT_EVERY: usize = 250_000;
 
 /// What it cost to build a state.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub struct Building {
+pub struct BuildCost {
     pub commands: usize,
     /// Until flushes and compactions were done.
     pub seconds: f64,
@@ -43,12 +43,12 @@ pub struct Filler {
     began: Instant,
     /// CPU time of this process at the start.
     before: Duration,
-    told: Told,
+    reported: LastReport,
 }
 
 /// Where the last printed line ended.
 #[derive(Default)]
-struct Told {
+struct LastReport {
     commands: usize,
     used: Duration,
 }
@@ -69,7 +69,7 @@ impl Filler {
             commands: 0,
             began: Instant::now(),
             before: process_time(),
-            told: Told::default(),
+            reported: LastReport::default(),
         })
     }
 
@@ -97,25 +97,25 @@ impl Filler {
         if !round.is_empty() {
             self.store.apply(round)?;
         }
-        if self.commands >= self.told.commands + TELL_EVERY {
-            self.tell();
+        if self.commands >= self.reported.commands + REPORT_EVERY {
+            self.report();
         }
         self.store.sweep_if_due()
     }
 
     /// Prints the progress and the cost of the commands since the last line.
-    fn tell(&mut self) {
+    fn report(&mut self) {
         let used = process_time() - self.before;
-        let commands = self.commands - self.told.commands;
+        let commands = self.commands - self.reported.commands;
         if self.bar.is_hidden() {
             eprintln!(
                 "{} commands, {:.0} s, the last {commands} at {:.1} µs of CPU time each",
                 self.commands,
                 self.began.elapsed().as_secs_f64(),
-                per_command(used - self.told.used, commands)
+                per_command(used - self.reported.used, commands)
             );
         }
-        self.told = Told {
+        self.reported = LastReport {
             commands: self.commands,
             used,
         };
@@ -140,13 +140,13 @@ impl Filler {
     ///
     /// # Errors
     /// As [`Store::apply`].
-    pub fn finish(mut self) -> Result<Building> {
+    pub fn finish(mut self) -> Result<BuildCost> {
         self.flush()?;
         self.store.state().make_durable()?;
         settle();
         self.bar.finish_and_clear();
         let used = process_time() - self.before;
-        let building = Building {
+        let building = BuildCost {
             commands: self.commands,
             seconds: self.began.elapsed().as_secs_f64(),
             process_us: per_command(used, self.commands),

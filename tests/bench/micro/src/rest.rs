@@ -3,20 +3,20 @@ use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// Returns the processor time of all threads of this process.
+/// Returns the CPU time of all threads of this process.
 #[must_use]
 pub fn process_time() -> Duration {
     time(ClockId::ProcessCPUTime)
 }
 
-/// Returns the processor time of the calling thread.
+/// Returns the CPU time of the calling thread.
 #[must_use]
 pub fn thread_time() -> Duration {
     time(ClockId::ThreadCPUTime)
 }
 
 /// Waits until flushes and compactions are done. That is the case when the process has used next to
-/// no processor time for a second. Gives up after ten minutes.
+/// no CPU time for a second. Gives up after ten minutes.
 pub fn settle() {
     const LOOKS_MAX: usize = 6_000;
     const LOOK_EVERY: Duration = Duration::from_millis(100);

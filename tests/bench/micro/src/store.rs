@@ -62,7 +62,7 @@ impl Store {
     /// Opens an existing state.
     ///
     /// # Errors
-    /// When the state is damaged, or the disk fails.
+    /// When the state is corrupt, or the disk fails.
     pub fn open(dir: &Path, options: Options) -> Result<Self> {
         let state = RocksState::open(dir, &owner(), options)?;
         Self::with(state, Bytes::from_static(MARKER))
@@ -141,15 +141,15 @@ impl Store {
     /// Applies `commands` as one round.
     ///
     /// # Errors
-    /// When a command is refused, since a refusal would falsify the measurement, or the disk fails.
+    /// When a command is rejected, since a rejection would falsify the measurement, or the disk fails.
     pub fn apply(&self, commands: Vec<Command>) -> Result<Vec<Reply>> {
         let batch = apply_all(&self.state.read()?.view, commands)?;
         self.state.commit(batch.changes, self.marker.clone())?;
-        let refused = batch
+        let rejected = batch
             .replies
             .iter()
             .find(|reply| matches!(reply, Reply::Rejected(_)));
-        ensure!(refused.is_none(), "a command was rejected: {refused:?}");
+        ensure!(rejected.is_none(), "a command was rejected: {rejected:?}");
         Ok(batch.replies)
     }
 

@@ -124,16 +124,16 @@ impl Ring {
 
     /// Returns the target at a place of the ring.
     #[must_use]
-    pub fn at(&self, place: usize) -> usize {
-        let shuffled = u128::from(STEP) * (place as u128) % (self.targets as u128);
+    pub fn at(&self, index: usize) -> usize {
+        let shuffled = u128::from(STEP) * (index as u128) % (self.targets as u128);
         usize::try_from(shuffled).expect("below a usize")
     }
 
     /// Returns whether the source has met the target at this place.
     #[must_use]
-    pub fn is_taken(&self, source: usize, place: usize) -> bool {
+    pub fn is_taken(&self, source: usize, index: usize) -> bool {
         let begin = self.begin(source);
-        (place + self.targets - begin) % self.targets < self.taken
+        (index + self.targets - begin) % self.targets < self.taken
     }
 
     /// Returns the place on the ring where a source starts.

@@ -28,7 +28,7 @@ pub(crate) struct Depth {
     pub(crate) objects: [usize; 2],
     pub(crate) points: Vec<Point>,
     /// With the larger number of objects: seconds from the start of the process to its first right
-    /// answer, after the previous process was killed.
+    /// response, after the previous process was killed.
     pub(crate) restarts: Vec<f64>,
     /// Why results are missing.
     pub(crate) missing: Option<String>,
@@ -55,8 +55,8 @@ pub(crate) struct Round {
 ///
 /// # Errors
 /// Unless there are two sizes, the smaller one first.
-pub(crate) fn sizes(asked: &[usize]) -> Result<[usize; 2]> {
-    match *asked {
+pub(crate) fn sizes(requested: &[usize]) -> Result<[usize; 2]> {
+    match *requested {
         [few, many] if OBJECTS_MIN <= few && few < many => Ok([few, many]),
         _ => bail!("depth takes two sizes, of at least {OBJECTS_MIN} objects, the smaller first"),
     }
@@ -73,8 +73,8 @@ impl Depth {
         });
         if let Err(error) = measured {
             eprintln!("depth: {error:#}");
-            let why = format!("{error:#}");
-            depth.missing = Some(why.lines().take(1).collect());
+            let reason = format!("{error:#}");
+            depth.missing = Some(reason.lines().take(1).collect());
         }
         depth
     }
@@ -90,9 +90,9 @@ impl Depth {
         for round in 0..=run.rounds {
             for case in CASES {
                 for side in [&few, &many] {
-                    let samples = side.ask(case, run.seconds, round as u64)?;
+                    let samples = side.send_request(case, run.seconds, round as u64)?;
                     let measured = Round::of(&samples);
-                    say(run, round, case, side.objects, measured);
+                    report(run, round, case, side.objects, measured);
                     if round > 0 {
                         self.add(case, side.objects, measured);
                     }
@@ -142,22 +142,22 @@ impl Default for Depth {
 impl Round {
     /// Combines all parts of a measurement.
     fn of(samples: &[Sample]) -> Self {
-        let figures = || samples.iter().map(|sample| &sample.figures);
-        let done: u64 = figures().map(|figures| figures.done).sum();
-        let seconds: f64 = figures().map(|figures| figures.seconds).sum();
+        let stats = || samples.iter().map(|sample| &sample.stats);
+        let done: u64 = stats().map(|stats| stats.done).sum();
+        let seconds: f64 = stats().map(|stats| stats.seconds).sum();
         let used_us = samples
             .iter()
-            .map(|sample| sample.server_cpu_us * sample.figures.done as f64);
+            .map(|sample| sample.server_cpu_us * sample.stats.done as f64);
         Self {
             done,
-            errors: figures().map(load::Figures::error_count).sum(),
+            errors: stats().map(load::Stats::error_count).sum(),
             per_second: done as f64 / seconds.max(1e-9),
             server_cpu_us: used_us.sum::<f64>() / done.max(1) as f64,
         }
     }
 }
 
-fn say(run: &Run, round: usize, case: Scenario, objects: usize, measured: Round) {
+fn report(run: &Run, round: usize, case: Scenario, objects: usize, measured: Round) {
     eprintln!(
         "{} with {objects} objects, round {round} of {}: {:.0}/s, {:.1} µs of server CPU time, {} errors",
         case.name(),

@@ -12,11 +12,11 @@ use serde_json::Value;
 use crate::Run;
 use crate::case::USUAL;
 use crate::cluster::Cluster;
-use crate::http::ask;
+use crate::http::send_request;
 use crate::meter::{Disk, Usage};
 use crate::sample::{Sample, measure};
 
-/// Number of likes that are measured before as many are taken back, uncounted. With 10,000 objects
+/// Number of likes that are measured before as many are revoked, uncounted. With 10,000 objects
 /// there are 7,500 new likes.
 const TURN: u64 = 5_000;
 /// Upper limit, in case likes take no measurable time.
@@ -31,7 +31,7 @@ const LOOKS_MAX: usize = 240;
 /// The file that `fill` writes: users, videos, and the counts that every profile shows.
 #[derive(Deserialize)]
 struct Roster {
-    users: Vec<Somebody>,
+    users: Vec<RosterUser>,
     /// Video ids in the order of a ring.
     videos: Vec<i64>,
     follow_count: u64,
@@ -41,7 +41,7 @@ struct Roster {
 }
 
 #[derive(Deserialize)]
-struct Somebody {
+struct RosterUser {
     id: i64,
     name: String,
     token: String,
@@ -115,10 +115,10 @@ impl Side {
     fn check(&self) -> Result<()> {
         let node = self.cluster.addresses()[0];
         for user in &self.probes {
-            let answer = ask(node, "GET", &profile(user))?;
+            let response = send_request(node, "GET", &profile(user))?;
             ensure!(
-                is_right(&answer, &self.expected),
-                "{}, expected {:?}: {answer}",
+                is_right(&response, &self.expected),
+                "{}, expected {:?}: {response}",
                 user.name,
                 self.expected
             );
@@ -127,7 +127,12 @@ impl Side {
     }
 
     /// Measures one round of `case`, in one part or several.
-    pub(super) fn ask(&self, case: Scenario, seconds: f64, seed: u64) -> Result<Vec<Sample>> {
+    pub(super) fn send_request(
+        &self,
+        case: Scenario,
+        seconds: f64,
+        seed: u64,
+    ) -> Result<Vec<Sample>> {
         self.rest();
         self.cluster.forget_logs()?;
         if case != Scenario::Like {
@@ -137,10 +142,10 @@ impl Side {
         let (mut samples, mut measured) = (Vec::new(), 0.0);
         while measured < seconds && samples.len() < TURNS_MAX {
             let likes = self.drive(case, Until::Count(TURN), 0.0, seed)?;
-            measured += likes.figures.seconds;
+            measured += likes.stats.seconds;
             samples.push(likes);
             let back = self.drive(case, Until::Count(TURN), 0.0, seed)?;
-            let errors = &back.figures.errors;
+            let errors = &back.stats.errors;
             ensure!(errors.is_empty(), "could not undo the likes: {errors:?}");
         }
         Ok(samples)
@@ -185,14 +190,14 @@ impl Side {
         let user = &self.probes[time % self.probes.len()];
         let (path, expected) = (profile(user), &self.expected);
         let took = self.cluster.kill_and_start(0, |node| {
-            ask(node, "GET", &path).is_ok_and(|answer| is_right(&answer, expected))
+            send_request(node, "GET", &path).is_ok_and(|response| is_right(&response, expected))
         })?;
         Ok(took.as_secs_f64())
     }
 }
 
-impl From<Somebody> for User {
-    fn from(somebody: Somebody) -> Self {
+impl From<RosterUser> for User {
+    fn from(somebody: RosterUser) -> Self {
         Self {
             id: somebody.id,
             name: somebody.name,
@@ -228,9 +233,9 @@ fn profile(user: &User) -> String {
     format!("/douyin/user/?user_id={}&token={}", user.id, user.token)
 }
 
-/// Returns whether an answer with its headers contains a profile with these counts.
-fn is_right(answer: &str, expected: &[(&str, u64)]) -> bool {
-    let body = answer.split_once("\r\n\r\n").map(|(_, body)| body);
+/// Returns whether a response with its headers contains a profile with these counts.
+fn is_right(response: &str, expected: &[(&str, u64)]) -> bool {
+    let body = response.split_once("\r\n\r\n").map(|(_, body)| body);
     let body: Option<Value> = body.and_then(|body| serde_json::from_str(body).ok());
     body.is_some_and(|body| {
         let user = &body["user"];
@@ -245,12 +250,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_is_right_when_every_count_is() {
-        let answer =
+    fn a_response_is_right_when_every_count_is() {
+        let respond =
             |counts: &str| format!("HTTP/1.1 200 OK\r\na: b\r\n\r\n{{\"user\":{{{counts}}}}}");
         let expected = [("follow_count", 49), ("work_count", 5)];
         assert!(is_right(
-            &answer(r#""id":1,"work_count":5,"follow_count":49"#),
+            &respond(r#""id":1,"work_count":5,"follow_count":49"#),
             &expected
         ));
         for wrong in [
@@ -258,7 +263,7 @@ mod tests {
             r#""follow_count":49"#,
             "",
         ] {
-            assert!(!is_right(&answer(wrong), &expected), "{wrong}");
+            assert!(!is_right(&respond(wrong), &expected), "{wrong}");
         }
         assert!(!is_right(
             "HTTP/1.1 503 Service Unavailable\r\n\r\n",

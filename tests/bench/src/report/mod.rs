@@ -7,13 +7,13 @@ use anyhow::{Context, Result};
 use serde::Serialize;
 
 use crate::Run;
+use crate::baseline::disk::Sync;
 use crate::case::{Case, Target};
 use crate::cluster::RAISED;
 use crate::depth::Depth;
 use crate::sample::Sample;
 use crate::spread::Spread;
 use crate::stage::{Stage, Starts};
-use crate::yardstick::disk::Sync;
 
 #[derive(Serialize)]
 pub(crate) struct Results {

@@ -36,12 +36,12 @@ pub(super) fn cases(results: &Results) -> String {
         table.add_row([
             line.name.clone(),
             line.connections.to_string(),
-            range(|sample| sample.figures.per_second),
-            median(|sample| sample.figures.latency.p50_us / 1e3, 2),
-            median(|sample| sample.figures.latency.p99_us / 1e3, 2),
-            median(|sample| sample.figures.latency.p999_us / 1e3, 2),
+            range(|sample| sample.stats.per_second),
+            median(|sample| sample.stats.latency.p50_us / 1e3, 2),
+            median(|sample| sample.stats.latency.p99_us / 1e3, 2),
+            median(|sample| sample.stats.latency.p999_us / 1e3, 2),
             range(|sample| sample.server_cpu_us),
-            median(|sample| sample.figures.client_cpu_us, 0),
+            median(|sample| sample.stats.client_cpu_us, 0),
             median(|sample| sample.written_bytes, 0),
             median(|sample| sample.resident_bytes as f64 / 1e6, 0),
             errors(line)
@@ -122,7 +122,7 @@ pub(super) fn depth(depth: &Depth) -> String {
 /// Returns the notes that explain the tables.
 pub(super) fn notes(results: &Results) -> String {
     let settings = &results.settings;
-    let syncs = |of: fn(&crate::yardstick::disk::Sync) -> f64| {
+    let syncs = |of: fn(&crate::baseline::disk::Sync) -> f64| {
         let spread = Spread::of(results.syncs.iter().map(of));
         spread.map_or_else(String::new, |spread| spread.text(0))
     };
@@ -157,7 +157,7 @@ pub(super) fn notes(results: &Results) -> String {
 fn errors(line: &Line) -> Vec<(String, u64)> {
     let mut sums = std::collections::BTreeMap::new();
     for sample in &line.samples {
-        for (what, count) in &sample.figures.errors {
+        for (what, count) in &sample.stats.errors {
             *sums.entry(what.clone()).or_default() += count;
         }
     }

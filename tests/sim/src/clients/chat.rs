@@ -10,9 +10,11 @@ use raft::interface::Proposal;
 use serde_json::Value;
 
 use super::super::clock;
-use super::super::doors::Heard;
+use super::super::endpoints::CallResult;
 use super::stage::{proposal, token_hash};
-use super::{CONSISTENCY, Client, Fresh, Reply, STALENESS, column, header, request, understand};
+use super::{
+    CONSISTENCY, Client, Freshness, Reply, STALENESS, column, header, request, understand,
+};
 
 fn key_of(one: u64, other: u64) -> String {
     format!("chat/{}-{}", one.min(other), one.max(other))
@@ -45,7 +47,7 @@ impl Client {
         let text = self.text();
         let path =
             format!("/douyin/message/action/?to_user_id={peer}&action_type=1&content={text}");
-        let begun = self.lobby.record.begin(
+        let begun = self.context.record.begin(
             node,
             Action::Append {
                 key: key_of(self.me.id, peer),
@@ -55,12 +57,12 @@ impl Client {
         );
         match self.post(node, &path).await {
             Reply::Done(_) => {
-                self.lobby.record.ok(begun);
-                let said = self.said.entry(peer).or_default();
-                said.insert(text, clock::now_ms());
+                self.context.record.ok(begun);
+                let output = self.output.entry(peer).or_default();
+                output.insert(text, clock::now_ms());
             }
-            Reply::No(_) => self.lobby.record.fail(begun),
-            Reply::Unknown => self.lobby.record.unknown(begun),
+            Reply::No(_) => self.context.record.fail(begun),
+            Reply::Unknown => self.context.record.unknown(begun),
         }
     }
 
@@ -87,7 +89,7 @@ impl Client {
         self.propose(node, proposal).await;
     }
 
-    pub(super) async fn listen_to(&mut self, node: u64, peer: u64, fresh: Fresh) {
+    pub(super) async fn listen_to(&mut self, node: u64, peer: u64, fresh: Freshness) {
         let path = format!("/douyin/message/chat/?to_user_id={peer}");
         let key = key_of(self.me.id, peer);
         let read = |texts| Action::ReadLog {
@@ -96,23 +98,24 @@ impl Client {
             from: None,
             texts,
         };
-        let begun = (fresh == Fresh::Newest).then(|| self.lobby.record.begin(node, read(None)));
-        let reply = self.ask(node, Method::GET, &path, fresh).await;
+        let begun =
+            (fresh == Freshness::Newest).then(|| self.context.record.begin(node, read(None)));
+        let reply = self.send_request(node, Method::GET, &path, fresh).await;
         let Reply::Done(body) = reply else {
             if let Some(begun) = begun {
-                self.lobby.record.fail(begun);
+                self.context.record.fail(begun);
             }
             return;
         };
         let texts = texts(&body);
-        self.judge_chat(peer, &texts);
+        self.evaluate_chat(peer, &texts);
         self.heard.insert(peer, texts.clone());
         if let Some(begun) = begun {
-            self.lobby.record.ok_with(begun, read(Some(texts)));
+            self.context.record.ok_with(begun, read(Some(texts)));
         }
     }
 
-    /// Reads what may be old, and checks that it is no older than asked for, and than the node says.
+    /// Reads what may be old, and checks that it is no older than requested, and than the node says.
     pub(super) async fn glance(&mut self, node: u64) {
         let Some(peer) = self.peer() else {
             return;
@@ -127,37 +130,41 @@ impl Client {
         let mut request = request(Method::GET, &path, None);
         let level = HeaderValue::from_str(&level).expect("plain text");
         request.headers_mut().insert(CONSISTENCY, level);
-        let patience = Duration::from_millis(self.lobby.shape.read_timeout_ms + 1_000);
+        let timeout = Duration::from_millis(self.context.run_config.read_timeout_ms + 1_000);
         let began = clock::now_ms();
-        let heard = self.lobby.doors.ask(node, request, patience).await;
-        let told = match &heard {
-            Heard::Answer(answer) => header(&answer.headers, STALENESS),
-            Heard::Refused | Heard::Nothing => None,
+        let heard = self
+            .context
+            .endpoints
+            .send_request(node, request, timeout)
+            .await;
+        let reported = match &heard {
+            CallResult::HttpResponse(response) => header(&response.headers, STALENESS),
+            CallResult::Rejected | CallResult::Nothing => None,
         };
         // `unknown` promises nothing.
-        let told: Option<u64> = told.and_then(|age| age.parse().ok());
+        let reported: Option<u64> = reported.and_then(|age| age.parse().ok());
         let Reply::Done(body) = understand(heard) else {
             return;
         };
         let texts = texts(&body);
-        for age in [told, bound].into_iter().flatten() {
-            let mut said = self.said.get(&peer).into_iter().flatten();
-            let missing = said.find(|(text, at)| **at + age < began && !texts.contains(text));
-            let judged = match missing {
+        for age in [reported, bound].into_iter().flatten() {
+            let mut output = self.output.get(&peer).into_iter().flatten();
+            let missing = output.find(|(text, at)| **at + age < began && !texts.contains(text));
+            let evaluated = match missing {
                 Some((text, at)) => Err(format!(
                     "node {node} lacks {text} (written at {at} ms) in a read at {began} ms, \
                      but reports a staleness of {age} ms"
                 )),
                 None => Ok(()),
             };
-            self.judge("no response is staler than it reports", judged);
+            self.evaluate("no response is staler than it reports", evaluated);
         }
     }
 
     /// Messages read before must stay in place, and sent ones must be there.
-    fn judge_chat(&self, peer: u64, texts: &[String]) {
+    fn evaluate_chat(&self, peer: u64, texts: &[String]) {
         let before = self.heard.get(&peer).map_or(&[][..], Vec::as_slice);
-        let judged = if texts.starts_with(before) {
+        let evaluated = if texts.starts_with(before) {
             Ok(())
         } else {
             Err(format!(
@@ -166,12 +173,12 @@ impl Client {
                 texts.last()
             ))
         };
-        self.judge("monotonic reads", judged);
-        let mut said = self.said.get(&peer).into_iter().flatten();
-        let judged = match said.find(|(text, _)| !texts.contains(text)) {
+        self.evaluate("monotonic reads", evaluated);
+        let mut output = self.output.get(&peer).into_iter().flatten();
+        let evaluated = match output.find(|(text, _)| !texts.contains(text)) {
             Some((text, _)) => Err(format!("{text} was sent to {peer} but is missing")),
             None => Ok(()),
         };
-        self.judge("read your writes", judged);
+        self.evaluate("read your writes", evaluated);
     }
 }

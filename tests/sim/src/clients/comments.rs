@@ -5,11 +5,11 @@ use checkers::history::Action;
 use http::Method;
 use serde_json::Value;
 
-use super::{Client, Fresh, Reply, column};
+use super::{Client, Freshness, Reply, column};
 
 /// What a client knows of its own comments.
 #[derive(Default)]
-pub(crate) struct Mine {
+pub(crate) struct OwnComments {
     /// Certainly there. By text: the video and the comment's id.
     there: BTreeMap<String, (u64, u64)>,
     /// Certainly deleted.
@@ -31,7 +31,7 @@ impl Client {
         let text = self.text();
         let path =
             format!("/douyin/comment/action/?video_id={video}&action_type=1&comment_text={text}");
-        let begun = self.lobby.record.begin(
+        let begun = self.context.record.begin(
             node,
             Action::Add {
                 key: key_of(video),
@@ -40,13 +40,13 @@ impl Client {
         );
         match self.post(node, &path).await {
             Reply::Done(body) => {
-                self.lobby.record.ok(begun);
+                self.context.record.ok(begun);
                 if let Some(id) = body["comment"]["id"].as_u64() {
                     self.mine.there.insert(text, (video, id));
                 }
             }
-            Reply::No(_) => self.lobby.record.fail(begun),
-            Reply::Unknown => self.lobby.record.unknown(begun),
+            Reply::No(_) => self.context.record.fail(begun),
+            Reply::Unknown => self.context.record.unknown(begun),
         }
     }
 
@@ -61,7 +61,7 @@ impl Client {
         };
         let path =
             format!("/douyin/comment/action/?video_id={video}&action_type=2&comment_id={id}");
-        let begun = self.lobby.record.begin(
+        let begun = self.context.record.begin(
             node,
             Action::Remove {
                 key: key_of(video),
@@ -70,20 +70,20 @@ impl Client {
         );
         match self.post(node, &path).await {
             Reply::Done(_) => {
-                self.lobby.record.ok(begun);
+                self.context.record.ok(begun);
                 self.mine.gone.insert(text);
             }
             Reply::No(code) => {
-                let judged = if code == NOT_FOUND {
+                let evaluated = if code == NOT_FOUND {
                     Err(format!("comment {text} was acknowledged but is missing"))
                 } else {
                     Ok(())
                 };
-                self.judge("acknowledged writes are never lost", judged);
-                self.lobby.record.fail(begun);
+                self.evaluate("acknowledged writes are never lost", evaluated);
+                self.context.record.fail(begun);
                 self.mine.there.insert(text, (video, id));
             }
-            Reply::Unknown => self.lobby.record.unknown(begun),
+            Reply::Unknown => self.context.record.unknown(begun),
         }
     }
 
@@ -95,44 +95,45 @@ impl Client {
         self.read_comments_of(node, video, fresh).await;
     }
 
-    pub(super) async fn read_comments_of(&mut self, node: u64, video: u64, fresh: Fresh) {
+    pub(super) async fn read_comments_of(&mut self, node: u64, video: u64, fresh: Freshness) {
         let path = format!("/douyin/comment/list/?video_id={video}");
         let read = |elements| Action::ReadSet {
             key: key_of(video),
             elements,
         };
-        let begun = (fresh == Fresh::Newest).then(|| self.lobby.record.begin(node, read(None)));
-        let reply = self.ask(node, Method::GET, &path, fresh).await;
+        let begun =
+            (fresh == Freshness::Newest).then(|| self.context.record.begin(node, read(None)));
+        let reply = self.send_request(node, Method::GET, &path, fresh).await;
         let Reply::Done(body) = reply else {
             if let Some(begun) = begun {
-                self.lobby.record.fail(begun);
+                self.context.record.fail(begun);
             }
             return;
         };
         let texts = column(&body, "comment_list", "content", |content: &Value| {
             content.as_str().map(str::to_owned)
         });
-        self.judge_comments(video, &texts);
+        self.evaluate_comments(video, &texts);
         if let Some(begun) = begun {
-            self.lobby.record.ok_with(begun, read(Some(texts)));
+            self.context.record.ok_with(begun, read(Some(texts)));
         }
     }
 
-    fn judge_comments(&self, video: u64, texts: &[String]) {
+    fn evaluate_comments(&self, video: u64, texts: &[String]) {
         let seen: BTreeSet<&String> = texts.iter().collect();
         let there = self.mine.there.iter();
         let missing = there
             .filter(|(_, (under, _))| *under == video)
             .find(|(text, _)| !seen.contains(text));
         let back = self.mine.gone.iter().find(|text| seen.contains(text));
-        let judged = match (missing, back) {
+        let evaluated = match (missing, back) {
             (Some((text, _)), _) => Err(format!("comment {text} on video {video} is missing")),
             (None, Some(text)) => Err(format!(
                 "deleted comment {text} on video {video} reappeared"
             )),
             (None, None) => Ok(()),
         };
-        self.judge("read your writes", judged);
+        self.evaluate("read your writes", evaluated);
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 use http::Method;
 use tokio::time::sleep;
 
-use super::{Client, Fresh, Reply};
+use super::{Client, Freshness, Reply};
 
 /// Number of attempts, half a second apart: the leader may just be changing.
 const TRIES: usize = 5;
@@ -17,7 +17,10 @@ impl Client {
     pub(crate) async fn write_at_last(&mut self, node: u64) -> Result<(), String> {
         let path = "/douyin/user/login/?username=user0&password=secret";
         for _ in 0..TRIES {
-            if let Reply::Done(_) = self.ask(node, Method::POST, path, Fresh::Newest).await {
+            if let Reply::Done(_) = self
+                .send_request(node, Method::POST, path, Freshness::Newest)
+                .await
+            {
                 return Ok(());
             }
             sleep(Duration::from_millis(500)).await;
@@ -31,11 +34,11 @@ impl Client {
     pub(crate) async fn read_everything(&mut self, node: u64) {
         let stage = std::sync::Arc::clone(&self.stage);
         for video in &stage.videos {
-            self.read_comments_of(node, *video, Fresh::Newest).await;
+            self.read_comments_of(node, *video, Freshness::Newest).await;
         }
         for user in &stage.users {
             if user.id != self.me.id {
-                self.listen_to(node, user.id, Fresh::Newest).await;
+                self.listen_to(node, user.id, Freshness::Newest).await;
             }
         }
         for _ in 0..8 {

@@ -10,17 +10,17 @@ use model::token::TokenHash;
 use raft::interface::Proposal;
 use tokio::time::sleep;
 
-use super::Lobby;
+use super::ClientContext;
 use super::stage::proposal;
 
 const TOKEN: TokenHash = TokenHash([7; 32]);
 /// Time limit for one attempt, and the pause before the next one.
-const WITHIN: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(100);
 /// Number of attempts.
 const TRIES: usize = 200;
 
-impl Lobby {
+impl ClientContext {
     /// Makes the token, and admits all first nodes except the founder.
     ///
     /// # Errors
@@ -33,7 +33,7 @@ impl Lobby {
         };
         self.propose(proposal(rng, Operation::CreateJoinToken(token)))
             .await?;
-        for node in 2..=self.shape.nodes {
+        for node in 2..=self.run_config.nodes {
             match self.propose(proposal(rng, admission())).await?.reply {
                 Reply::Admitted { node: id } if id.0 == node => {}
                 other => return Err(format!("admitting node {node}: {other:?}")),
@@ -42,7 +42,7 @@ impl Lobby {
         Ok(())
     }
 
-    /// Admits a new node and returns its id, or `None` if no node answers for a long time.
+    /// Admits a new node and returns its id, or `None` if no node responds for a long time.
     pub(crate) async fn admit(&self, mut rng: Rng) -> Option<u64> {
         let proposal = proposal(&mut rng, admission());
         match self.insist(proposal, &mut rng).await? {
@@ -61,10 +61,10 @@ impl Lobby {
     /// Proposes at one random node after another until one returns a result.
     async fn insist(&self, proposal: Proposal, rng: &mut Rng) -> Option<Reply> {
         for _ in 0..TRIES {
-            if let Some(node) = rng.pick(&self.doors.nodes()).copied() {
+            if let Some(node) = rng.pick(&self.endpoints.nodes()).copied() {
                 let proposal = proposal.clone();
-                let writing = self.doors.on(node, move |replica| async move {
-                    replica.write(proposal, WITHIN).await
+                let writing = self.endpoints.on(node, move |replica| async move {
+                    replica.write(proposal, TIMEOUT).await
                 });
                 if let Some(Ok(written)) = writing.await {
                     return Some(written.reply);

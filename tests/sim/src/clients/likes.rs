@@ -2,7 +2,7 @@
 use checkers::history::Action;
 use http::Method;
 
-use super::{Client, Fresh, Known, Reply, column};
+use super::{Client, Freshness, Known, Reply, column};
 
 fn key_of_like(user: u64, video: u64) -> String {
     format!("like/{user}/{video}")
@@ -25,7 +25,7 @@ impl Client {
         };
         let (wanted, action) = wanted(is_on);
         let path = format!("/douyin/favorite/action/?video_id={video}&action_type={action}");
-        let begun = self.lobby.record.begin(
+        let begun = self.context.record.begin(
             node,
             Action::Write {
                 key: key_of_like(self.me.id, video),
@@ -51,7 +51,7 @@ impl Client {
         };
         let (wanted, action) = wanted(is_on);
         let path = format!("/douyin/relation/action/?to_user_id={other}&action_type={action}");
-        let begun = self.lobby.record.begin(
+        let begun = self.context.record.begin(
             node,
             Action::Write {
                 key: key_of_follow(self.me.id, other),
@@ -67,8 +67,8 @@ impl Client {
         let users: Vec<u64> = self.stage.users.iter().map(|user| user.id).collect();
         let fresh = self.freshness();
         let user = match fresh {
-            Fresh::Session | Fresh::Token => self.me.id,
-            Fresh::Newest => self.rng.pick(&users).copied().unwrap_or(self.me.id),
+            Freshness::Session | Freshness::Token => self.me.id,
+            Freshness::Newest => self.rng.pick(&users).copied().unwrap_or(self.me.id),
         };
         let Some(video) = self.rng.pick(&self.stage.videos).copied() else {
             return;
@@ -79,7 +79,7 @@ impl Client {
         let listed = self.read_member(node, &path, fresh, key, list).await;
         if user == self.me.id {
             let known = self.likes.get(&video).copied().unwrap_or_default();
-            self.judge_own(listed, known, &format!("the like of {video}"));
+            self.evaluate_own(listed, known, &format!("the like of {video}"));
         }
     }
 
@@ -87,8 +87,8 @@ impl Client {
         let users: Vec<u64> = self.stage.users.iter().map(|user| user.id).collect();
         let fresh = self.freshness();
         let user = match fresh {
-            Fresh::Session | Fresh::Token => self.me.id,
-            Fresh::Newest => self.rng.pick(&users).copied().unwrap_or(self.me.id),
+            Freshness::Session | Freshness::Token => self.me.id,
+            Freshness::Newest => self.rng.pick(&users).copied().unwrap_or(self.me.id),
         };
         let Some(other) = self.rng.pick(&users).copied() else {
             return;
@@ -107,29 +107,29 @@ impl Client {
         let listed = self.read_member(node, &path, fresh, key, list).await;
         if user == self.me.id {
             let known = self.follows.get(&other).copied().unwrap_or_default();
-            self.judge_own(listed, known, &format!("that it follows {other}"));
+            self.evaluate_own(listed, known, &format!("that it follows {other}"));
         }
     }
 
-    /// Returns whether an item is in a list. Only reads with `Fresh::Newest` are recorded.
+    /// Returns whether an item is in a list. Only reads with `Freshness::Newest` are recorded.
     async fn read_member(
         &mut self,
         node: u64,
         path: &str,
-        fresh: Fresh,
+        fresh: Freshness,
         key: String,
         (list, member): (&str, u64),
     ) -> Option<bool> {
-        let begun = (fresh == Fresh::Newest).then(|| {
+        let begun = (fresh == Freshness::Newest).then(|| {
             let key = key.clone();
-            self.lobby
+            self.context
                 .record
                 .begin(node, Action::Read { key, value: None })
         });
-        let reply = self.ask(node, Method::GET, path, fresh).await;
+        let reply = self.send_request(node, Method::GET, path, fresh).await;
         let Reply::Done(body) = reply else {
             if let Some(begun) = begun {
-                self.lobby.record.fail(begun);
+                self.context.record.fail(begun);
             }
             return None;
         };
@@ -137,7 +137,7 @@ impl Client {
         let is_in = members.contains(&member);
         if let Some(begun) = begun {
             let value = Some(i64::from(is_in));
-            self.lobby
+            self.context
                 .record
                 .ok_with(begun, Action::Read { key, value });
         }
@@ -145,13 +145,13 @@ impl Client {
     }
 
     /// Checks that a client sees its own writes on every node.
-    fn judge_own(&self, seen: Option<bool>, known: Known, what: &str) {
+    fn evaluate_own(&self, seen: Option<bool>, known: Known, what: &str) {
         let is_wrong = match (seen, known) {
             (None, _) | (_, Known::Unsure) => false,
             _ if self.is_guest => false,
             (Some(seen), known) => seen != (known == Known::On),
         };
-        let judged = if is_wrong {
+        let evaluated = if is_wrong {
             Err(format!(
                 "user {} expects {what} to be {known:?}, but read {seen:?}",
                 self.me.id
@@ -159,7 +159,7 @@ impl Client {
         } else {
             Ok(())
         };
-        self.judge("read your writes", judged);
+        self.evaluate("read your writes", evaluated);
     }
 }
 

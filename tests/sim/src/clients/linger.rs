@@ -25,12 +25,12 @@ impl Client {
     }
 
     async fn visit(&mut self, node: u64) {
-        if self.lobby.is_over.load(Ordering::Relaxed) {
+        if self.context.is_over.load(Ordering::Relaxed) {
             return;
         }
-        let (low, high) = self.lobby.shape.think_ms;
+        let (low, high) = self.context.run_config.think_ms;
         sleep(Duration::from_millis(self.rng.between(low, high))).await;
-        let mut others = self.lobby.doors.nodes();
+        let mut others = self.context.endpoints.nodes();
         others.retain(|other| *other != node);
         let other = self.rng.pick(&others).copied();
         let video = self.rng.pick(&self.stage.videos).copied();

@@ -29,11 +29,11 @@ use serde_json::Value;
 use storage::blob::memory::MemoryBlobs;
 use tokio::time::sleep;
 
-use self::stage::{Stage, User};
-use super::doors::{Doors, Heard};
-use super::invariants::{Watch, clocks};
-use super::record::{Begun, Record};
-use super::shape::Shape;
+use self::stage::{Setup, User};
+use super::endpoints::{CallResult, Endpoints};
+use super::invariants::{Monitor, clocks};
+use super::record::{Invocation, Record};
+use super::run_config::RunConfig;
 
 const POSITION: &str = "x-yin-session";
 const CONSISTENCY: &str = "x-yin-consistency";
@@ -44,11 +44,11 @@ const NO_SUCH_POSITION: i64 = 2008;
 
 /// What all clients share.
 #[derive(Clone)]
-pub(crate) struct Lobby {
-    pub(crate) doors: Doors,
+pub(crate) struct ClientContext {
+    pub(crate) endpoints: Endpoints,
     pub(crate) record: Record,
-    pub(crate) watch: Watch,
-    pub(crate) shape: Arc<Shape>,
+    pub(crate) watch: Monitor,
+    pub(crate) run_config: Arc<RunConfig>,
     pub(crate) is_over: Arc<AtomicBool>,
     pub(crate) blobs: MemoryBlobs,
     /// The videos that clients restrict and delete, oldest first.
@@ -74,8 +74,8 @@ pub(crate) enum Known {
 
 /// One client.
 pub(crate) struct Client {
-    lobby: Lobby,
-    stage: Arc<Stage>,
+    context: ClientContext,
+    stage: Arc<Setup>,
     me: User,
     rng: Rng,
     /// The last position that it got from a node.
@@ -83,11 +83,11 @@ pub(crate) struct Client {
     texts: u64,
     likes: BTreeMap<u64, Known>,
     follows: BTreeMap<u64, Known>,
-    mine: comments::Mine,
+    mine: comments::OwnComments,
     /// By peer: the messages read so far.
     heard: BTreeMap<u64, Vec<String>>,
     /// By peer: its own messages, and when each was acknowledged.
-    said: BTreeMap<u64, BTreeMap<String, u64>>,
+    output: BTreeMap<u64, BTreeMap<String, u64>>,
     /// It does not know its user's earlier writes.
     is_guest: bool,
     /// It sends only its token, as existing apps do.
@@ -100,7 +100,7 @@ pub(crate) struct Client {
 
 /// How fresh a read must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fresh {
+pub(crate) enum Freshness {
     /// With everything that was committed when it began.
     Newest,
     /// With at least what this client has seen.
@@ -110,10 +110,10 @@ pub(crate) enum Fresh {
 }
 
 impl Client {
-    pub(crate) fn new(lobby: Lobby, stage: Arc<Stage>, number: usize, rng: Rng) -> Self {
+    pub(crate) fn new(context: ClientContext, stage: Arc<Setup>, number: usize, rng: Rng) -> Self {
         let me = stage.users[number].clone();
         Self {
-            lobby,
+            context,
             mark: me.id.to_string(),
             me,
             stage,
@@ -122,9 +122,9 @@ impl Client {
             texts: 0,
             likes: BTreeMap::new(),
             follows: BTreeMap::new(),
-            mine: comments::Mine::default(),
+            mine: comments::OwnComments::default(),
             heard: BTreeMap::new(),
-            said: BTreeMap::new(),
+            output: BTreeMap::new(),
             is_guest: false,
             is_app: number % 2 == 1,
             stay: (0, 0, 0),
@@ -141,8 +141,8 @@ impl Client {
 
     /// Acts until the run is over.
     pub(crate) async fn run(mut self) {
-        while !self.lobby.is_over.load(Ordering::Relaxed) {
-            let (low, high) = self.lobby.shape.think_ms;
+        while !self.context.is_over.load(Ordering::Relaxed) {
+            let (low, high) = self.context.run_config.think_ms;
             sleep(Duration::from_millis(self.rng.between(low, high))).await;
             let Some(node) = self.node() else {
                 continue;
@@ -175,7 +175,7 @@ impl Client {
     /// Some node; it may be down. An app stays for a while. Then it often goes back to the node before, which
     /// may not have noticed that the app was away.
     fn node(&mut self) -> Option<u64> {
-        let nodes = self.lobby.doors.nodes();
+        let nodes = self.context.endpoints.nodes();
         let (at, before, left) = self.stay;
         if self.is_app && left > 0 && nodes.contains(&at) {
             self.stay.2 -= 1;
@@ -189,13 +189,13 @@ impl Client {
         Some(next)
     }
 
-    fn freshness(&mut self) -> Fresh {
+    fn freshness(&mut self) -> Freshness {
         if self.is_app {
-            Fresh::Token
+            Freshness::Token
         } else if self.position.is_none() || self.rng.below(2) == 0 {
-            Fresh::Newest
+            Freshness::Newest
         } else {
-            Fresh::Session
+            Freshness::Session
         }
     }
 
@@ -206,77 +206,95 @@ impl Client {
     }
 
     /// Sends a request with this client's token; remembers the returned position.
-    async fn ask(&mut self, node: u64, method: Method, path: &str, fresh: Fresh) -> Reply {
+    async fn send_request(
+        &mut self,
+        node: u64,
+        method: Method,
+        path: &str,
+        fresh: Freshness,
+    ) -> Reply {
         let glue = if path.contains('?') { '&' } else { '?' };
         let uri = format!("{path}{glue}token={}", self.me.token);
         let position = match fresh {
-            Fresh::Session => self.position.clone(),
-            Fresh::Newest | Fresh::Token => None,
+            Freshness::Session => self.position.clone(),
+            Freshness::Newest | Freshness::Token => None,
         };
         let mut request = request(method, &uri, position.as_deref());
-        if fresh == Fresh::Newest {
+        if fresh == Freshness::Newest {
             let level = HeaderValue::from_static("linearizable");
             request.headers_mut().insert(CONSISTENCY, level);
         }
-        let patience = Duration::from_millis(self.lobby.shape.write_timeout_ms + 1_000);
-        let heard = self.lobby.doors.ask(node, request, patience).await;
-        let told = match &heard {
-            Heard::Answer(answer) => header(&answer.headers, POSITION).map(str::to_owned),
-            Heard::Refused | Heard::Nothing => None,
+        let timeout = Duration::from_millis(self.context.run_config.write_timeout_ms + 1_000);
+        let heard = self
+            .context
+            .endpoints
+            .send_request(node, request, timeout)
+            .await;
+        let reported = match &heard {
+            CallResult::HttpResponse(response) => {
+                header(&response.headers, POSITION).map(str::to_owned)
+            }
+            CallResult::Rejected | CallResult::Nothing => None,
         };
         let reply = understand(heard);
         if let Reply::No(code) = &reply {
-            self.judge(
+            self.evaluate(
                 "clock skew never causes a rejection",
                 clocks::check(node, *code),
             );
         }
-        self.judge_position(node, position.as_deref(), &reply);
+        self.evaluate_position(node, position.as_deref(), &reply);
         // After a failure without a position, the node returns its own, which may be older.
         let is_new = position.is_some() || matches!(reply, Reply::Done(_));
-        if told.is_some() && is_new && !self.is_app {
-            self.position = told;
+        if reported.is_some() && is_new && !self.is_app {
+            self.position = reported;
         }
         reply
     }
 
     async fn post(&mut self, node: u64, path: &str) -> Reply {
         let fresh = self.freshness();
-        self.ask(node, Method::POST, path, fresh).await
+        self.send_request(node, Method::POST, path, fresh).await
     }
 
     /// Sends a write and records its end. Returns what is known then.
-    async fn write(&mut self, node: u64, begun: Begun, path: &str, wanted: Known) -> Option<Known> {
+    async fn write(
+        &mut self,
+        node: u64,
+        begun: Invocation,
+        path: &str,
+        wanted: Known,
+    ) -> Option<Known> {
         match self.post(node, path).await {
             Reply::Done(_) => {
-                self.lobby.record.ok(begun);
+                self.context.record.ok(begun);
                 Some(wanted)
             }
             Reply::No(_) => {
-                self.lobby.record.fail(begun);
+                self.context.record.fail(begun);
                 None
             }
             Reply::Unknown => {
-                self.lobby.record.unknown(begun);
+                self.context.record.unknown(begun);
                 Some(Known::Unsure)
             }
         }
     }
 
     /// No node may reject a position that another one returned.
-    fn judge_position(&self, node: u64, position: Option<&str>, reply: &Reply) {
-        let judged = match (position, reply) {
+    fn evaluate_position(&self, node: u64, position: Option<&str>, reply: &Reply) {
+        let evaluated = match (position, reply) {
             (Some(position), Reply::No(NO_SUCH_POSITION)) => Err(format!(
                 "node {node} does not recognize the session position {position}"
             )),
             _ => Ok(()),
         };
-        self.judge("every issued session position is recognized", judged);
+        self.evaluate("every issued session position is recognized", evaluated);
     }
 
     /// Reports a check.
-    fn judge(&self, invariant: &'static str, judged: Result<(), String>) {
-        self.lobby.watch.judge(invariant, judged);
+    fn evaluate(&self, invariant: &'static str, evaluated: Result<(), String>) {
+        self.context.watch.evaluate(invariant, evaluated);
     }
 }
 
@@ -297,20 +315,20 @@ pub(crate) fn request(method: Method, uri: &str, position: Option<&str>) -> Requ
         .expect("a request of our own making is well formed")
 }
 
-pub(crate) fn understand(heard: Heard) -> Reply {
-    let answer = match heard {
-        Heard::Answer(answer) => answer,
-        Heard::Refused => return Reply::No(-1),
-        Heard::Nothing => return Reply::Unknown,
+pub(crate) fn understand(heard: CallResult) -> Reply {
+    let response = match heard {
+        CallResult::HttpResponse(response) => response,
+        CallResult::Rejected => return Reply::No(-1),
+        CallResult::Nothing => return Reply::Unknown,
     };
-    if header(&answer.headers, OUTCOME) == Some("unknown") {
+    if header(&response.headers, OUTCOME) == Some("unknown") {
         return Reply::Unknown;
     }
-    let Ok(body) = serde_json::from_slice::<Value>(&answer.body) else {
+    let Ok(body) = serde_json::from_slice::<Value>(&response.body) else {
         return Reply::Unknown;
     };
     match body["status_code"].as_i64() {
-        Some(0) if answer.status.is_success() => Reply::Done(body),
+        Some(0) if response.status.is_success() => Reply::Done(body),
         code => Reply::No(code.unwrap_or(-1)),
     }
 }

@@ -2,7 +2,7 @@
 use checkers::history::{Action, Grant};
 use http::Method;
 
-use super::{Client, Fresh, Reply};
+use super::{Client, Freshness, Reply};
 
 /// Few names, so that clients compete for them.
 const NAMES: u64 = 12;
@@ -18,19 +18,22 @@ impl Client {
             password: password.clone(),
             granted,
         };
-        let begun = self.lobby.record.begin(node, claim(None));
+        let begun = self.context.record.begin(node, claim(None));
         let path = format!("/douyin/user/register/?username={name}&password={password}");
-        match self.ask(node, Method::POST, &path, Fresh::Newest).await {
+        match self
+            .send_request(node, Method::POST, &path, Freshness::Newest)
+            .await
+        {
             Reply::Done(body) => {
                 let granted = Grant::To(body["user_id"].to_string());
-                self.lobby.record.ok_with(begun, claim(Some(granted)));
+                self.context.record.ok_with(begun, claim(Some(granted)));
             }
             Reply::No(TAKEN) => {
-                let granted = Some(Grant::Refused);
-                self.lobby.record.ok_with(begun, claim(granted));
+                let granted = Some(Grant::Rejected);
+                self.context.record.ok_with(begun, claim(granted));
             }
-            Reply::No(_) => self.lobby.record.fail(begun),
-            Reply::Unknown => self.lobby.record.unknown(begun),
+            Reply::No(_) => self.context.record.fail(begun),
+            Reply::Unknown => self.context.record.unknown(begun),
         }
     }
 }

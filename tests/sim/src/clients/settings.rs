@@ -14,14 +14,14 @@ const LIFETIME: &str = "token.lifetime_days";
 impl Client {
     /// Changes the setting, unless another client changes it meanwhile.
     pub(super) async fn change_settings(&mut self, node: u64) {
-        let within = Duration::from_millis(self.lobby.shape.write_timeout_ms);
-        let reading = self.lobby.doors.on(node, move |replica| async move {
-            let reading = replica.read(Consistency::Local, within).await.ok()?;
+        let timeout = Duration::from_millis(self.context.run_config.write_timeout_ms);
+        let reading = self.context.endpoints.on(node, move |replica| async move {
+            let reading = replica.read(Consistency::Local, timeout).await.ok()?;
             let stored = setting::stored(&reading.view).ok()?;
             Some(stored.get(LIFETIME).map_or(0, |setting| setting.revision))
         });
         // The node may be down.
-        let Ok(Some(Some(seen))) = tokio::time::timeout(within * 2, reading).await else {
+        let Ok(Some(Some(seen))) = tokio::time::timeout(timeout * 2, reading).await else {
             return;
         };
         let edit = SettingEdit {
@@ -39,7 +39,7 @@ impl Client {
         let changed = self.propose(node, proposal).await;
         let is_done = |written: &Written| written.reply == Reply::Done;
         if matches!(&changed, Some(Ok(written)) if is_done(written)) {
-            self.lobby.watch.count(|coverage| coverage.settings += 1);
+            self.context.watch.count(|coverage| coverage.settings += 1);
         }
     }
 }

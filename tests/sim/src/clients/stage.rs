@@ -6,7 +6,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use harness::rng::Rng;
 use http::Method;
-use model::cluster::{Found, Identity, NodeInfo};
+use model::cluster::{Bootstrap, Identity, NodeInfo};
 use model::command::{Operation, Reply as Replied, RequestId};
 use model::id::NodeId;
 use model::token::TokenHash;
@@ -19,7 +19,7 @@ use tokio::time::sleep;
 use transport::memory::address_of;
 use transport::network::PeerId;
 
-use super::{Lobby, Reply, request, understand};
+use super::{ClientContext, Reply, request, understand};
 
 /// A user with a token.
 #[derive(Clone, Debug)]
@@ -28,12 +28,12 @@ pub(crate) struct User {
     pub(crate) token: String,
 }
 
-pub(crate) struct Stage {
+pub(crate) struct Setup {
     pub(crate) users: Vec<User>,
     pub(crate) videos: Vec<u64>,
 }
 
-const WITHIN: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 const VIDEOS: u64 = 5;
 /// Number of attempts at each step. There are no faults yet, but elections take time.
 const TRIES: usize = 20;
@@ -54,20 +54,20 @@ pub(crate) fn proposal(rng: &mut Rng, operation: Operation) -> Proposal {
     }
 }
 
-impl Lobby {
-    /// Founds a cluster, with users and videos.
+impl ClientContext {
+    /// Bootstraps a cluster, with users and videos.
     ///
     /// # Errors
     /// Which step failed, and why.
-    pub(crate) async fn set_stage(&self, mut rng: Rng) -> Step<Stage> {
+    pub(crate) async fn set_stage(&self, mut rng: Rng) -> Step<Setup> {
         self.found(&mut rng).await?;
-        if self.shape.is_planned {
+        if self.run_config.is_planned {
             self.admit_first(&mut rng).await?;
         }
         self.form().await?;
-        self.level_up().await?;
+        self.await_level().await?;
         let mut users = Vec::new();
-        for number in 0..self.shape.clients {
+        for number in 0..self.run_config.clients {
             users.push(self.register(&format!("user{number}")).await?);
         }
         let mut videos = Vec::new();
@@ -75,12 +75,12 @@ impl Lobby {
         for number in 0..VIDEOS {
             videos.push(self.publish(&mut rng, &author, number).await?);
         }
-        Ok(Stage { users, videos })
+        Ok(Setup { users, videos })
     }
 
     async fn found(&self, rng: &mut Rng) -> Step<()> {
         for _ in 0..TRIES {
-            if self.doors.nodes().contains(&1) {
+            if self.endpoints.nodes().contains(&1) {
                 break;
             }
             sleep(Duration::from_millis(50)).await;
@@ -94,7 +94,7 @@ impl Lobby {
     }
 
     async fn form(&self) -> Step<()> {
-        let (nodes, voters) = (self.shape.nodes, self.shape.voters);
+        let (nodes, voters) = (self.run_config.nodes, self.run_config.voters);
         for id in 2..=nodes {
             self.on(1, move |replica| async move {
                 replica
@@ -111,12 +111,14 @@ impl Lobby {
     }
 
     /// Waits until the feature level is that of the oldest build.
-    async fn level_up(&self) -> Step<()> {
+    async fn await_level(&self) -> Step<()> {
         for _ in 0..TRIES {
-            let survey = self.doors.on(1, |replica| async move { replica.survey() });
+            let survey = self
+                .endpoints
+                .on(1, |replica| async move { replica.survey() });
             if survey
                 .await
-                .is_some_and(|survey| survey.level == self.shape.level(1, 1))
+                .is_some_and(|survey| survey.level == self.run_config.level(1, 1))
             {
                 return Ok(());
             }
@@ -128,7 +130,9 @@ impl Lobby {
     async fn register(&self, name: &str) -> Step<User> {
         let uri = format!("/douyin/user/register/?username={name}&password=secret");
         for _ in 0..TRIES {
-            let heard = self.doors.ask(1, request(Method::POST, &uri, None), WITHIN);
+            let heard = self
+                .endpoints
+                .send_request(1, request(Method::POST, &uri, None), TIMEOUT);
             if let Reply::Done(body) = understand(heard.await) {
                 return Ok(User {
                     id: body["user_id"].as_u64().ok_or("no user id")?,
@@ -172,31 +176,31 @@ impl Lobby {
     pub(super) async fn propose(&self, proposal: Proposal) -> Step<Written> {
         self.on(1, move |replica| {
             let proposal = proposal.clone();
-            async move { replica.write(proposal, WITHIN).await }
+            async move { replica.write(proposal, TIMEOUT).await }
         })
         .await
     }
 
-    /// Repeats `deed` at a node until it succeeds.
+    /// Repeats `action` at a node until it succeeds.
     async fn on<T, F>(
         &self,
         node: u64,
-        deed: impl Fn(Replica) -> F + Clone + Send + 'static,
+        action: impl Fn(Replica) -> F + Clone + Send + 'static,
     ) -> Step<T>
     where
         F: Future<Output = Result<T, Error>> + Send + 'static,
         T: Send + 'static,
     {
-        let mut why = "it is not there".to_owned();
+        let mut reason = "it is not there".to_owned();
         for _ in 0..TRIES {
-            match self.doors.on(node, deed.clone()).await {
+            match self.endpoints.on(node, action.clone()).await {
                 Some(Ok(done)) => return Ok(done),
-                Some(Err(error)) => why = error.to_string(),
+                Some(Err(error)) => reason = error.to_string(),
                 None => {}
             }
             sleep(Duration::from_millis(100)).await;
         }
-        Err(format!("preparing test data on node {node}: {why}"))
+        Err(format!("preparing test data on node {node}: {reason}"))
     }
 }
 
@@ -219,7 +223,7 @@ fn blob(key: String) -> BlobRef {
 }
 
 fn found() -> Operation {
-    Operation::Found(Found {
+    Operation::Bootstrap(Bootstrap {
         identity: Identity {
             cluster_id: "0123456789abcdef0123456789abcdef".to_owned(),
             epoch: 1,

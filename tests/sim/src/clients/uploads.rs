@@ -5,7 +5,7 @@ use http::{HeaderMap, Method};
 use http_body_util::Full;
 
 use super::{Client, header, request};
-use crate::doors::Heard;
+use crate::endpoints::CallResult;
 
 impl Client {
     pub(super) async fn upload(&mut self) -> Option<()> {
@@ -16,12 +16,12 @@ impl Client {
             let offset = headers.and_then(|it| header(&it, "upload-offset")?.parse().ok());
             let offset = offset.unwrap_or(acknowledged);
             let lost = format!("{path} has {offset} of {acknowledged} acknowledged bytes");
-            let judged = (offset >= acknowledged).then_some(()).ok_or(lost);
-            self.judge("an upload keeps its bytes", judged);
+            let evaluated = (offset >= acknowledged).then_some(()).ok_or(lost);
+            self.evaluate("an upload keeps its bytes", evaluated);
             acknowledged = offset;
         }
         let is_complete = u64::from(acknowledged == 3);
-        self.lobby.watch.count(|it| it.uploads += is_complete);
+        self.context.watch.count(|it| it.uploads += is_complete);
         Some(())
     }
 
@@ -37,11 +37,16 @@ impl Client {
         ] {
             request.headers_mut().insert(name, value.try_into().ok()?);
         }
-        let patience = Duration::from_millis(self.lobby.shape.write_timeout_ms + 1_000);
+        let timeout = Duration::from_millis(self.context.run_config.write_timeout_ms + 1_000);
         let node = self.node()?;
-        match self.lobby.doors.ask(node, request, patience).await {
-            Heard::Answer(answer) => Some(answer.headers),
-            Heard::Refused | Heard::Nothing => None,
+        match self
+            .context
+            .endpoints
+            .send_request(node, request, timeout)
+            .await
+        {
+            CallResult::HttpResponse(response) => Some(response.headers),
+            CallResult::Rejected | CallResult::Nothing => None,
         }
     }
 }

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::super::invariants::clocks;
 use super::stage::{proposal, token_hash};
-use super::{Client, Fresh, Reply, column};
+use super::{Client, Freshness, Reply, column};
 use crate::host::CLUSTER;
 
 fn key_of(author: u64) -> String {
@@ -22,7 +22,7 @@ impl Client {
     pub(super) async fn publish(&mut self, node: u64) {
         let title = self.text();
         let (Ok(operation), Ok(actor)) = (
-            self.lobby.upload(&format!("{CLUSTER}/"), &title).await,
+            self.context.upload(&format!("{CLUSTER}/"), &title).await,
             token_hash(&self.me.token),
         ) else {
             return;
@@ -35,22 +35,22 @@ impl Client {
             key: key_of(self.me.id),
             element: title,
         };
-        let begun = self.lobby.record.begin(node, add);
+        let begun = self.context.record.begin(node, add);
         let proposed = self.propose(node, proposal).await;
         if let Some(Ok(written)) = &proposed {
-            let is_refused = written.reply == Replied::Rejected(Rejection::RequestExpired);
-            let code = if is_refused { 3010 } else { 0 };
-            self.judge(
+            let is_rejected = written.reply == Replied::Rejected(Rejection::RequestExpired);
+            let code = if is_rejected { 3010 } else { 0 };
+            self.evaluate(
                 "clock skew never causes a rejection",
                 clocks::check(node, code),
             );
         }
         match proposed {
             Some(Ok(written)) if matches!(written.reply, Replied::Published { .. }) => {
-                self.lobby.record.ok(begun);
+                self.context.record.ok(begun);
             }
-            Some(Ok(_) | Err(Error::Unavailable { .. })) => self.lobby.record.fail(begun),
-            Some(Err(_)) | None => self.lobby.record.unknown(begun),
+            Some(Ok(_) | Err(Error::Unavailable { .. })) => self.context.record.fail(begun),
+            Some(Err(_)) | None => self.context.record.unknown(begun),
         }
     }
 
@@ -59,11 +59,11 @@ impl Client {
         node: u64,
         proposal: Proposal,
     ) -> Option<Result<Written, Error>> {
-        let within = Duration::from_millis(self.lobby.shape.write_timeout_ms);
-        let doing = self.lobby.doors.on(node, move |replica| async move {
-            replica.write(proposal, within).await
+        let timeout = Duration::from_millis(self.context.run_config.write_timeout_ms);
+        let doing = self.context.endpoints.on(node, move |replica| async move {
+            replica.write(proposal, timeout).await
         });
-        tokio::time::timeout(within * 2, doing).await.ok()?
+        tokio::time::timeout(timeout * 2, doing).await.ok()?
     }
 
     /// Reads a user's videos and the comment count of another video.
@@ -85,12 +85,15 @@ impl Client {
             key: format!("comments/{video}"),
             count,
         };
-        let begun = self.lobby.record.begin(node, read(None));
-        let counting = self.lobby.record.begin(node, count(None));
+        let begun = self.context.record.begin(node, read(None));
+        let counting = self.context.record.begin(node, count(None));
         let path = format!("/douyin/publish/list/?user_id={author}");
-        let Reply::Done(body) = self.ask(node, Method::GET, &path, Fresh::Newest).await else {
-            self.lobby.record.fail(begun);
-            self.lobby.record.fail(counting);
+        let Reply::Done(body) = self
+            .send_request(node, Method::GET, &path, Freshness::Newest)
+            .await
+        else {
+            self.context.record.fail(begun);
+            self.context.record.fail(counting);
             return;
         };
         let titles = column(&body, "video_list", "title", |title: &Value| {
@@ -99,13 +102,15 @@ impl Client {
         let own = titles
             .into_iter()
             .filter(|title| !title.starts_with("video"));
-        self.lobby.record.ok_with(begun, read(Some(own.collect())));
+        self.context
+            .record
+            .ok_with(begun, read(Some(own.collect())));
         let ids = column(&body, "video_list", "id", Value::as_u64);
         let counts = column(&body, "video_list", "comment_count", Value::as_i64);
         match ids.iter().zip(counts).find(|(id, _)| **id == video) {
-            Some((_, found)) => self.lobby.record.ok_with(counting, count(Some(found))),
+            Some((_, found)) => self.context.record.ok_with(counting, count(Some(found))),
             // The video belongs to another author.
-            None => self.lobby.record.fail(counting),
+            None => self.context.record.fail(counting),
         }
     }
 }

@@ -3,7 +3,7 @@ use checkers::visibility::requests::Request;
 use serde_json::{Value, json};
 
 use super::Client;
-use crate::doors::Heard;
+use crate::endpoints::CallResult;
 
 impl Client {
     pub(super) async fn view(&mut self, node: u64) {
@@ -18,12 +18,17 @@ impl Client {
         };
         self.send(node, &request).await;
         (request.method, request.path) = ("GET", format!("/v1/videos/{id}"));
-        if let Heard::Answer(answer) = self.send(node, &request).await {
-            let video: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+        if let CallResult::HttpResponse(response) = self.send(node, &request).await {
+            let video: Value = serde_json::from_slice(&response.body).unwrap_or_default();
             let count = video["view_count"].as_u64().unwrap_or(0);
-            self.lobby.watch.count(|it| it.views = it.views.max(count));
-            let judged = (count <= self.stage.users.len() as u64).then_some(());
-            self.judge("a user counts once", judged.ok_or(format!("{count} views")));
+            self.context
+                .watch
+                .count(|it| it.views = it.views.max(count));
+            let evaluated = (count <= self.stage.users.len() as u64).then_some(());
+            self.evaluate(
+                "a user counts once",
+                evaluated.ok_or(format!("{count} views")),
+            );
         }
     }
 }

@@ -8,8 +8,8 @@ use http_body_util::Full;
 use raft::interface::Proposal;
 
 use super::stage::{proposal, token_hash};
-use super::{CONSISTENCY, Client, Fresh, OUTCOME, Reply, header};
-use crate::doors::Heard;
+use super::{CONSISTENCY, Client, Freshness, OUTCOME, Reply, header};
+use crate::endpoints::CallResult;
 use crate::host::CLUSTER;
 
 const PASSWORD: &str = "a-long-secret";
@@ -24,17 +24,17 @@ impl Client {
     pub(super) async fn restrict(&mut self, node: u64) {
         for _ in 0..CHANGES_PER_STEP {
             self.change_subject(node).await;
-            let other = self.rng.pick(&self.lobby.doors.nodes()).copied();
+            let other = self.rng.pick(&self.context.endpoints.nodes()).copied();
             self.read_subject(other.unwrap_or(node)).await;
         }
     }
 
     /// Changes the newest subject, or creates the next one.
     async fn change_subject(&mut self, node: u64) {
-        let newest = self.lobby.subjects.lock().last().cloned();
+        let newest = self.context.subjects.lock().last().cloned();
         let Some(subject) = newest.filter(|_| self.rng.below(CHANGES) > 0) else {
             let created = self.create_subject(node).await;
-            return self.lobby.subjects.lock().extend(created);
+            return self.context.subjects.lock().extend(created);
         };
         let (request, action) = subject.change(self.rng.index(Subject::CHANGES));
         let is_deletion = matches!(
@@ -44,31 +44,33 @@ impl Client {
                 ..
             })
         );
-        let record = &self.lobby.record;
+        let record = &self.context.record;
         let begun = action.map(|action| record.begin(node, action));
         let heard = self.send(node, &request).await;
         let Some(begun) = begun else {
             return;
         };
         match heard {
-            Heard::Answer(answer) if answer.status.is_success() => {
-                self.lobby
+            CallResult::HttpResponse(response) if response.status.is_success() => {
+                self.context
                     .watch
                     .count(|it| it.deletions += u64::from(is_deletion));
                 record.ok(begun);
             }
-            Heard::Answer(answer) if header(&answer.headers, OUTCOME) == Some("not_applied") => {
+            CallResult::HttpResponse(response)
+                if header(&response.headers, OUTCOME) == Some("not_applied") =>
+            {
                 record.fail(begun);
             }
-            Heard::Refused => record.fail(begun),
-            Heard::Answer(_) | Heard::Nothing => record.unknown(begun),
+            CallResult::Rejected => record.fail(begun),
+            CallResult::HttpResponse(_) | CallResult::Nothing => record.unknown(begun),
         }
     }
 
     /// Reads the newest subject, or sometimes an older one, in one way.
     pub(super) async fn read_subject(&mut self, node: u64) {
         let subject = {
-            let subjects = self.lobby.subjects.lock();
+            let subjects = self.context.subjects.lock();
             match self.rng.below(4) {
                 0 => self.rng.pick(&subjects).cloned(),
                 _ => subjects.last().cloned(),
@@ -82,7 +84,7 @@ impl Client {
 
     /// Reads the newest subjects in every way.
     pub(super) async fn read_subjects(&self, node: u64) {
-        let subjects = self.lobby.subjects.lock().clone();
+        let subjects = self.context.subjects.lock().clone();
         for subject in subjects.iter().rev().take(LAST_SUBJECTS) {
             for number in 0..Subject::PROBES {
                 self.probe(node, &subject.probe(number)).await;
@@ -92,30 +94,33 @@ impl Client {
 
     async fn probe(&self, node: u64, probe: &Probe) {
         let mut action = probe.action(None);
-        let begun = self.lobby.record.begin(node, action.clone());
+        let begun = self.context.record.begin(node, action.clone());
         for request in probe.barrier.iter().chain([&probe.request]) {
             match self.send(node, request).await {
-                Heard::Answer(answer) if is_conclusive(answer.status.as_u16()) => {
-                    action = probe.action(Some((answer.status.as_u16(), &answer.body)));
+                CallResult::HttpResponse(response) if is_conclusive(response.status.as_u16()) => {
+                    action = probe.action(Some((response.status.as_u16(), &response.body)));
                 }
-                _ => return self.lobby.record.fail(begun),
+                _ => return self.context.record.fail(begun),
             }
         }
-        self.lobby.record.ok_with(begun, action);
+        self.context.record.ok_with(begun, action);
     }
 
     /// Registers an author and a viewer, who likes the author's video. Returns `None` if a step fails.
     async fn create_subject(&mut self, node: u64) -> Option<Subject> {
         let (author, viewer) = (self.account(node).await?, self.account(node).await?);
         let (folder, title) = (format!("{CLUSTER}/"), self.text());
-        let operation = self.lobby.upload(&folder, &title).await.ok()?;
+        let operation = self.context.upload(&folder, &title).await.ok()?;
         let publish = Proposal {
             actor: token_hash(&author.token).ok(),
             ..proposal(&mut self.rng, operation)
         };
         self.propose(node, publish).await?.ok()?;
         let list = format!("/douyin/publish/list/?user_id={}", author.id);
-        let Reply::Done(body) = self.ask(node, Method::GET, &list, Fresh::Newest).await else {
+        let Reply::Done(body) = self
+            .send_request(node, Method::GET, &list, Freshness::Newest)
+            .await
+        else {
             return None;
         };
         let video = body["video_list"].get(0)?;
@@ -133,7 +138,10 @@ impl Client {
     async fn account(&mut self, node: u64) -> Option<Account> {
         let name = self.text();
         let path = format!("/douyin/user/register/?username=s{name}&password={PASSWORD}");
-        let Reply::Done(body) = self.ask(node, Method::POST, &path, Fresh::Newest).await else {
+        let Reply::Done(body) = self
+            .send_request(node, Method::POST, &path, Freshness::Newest)
+            .await
+        else {
             return None;
         };
         Some(Account {
@@ -142,7 +150,7 @@ impl Client {
         })
     }
 
-    pub(super) async fn send(&self, node: u64, request: &Request) -> Heard {
+    pub(super) async fn send(&self, node: u64, request: &Request) -> CallResult {
         let mut builder = http::Request::builder()
             .method(request.method)
             .uri(&request.path)
@@ -153,7 +161,10 @@ impl Client {
         }
         let request = builder.body(Full::from(request.body.clone()));
         let request = request.expect("the workload's requests are well formed");
-        let patience = Duration::from_millis(self.lobby.shape.write_timeout_ms + 1_000);
-        self.lobby.doors.ask(node, request, patience).await
+        let timeout = Duration::from_millis(self.context.run_config.write_timeout_ms + 1_000);
+        self.context
+            .endpoints
+            .send_request(node, request, timeout)
+            .await
     }
 }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use storage::log::memory::MemoryLog;
 use storage::log::{LogStatus, LogStore, SyncCallback};
 
-use super::Platter;
+use super::DiskState;
 use crate::ledger::Held;
 use crate::trace::stamp;
 use crate::wire;
@@ -19,15 +19,15 @@ use crate::wire;
 #[derive(Clone)]
 pub(crate) struct SimLog {
     memory: MemoryLog,
-    platter: Platter,
+    disk_state: DiskState,
     is_syncing: Arc<AtomicBool>,
 }
 
 impl SimLog {
-    pub(super) fn new(memory: MemoryLog, platter: Platter) -> Self {
+    pub(super) fn new(memory: MemoryLog, disk_state: DiskState) -> Self {
         Self {
             memory,
-            platter,
+            disk_state,
             is_syncing: Arc::default(),
         }
     }
@@ -36,13 +36,13 @@ impl SimLog {
         &self.memory
     }
 
-    /// Counts one more write. Fails if the power is gone or the log has failed. A refused write is
+    /// Counts one more write. Fails if the power is gone or the log has failed. A rejected write is
     /// not on the disk, and no later sync puts it there.
     fn step(&self) -> io::Result<()> {
         self.memory.check()?;
-        self.platter.step().map_err(|why| {
-            self.memory.fail(&why);
-            io::Error::other(why)
+        self.disk_state.step().map_err(|reason| {
+            self.memory.fail(&reason);
+            io::Error::other(reason)
         })
     }
 
@@ -53,7 +53,7 @@ impl SimLog {
         }
         let this = self.clone();
         tokio::spawn(async move {
-            let takes = Duration::from_millis(this.platter.sync_ms());
+            let takes = Duration::from_millis(this.disk_state.sync_ms());
             if !takes.is_zero() {
                 tokio::time::sleep(takes).await;
             }
@@ -66,17 +66,17 @@ impl SimLog {
         if self.step().is_err() {
             return;
         }
-        if self.platter.take_failure() {
+        if self.disk_state.take_failure() {
             self.memory.fail("simulated EIO during a sync");
             return;
         }
-        self.platter.watch.synced(self.platter.node);
+        self.disk_state.watch.synced(self.disk_state.node);
         self.memory.sync();
     }
 }
 
-fn invalid(why: String) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, why)
+fn invalid(reason: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 
 #[async_trait]
@@ -106,7 +106,9 @@ impl LogStore for SimLog {
         }
         self.memory.append(entries, done).await?;
         for (id, held) in seen {
-            self.platter.watch.appended(self.platter.node, id, held);
+            self.disk_state
+                .watch
+                .appended(self.disk_state.node, id, held);
         }
         self.sync_soon();
         Ok(())
@@ -115,7 +117,9 @@ impl LogStore for SimLog {
     async fn save_vote(&self, vote: Bytes) -> io::Result<()> {
         self.step()?;
         let decoded = wire::vote(&vote).map_err(invalid)?;
-        self.platter.watch.vote_written(self.platter.node, decoded);
+        self.disk_state
+            .watch
+            .vote_written(self.disk_state.node, decoded);
         self.sync_soon();
         self.memory.save_vote(vote).await
     }
@@ -123,21 +127,23 @@ impl LogStore for SimLog {
     async fn save_committed(&self, committed: Bytes) -> io::Result<()> {
         self.step()?;
         self.memory.save_committed(committed).await?;
-        self.platter.watch.committed_written(self.platter.node);
+        self.disk_state
+            .watch
+            .committed_written(self.disk_state.node);
         Ok(())
     }
 
     async fn truncate_from(&self, index: u64) -> io::Result<()> {
         self.step()?;
         self.memory.truncate_from(index).await?;
-        self.platter.watch.truncated(self.platter.node, index);
+        self.disk_state.watch.truncated(self.disk_state.node, index);
         Ok(())
     }
 
     async fn purge_to(&self, index: u64, marker: Bytes) -> io::Result<()> {
         self.step()?;
         self.memory.purge_to(index, marker).await?;
-        self.platter.watch.purged(self.platter.node, index);
+        self.disk_state.watch.purged(self.disk_state.node, index);
         Ok(())
     }
 

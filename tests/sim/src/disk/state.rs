@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use storage::state::memory::MemoryState;
 use storage::state::{MarkedView, SnapshotInfo, SnapshotSink, StateStore};
 
-use super::{Platter, hash_all, hash_pair};
+use super::{DiskState, hash_all, hash_pair};
 use crate::invariants::Round;
 use crate::wire;
 
@@ -20,15 +20,15 @@ const PIECE_BYTES: usize = 4 << 10;
 #[derive(Clone)]
 pub(crate) struct SimState {
     memory: MemoryState,
-    platter: Platter,
+    disk_state: DiskState,
     hash: Arc<Mutex<u64>>,
 }
 
 impl SimState {
-    pub(super) fn new(memory: MemoryState, platter: Platter, hash: u64) -> Self {
+    pub(super) fn new(memory: MemoryState, disk_state: DiskState, hash: u64) -> Self {
         Self {
             memory,
-            platter,
+            disk_state,
             hash: Arc::new(Mutex::new(hash)),
         }
     }
@@ -38,9 +38,9 @@ impl SimState {
     }
 
     fn step(&self) -> Result<(), Fault> {
-        self.platter.step().map_err(|why| {
-            self.memory.fail(&why);
-            Fault(why)
+        self.disk_state.step().map_err(|reason| {
+            self.memory.fail(&reason);
+            Fault(reason)
         })
     }
 
@@ -64,18 +64,20 @@ impl SimState {
 
     fn note_durable(&self, marker: &Bytes) -> Result<(), Fault> {
         let to = wire::applied(marker).map_err(Fault)?;
-        self.platter.watch.state_durable(self.platter.node, to);
+        self.disk_state
+            .watch
+            .state_durable(self.disk_state.node, to);
         Ok(())
     }
 }
 
 impl StateStore for SimState {
-    fn damage(&self) -> Option<String> {
-        self.platter.damage.get().cloned()
+    fn corruption(&self) -> Option<String> {
+        self.disk_state.corruption.get().cloned()
     }
 
-    fn note_damage(&self, what: &str) {
-        self.platter.damage.get_or_init(|| what.to_owned());
+    fn note_corruption(&self, what: &str) {
+        self.disk_state.corruption.get_or_init(|| what.to_owned());
     }
 
     fn read(&self) -> Result<MarkedView, Fault> {
@@ -88,7 +90,7 @@ impl StateStore for SimState {
         let hash = self.hash_with(&before.view, &changes)?;
         self.memory.commit(changes.clone(), marker.clone())?;
         self.set_hash(hash);
-        let node = self.platter.node;
+        let node = self.disk_state.node;
         let from = wire::applied(&before.marker).map_err(Fault)?;
         let Some(to) = wire::applied(&marker).map_err(Fault)? else {
             return Err(Fault("a commit without a position".to_owned()));
@@ -100,7 +102,7 @@ impl StateStore for SimState {
             hash,
         };
         let from = from.map(|id| id.index);
-        self.platter.watch.applied(&round, from);
+        self.disk_state.watch.applied(&round, from);
         Ok(())
     }
 
@@ -158,7 +160,9 @@ impl StateStore for SimState {
         let hash = hash_all(&now.view)?;
         self.set_hash(hash);
         if let Some(to) = wire::applied(&now.marker).map_err(Fault)? {
-            self.platter.watch.installed(self.platter.node, to, hash);
+            self.disk_state
+                .watch
+                .installed(self.disk_state.node, to, hash);
         }
         Ok(())
     }

@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_that_takes_too_much_is_found() {
+    fn a_crash_that_loses_too_much_is_found() {
         let mut it = Applied::default();
         assert!(it.on_commit(1, None, 3).is_ok());
         it.on_durable(1, Some(3));

@@ -1,4 +1,4 @@
-//! The invariants of a run, one per file. The disks, network and driver report events to [`Watch`]. The
+//! The invariants of a run, one per file. The disks, network and driver report events to [`Monitor`]. The
 //! first violation ends the run.
 mod applied;
 mod blobs;
@@ -65,7 +65,7 @@ pub struct Coverage {
 
 /// Checks the invariants of a run. Clones share it.
 #[derive(Clone)]
-pub(crate) struct Watch {
+pub(crate) struct Monitor {
     trace: Trace,
     inner: Arc<Mutex<Inner>>,
 }
@@ -84,18 +84,18 @@ struct Inner {
     once: once::Once,
     jobs: jobs::Jobs,
     /// When a node last told another of its start.
-    told: BTreeMap<(u64, u64), u64>,
+    reported: BTreeMap<(u64, u64), u64>,
 }
 
-type Judged = Result<(), String>;
+type Checked = Result<(), String>;
 
 impl Inner {
     fn ledger(&mut self, node: u64) -> &mut Ledger {
         self.ledgers.entry(node).or_default()
     }
 
-    fn judge(&mut self, invariant: &'static str, judged: Judged) {
-        if let Err(detail) = judged
+    fn evaluate(&mut self, invariant: &'static str, evaluated: Checked) {
+        if let Err(detail) = evaluated
             && self.violation.is_none()
         {
             self.violation = Some(Violation {
@@ -116,7 +116,7 @@ pub(crate) struct Round<'a> {
     pub(crate) hash: u64,
 }
 
-impl Watch {
+impl Monitor {
     pub(crate) fn new(trace: Trace) -> Self {
         Self {
             trace,
@@ -141,14 +141,14 @@ impl Watch {
     }
 
     /// Records a check that was made elsewhere.
-    pub(crate) fn judge(&self, invariant: &'static str, judged: Judged) {
-        self.lock().judge(invariant, judged);
+    pub(crate) fn evaluate(&self, invariant: &'static str, evaluated: Checked) {
+        self.lock().evaluate(invariant, evaluated);
     }
 
     pub(crate) fn appended(&self, node: u64, id: LogId, held: Held) {
         let mut inner = self.lock();
-        let judged = inner.log_matching.on_append(node, id, &held);
-        inner.judge("log matching", judged);
+        let evaluated = inner.log_matching.on_append(node, id, &held);
+        inner.evaluate("log matching", evaluated);
         inner.ledger(node).append(id.index, held);
     }
 
@@ -161,8 +161,8 @@ impl Watch {
         note!(self.trace, "n{node} truncates from {index}");
         let mut inner = self.lock();
         let first = inner.ledger(node).written.entries.get(&index).cloned();
-        let judged = inner.log_matching.on_truncate(node, index, first.as_ref());
-        inner.judge("log matching", judged);
+        let evaluated = inner.log_matching.on_truncate(node, index, first.as_ref());
+        inner.evaluate("log matching", evaluated);
         inner.ledger(node).truncate(index);
     }
 
@@ -184,23 +184,23 @@ impl Watch {
         let Some(vote) = inner.ledger(node).synced.vote else {
             return;
         };
-        let judged = inner.votes.on_synced(node, vote);
-        inner.judge("one vote per term", judged);
+        let evaluated = inner.votes.on_synced(node, vote);
+        inner.evaluate("one vote per term", evaluated);
         let elected = inner.one_leader.on_vote(vote);
         if elected == Ok(true) {
             inner.coverage.elections += 1;
         }
-        inner.judge("one leader per term", elected.map(|_| ()));
+        inner.evaluate("one leader per term", elected.map(|_| ()));
     }
 
     /// A candidate has received the vote of `voter`.
     pub(crate) fn granted(&self, voter: u64, vote: Vote) {
         let mut inner = self.lock();
-        let judged = inner.votes.on_granted(voter, vote);
-        inner.judge("one vote per term", judged);
+        let evaluated = inner.votes.on_granted(voter, vote);
+        inner.evaluate("one vote per term", evaluated);
         let durable = inner.ledger(voter).synced.vote;
-        let judged = votes::is_durable(voter, vote, durable);
-        inner.judge("a vote is durable before it is granted", judged);
+        let evaluated = votes::is_durable(voter, vote, durable);
+        inner.evaluate("a vote is durable before it is granted", evaluated);
     }
 
     pub(crate) fn applied(&self, round: &Round<'_>, state_from: Option<u64>) {
@@ -209,30 +209,33 @@ impl Watch {
         let mut inner = self.lock();
         let inner = &mut *inner;
         inner.coverage.applied += 1;
-        let judged = inner.applied.on_commit(node, state_from, to.index);
-        inner.judge("the applied index never decreases", judged);
+        let evaluated = inner.applied.on_commit(node, state_from, to.index);
+        inner.evaluate("the applied index never decreases", evaluated);
         let from = state_from.map_or(0, |index| index + 1);
         for index in from..=to.index {
             let held = inner.ledgers.entry(node).or_default();
             let Some(held) = held.written.entries.get(&index).cloned() else {
-                let why = format!("node {node} applied entry {index}, which is not in its log");
-                inner.judge("applied entries are in the log", Err(why));
+                let reason = format!("node {node} applied entry {index}, which is not in its log");
+                inner.evaluate("applied entries are in the log", Err(reason));
                 continue;
             };
-            let judged = inner.log_matching.on_applied(node, index, &held);
-            inner.judge("committed entries never change", judged.clone().map(|_| ()));
-            if judged == Ok(true) {
-                let judged = inner.quorum.on_first(index, &held, &inner.ledgers);
-                inner.judge("committed is synced on a quorum", judged);
+            let evaluated = inner.log_matching.on_applied(node, index, &held);
+            inner.evaluate(
+                "committed entries never change",
+                evaluated.clone().map(|_| ()),
+            );
+            if evaluated == Ok(true) {
+                let evaluated = inner.quorum.on_first(index, &held, &inner.ledgers);
+                inner.evaluate("committed is synced on a quorum", evaluated);
             }
         }
-        let judged = inner.once.on_commit(node, from, to.index, round.changes);
-        inner.judge("a request is applied at most once", judged);
-        let judged = inner.jobs.on_commit(round.changes);
-        inner.judge("a job completes at most once", judged);
+        let evaluated = inner.once.on_commit(node, from, to.index, round.changes);
+        inner.evaluate("a request is applied at most once", evaluated);
+        let evaluated = inner.jobs.on_commit(round.changes);
+        inner.evaluate("a job completes at most once", evaluated);
         inner.coverage.transcodes = inner.jobs.finished();
-        let judged = inner.same_state.at(node, to.index, hash);
-        inner.judge("equal index, equal state", judged);
+        let evaluated = inner.same_state.at(node, to.index, hash);
+        inner.evaluate("equal index, equal state", evaluated);
     }
 
     /// A snapshot has replaced the state and is durable.
@@ -240,10 +243,10 @@ impl Watch {
         note!(self.trace, "n{node} installs {} {hash:016x}", to.index);
         let mut inner = self.lock();
         inner.coverage.snapshots_installed += 1;
-        let judged = inner.applied.on_install(node, to.index);
-        inner.judge("the applied index never decreases", judged);
-        let judged = inner.same_state.at(node, to.index, hash);
-        inner.judge("equal index, equal state", judged);
+        let evaluated = inner.applied.on_install(node, to.index);
+        inner.evaluate("the applied index never decreases", evaluated);
+        let evaluated = inner.same_state.at(node, to.index, hash);
+        inner.evaluate("equal index, equal state", evaluated);
         let ledger = inner.ledger(node);
         ledger.covered = ledger.covered.max(Some(to.index));
     }
@@ -274,24 +277,24 @@ impl Watch {
             self.trace,
             "n{node} died, power cut {is_power_cut}, lost {lost}, state at {index:?} {hash:016x}"
         );
-        let judged = inner.applied.on_reborn(node, index);
-        inner.judge("a crash leaves a durable prefix", judged);
+        let evaluated = inner.applied.on_reborn(node, index);
+        inner.evaluate("a crash leaves a durable prefix", evaluated);
         if let Some(index) = index {
-            let judged = inner.same_state.at(node, index, hash);
-            inner.judge("equal index, equal state", judged);
+            let evaluated = inner.same_state.at(node, index, hash);
+            inner.evaluate("equal index, equal state", evaluated);
         }
     }
 
     /// Node `by` has told node `to` that it started.
-    pub(crate) fn told_of_start(&self, by: u64, to: u64) {
-        self.lock().told.insert((by, to), clock::now_ms());
+    pub(crate) fn start_announced(&self, by: u64, to: u64) {
+        self.lock().reported.insert((by, to), clock::now_ms());
     }
 
     /// Do all of these know of a start of `node` after `since_ms`?
     pub(crate) fn know_a_start(&self, by: &BTreeSet<u64>, node: u64, since_ms: u64) -> bool {
         let inner = self.lock();
         let mut others = by.iter().filter(|other| **other != node);
-        others.all(|other| inner.told.get(&(node, *other)) > Some(&since_ms))
+        others.all(|other| inner.reported.get(&(node, *other)) > Some(&since_ms))
     }
 
     /// Do exactly these nodes vote, as far as their disks know?
@@ -311,12 +314,12 @@ impl Watch {
 
     /// Recounts all counters of a state.
     pub(crate) fn recount(&self, node: u64, view: &SharedView) {
-        let judged = counters::check(node, view);
-        self.judge("counters equal their sets", judged);
+        let evaluated = counters::check(node, view);
+        self.evaluate("counters equal their sets", evaluated);
     }
 }
 
 /// The bucket must hold the bytes of every video.
-pub(crate) fn blobs(node: u64, view: &SharedView, stored: &[String]) -> Judged {
+pub(crate) fn blobs(node: u64, view: &SharedView, stored: &[String]) -> Checked {
     blobs::check(node, view, stored)
 }

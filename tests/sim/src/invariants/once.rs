@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_place_is_found() {
+    fn a_request_applied_twice_is_detected() {
         let key = Request {
             issued: Timestamp(5),
             request: RequestId([1; 16]),

@@ -72,7 +72,7 @@ mod tests {
     #[test]
     fn a_minority_a_learner_and_an_unsynced_log_are_no_quorum() {
         let mut it = Quorum::default();
-        let founding = held(Some(vec![BTreeSet::from([1, 2, 3])]));
+        let bootstrap = held(Some(vec![BTreeSet::from([1, 2, 3])]));
         let mut ledgers = BTreeMap::from([1, 2, 3, 4].map(|node| (node, Ledger::default())));
         let mut give = |node: u64, index: u64, held: &Held, is_synced: bool| {
             let ledger = ledgers.get_mut(&node).unwrap();
@@ -85,12 +85,12 @@ mod tests {
                 .map(|it| it.written.entries.len())
                 .sum::<usize>()
         };
-        give(1, 0, &founding, true);
-        give(2, 0, &founding, true);
+        give(1, 0, &bootstrap, true);
+        give(2, 0, &bootstrap, true);
         give(1, 1, &held(None), true);
         give(4, 1, &held(None), true);
         give(2, 1, &held(None), false);
-        assert!(it.on_first(0, &founding, &ledgers).is_ok());
+        assert!(it.on_first(0, &bootstrap, &ledgers).is_ok());
         assert!(it.on_first(1, &held(None), &ledgers).is_err());
         ledgers.get_mut(&2).unwrap().sync();
         assert!(it.on_first(1, &held(None), &ledgers).is_ok());

@@ -12,7 +12,7 @@ pub(crate) enum Cut {
     /// on sending.
     Holding,
     /// New requests fail, and packets on their way are lost.
-    Refusing,
+    Rejecting,
 }
 
 /// The delays and errors of a link.

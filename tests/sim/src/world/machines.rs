@@ -15,9 +15,9 @@ use tokio::task::JoinHandle;
 use transport::memory::address_of;
 use transport::network::PeerId;
 
-use super::{Go, Host, Stop, World};
+use super::{Host, StepResult, Stop, World};
 use crate::clock;
-use crate::doors::Doors;
+use crate::endpoints::Endpoints;
 use crate::faults::Kind;
 use crate::network::Cut;
 use crate::trace::note;
@@ -34,11 +34,11 @@ const STEADY_AFTER_MS: u64 = 1_000;
 const ZONES: u64 = 3;
 /// How often a node asks whether it is still a member.
 const GREET_EVERY_MS: u64 = 2_000;
-const READ_WITHIN: Duration = Duration::from_secs(1);
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// New addresses start at this number, above every node id of a run.
 const ADDRESSES_FROM: u64 = 10_000;
 
-/// Machine changes that are under way.
+/// Machine changes that are in progress.
 #[derive(Default)]
 pub(super) struct Machines {
     /// Addresses given out, and new machines started.
@@ -60,7 +60,7 @@ pub(super) struct Machines {
 }
 
 impl World {
-    pub(super) fn look_after_machines(&mut self) -> Go {
+    pub(super) fn look_after_machines(&mut self) -> StepResult {
         self.start_newcomers()?;
         self.gossip();
         self.end_retired()?;
@@ -70,10 +70,10 @@ impl World {
     }
 
     /// Changes a machine as an operator would. An operator waits until the cluster is complete.
-    pub(super) fn operate(&mut self, kind: Kind, node: u64) -> Go {
+    pub(super) fn operate(&mut self, kind: Kind, node: u64) -> StepResult {
         let is_taken = matches!(kind, Kind::Wipe | Kind::Replace | Kind::Retire);
-        if is_taken && let Err(why) = self.is_as_wanted() {
-            note!(self.trace, "operators wait: {why}");
+        if is_taken && let Err(reason) = self.is_as_wanted() {
+            note!(self.trace, "operators wait: {reason}");
             return Ok(());
         }
         self.watch.count(|it| it.memberships += 1);
@@ -85,10 +85,10 @@ impl World {
             }
             Kind::Retire => {
                 let rng = Rng::for_purpose(self.options.seed, &format!("retiring {node}"));
-                let lobby = self.lobby.clone();
+                let context = self.context.clone();
                 self.machines.leaving.insert(node);
                 self.outside
-                    .spawn(async move { lobby.retire(node, rng).await });
+                    .spawn(async move { context.retire(node, rng).await });
                 let address = self.new_address();
                 self.call_newcomer(address);
             }
@@ -103,14 +103,14 @@ impl World {
     }
 
     /// Ends a machine for good. A new node starts at `address`, or at the old one.
-    fn take_away(&mut self, node: u64, address: Option<SocketAddr>) -> Go {
+    fn take_away(&mut self, node: u64, address: Option<SocketAddr>) -> StepResult {
         let old = self.hosts[&node].address;
         self.end_for_good(node, true)?;
         self.call_newcomer(address.unwrap_or(old));
         Ok(())
     }
 
-    fn end_for_good(&mut self, node: u64, is_power_cut: bool) -> Go {
+    fn end_for_good(&mut self, node: u64, is_power_cut: bool) -> StepResult {
         self.kill(node, is_power_cut)?;
         self.hosts.remove(&node);
         self.gone.insert(node);
@@ -119,7 +119,7 @@ impl World {
         Ok(())
     }
 
-    fn move_to_another_address(&mut self, node: u64) -> Go {
+    fn move_to_another_address(&mut self, node: u64) -> StepResult {
         let address = self.new_address();
         self.kill(node, false)?;
         if let Some(host) = self.hosts.get_mut(&node).filter(|host| !host.is_up()) {
@@ -137,15 +137,15 @@ impl World {
     fn call_newcomer(&mut self, address: SocketAddr) {
         self.machines.calls += 1;
         let purpose = format!("newcomer {}", self.machines.calls);
-        let (lobby, rng) = (
-            self.lobby.clone(),
+        let (context, rng) = (
+            self.context.clone(),
             Rng::for_purpose(self.options.seed, &purpose),
         );
-        let joining = self.outside.spawn(async move { lobby.admit(rng).await });
+        let joining = self.outside.spawn(async move { context.admit(rng).await });
         self.machines.newcomers.push((address, joining));
     }
 
-    fn start_newcomers(&mut self) -> Go {
+    fn start_newcomers(&mut self) -> StepResult {
         for (address, joining) in std::mem::take(&mut self.machines.newcomers) {
             if !joining.is_finished() {
                 self.machines.newcomers.push((address, joining));
@@ -156,15 +156,15 @@ impl World {
                 continue;
             };
             let is_new = !self.hosts.contains_key(&id) && !self.gone.contains(&id);
-            let judged = is_new.then_some(()).ok_or(format!("node {id}"));
-            self.watch.judge("a node id is never reused", judged);
+            let evaluated = is_new.then_some(()).ok_or(format!("node {id}"));
+            self.watch.evaluate("a node id is never reused", evaluated);
             note!(self.trace, "n{id} starts at {address}");
             self.add_host_at(id, address)?;
         }
         Ok(())
     }
 
-    fn result_of<T: Send + 'static>(&self, task: JoinHandle<T>) -> Go<T> {
+    fn result_of<T: Send + 'static>(&self, task: JoinHandle<T>) -> StepResult<T> {
         let result = self.outside.block_on(task);
         result.map_err(|error| Stop::Broken(error.to_string()))
     }
@@ -224,7 +224,7 @@ impl World {
     }
 
     /// Ends each node that has no vote and knows that it was retired.
-    fn end_retired(&mut self) -> Go {
+    fn end_retired(&mut self) -> StepResult {
         let mut retired = Vec::new();
         for host in self.hosts.values().filter(|host| host.is_awake()) {
             let me = NodeId(host.id);
@@ -247,7 +247,7 @@ impl World {
 
     /// Records each node's address, through the leader or another node. Ends a node that learns
     /// that it was retired.
-    fn greet(&mut self) -> Go {
+    fn greet(&mut self) -> StepResult {
         let (now, awake) = (clock::now_ms(), self.awake());
         for node in awake.iter().copied() {
             if let Some(greeting) = self.machines.greetings.remove(&node) {
@@ -269,14 +269,14 @@ impl World {
                 continue;
             }
             let others: Vec<u64> = awake.iter().copied().filter(|it| *it != node).collect();
-            let asked = match status.role {
+            let requested = match status.role {
                 Role::Leader => Some(node),
                 _ => self.turns.pick(&others).copied(),
             };
-            if let Some(asked) = asked {
-                self.net.correct_address(node, asked);
-                let doors = self.lobby.doors.clone();
-                let greeting = greeting(doors, asked, NodeId(node), address);
+            if let Some(requested) = requested {
+                self.net.correct_address(node, requested);
+                let endpoints = self.context.endpoints.clone();
+                let greeting = greeting(endpoints, requested, NodeId(node), address);
                 let greeting = self.outside.spawn(greeting);
                 self.machines.greetings.insert(node, greeting);
                 self.machines.greeted.insert(node, now);
@@ -309,9 +309,9 @@ impl World {
                 continue;
             };
             note!(self.trace, "n{node} plans {step:?}");
-            let (doors, trace) = (self.lobby.doors.clone(), self.trace.clone());
+            let (endpoints, trace) = (self.context.endpoints.clone(), self.trace.clone());
             let stepping = self.outside.spawn(async move {
-                let done = doors.on(node, move |replica| async move {
+                let done = endpoints.on(node, move |replica| async move {
                     match step {
                         Step::Remove(node) => replica.remove(node).await,
                         Step::SetVoters { voters, .. } => replica.set_voters(voters).await,
@@ -370,10 +370,10 @@ fn stand(host: &Host) -> Option<(raft::interface::Status, SocketAddr)> {
     Some((host.running()?.replica.status(), host.address))
 }
 
-/// Lets `asked` record the address of `node`. Returns whether `node` was retired.
-async fn greeting(doors: Doors, asked: u64, node: NodeId, address: SocketAddr) -> bool {
-    let answer = doors.on(asked, move |replica| async move {
-        let reading = replica.read(Consistency::Linearizable, READ_WITHIN).await;
+/// Lets `requested` record the address of `node`. Returns whether `node` was retired.
+async fn greeting(endpoints: Endpoints, requested: u64, node: NodeId, address: SocketAddr) -> bool {
+    let response = endpoints.on(requested, move |replica| async move {
+        let reading = replica.read(Consistency::Linearizable, READ_TIMEOUT).await;
         let nodes = model::cluster::nodes(&reading.ok()?.view).ok()?;
         if nodes.get(&node)?.is_retired {
             return Some(true);
@@ -381,7 +381,7 @@ async fn greeting(doors: Doors, asked: u64, node: NodeId, address: SocketAddr) -
         replica.settle(node, address).await.ok()?;
         Some(false)
     });
-    answer.await.flatten().unwrap_or(false)
+    response.await.flatten().unwrap_or(false)
 }
 
 fn pairs(nodes: &[u64]) -> impl Iterator<Item = (u64, u64)> {

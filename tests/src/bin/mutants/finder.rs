@@ -32,12 +32,12 @@ pub(crate) struct Try {
 }
 
 /// The end of a finder's process.
-struct Said {
+struct ProcessOutput {
     code: Option<i32>,
     text: String,
 }
 
-impl Said {
+impl ProcessOutput {
     /// Returns whether the process reported a violation. It may have failed afterwards, because a
     /// bug may break the harness, too.
     fn is_cry(&self) -> bool {
@@ -102,13 +102,13 @@ impl Finders {
     ) -> Result<Option<(u64, String)>, String> {
         let count = assigned.finder.seeds_max();
         let child = self.start(assigned.finder, assigned.mutant, from, count)?;
-        let said = wait(child)?;
-        if said.code != Some(1) {
-            return checked(&said).map(|()| None);
+        let output = wait(child)?;
+        if output.code != Some(1) {
+            return checked(&output).map(|()| None);
         }
-        let seed = after(&said.text, "--from ").and_then(|it| it.parse().ok());
-        let seed = seed.ok_or_else(|| format!("the output names no seed: {}", said.text))?;
-        Ok(Some((seed, law_of(&said.text))))
+        let seed = after(&output.text, "--from ").and_then(|it| it.parse().ok());
+        let seed = seed.ok_or_else(|| format!("the output names no seed: {}", output.text))?;
+        Ok(Some((seed, law_of(&output.text))))
     }
 
     /// For finders that need a process for each seed.
@@ -137,15 +137,15 @@ impl Finders {
                 return Ok(found);
             };
             // The lowest seed counts, even if a later one fails first.
-            let mut said = wait(child)?;
-            if matches!(assigned.finder, Finder::Chaos(_)) && said.is_failure() {
+            let mut output = wait(child)?;
+            if matches!(assigned.finder, Finder::Chaos(_)) && output.is_failure() {
                 // A cluster that did not start proves nothing, so it gets a second run.
-                said = wait(self.start(assigned.finder, assigned.mutant, seed, 1)?)?;
+                output = wait(self.start(assigned.finder, assigned.mutant, seed, 1)?)?;
             }
-            if found.is_none() && said.is_cry() {
-                found = Some((seed, law_of(&said.text)));
+            if found.is_none() && output.is_cry() {
+                found = Some((seed, law_of(&output.text)));
             } else {
-                checked(&said)?;
+                checked(&output)?;
             }
         }
     }
@@ -178,23 +178,23 @@ impl Finders {
     }
 }
 
-fn wait(child: Child) -> Result<Said, String> {
+fn wait(child: Child) -> Result<ProcessOutput, String> {
     let output = child
         .wait_with_output()
         .map_err(|error| error.to_string())?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned()
         + &String::from_utf8_lossy(&output.stderr);
-    Ok(Said {
+    Ok(ProcessOutput {
         code: output.status.code(),
         text,
     })
 }
 
 /// Accepts "no violation", "violation", "unknown" and a timeout. Other exit codes are errors.
-fn checked(said: &Said) -> Result<(), String> {
-    match said.code {
+fn checked(output: &ProcessOutput) -> Result<(), String> {
+    match output.code {
         Some(0..=2 | TIMED_OUT) => Ok(()),
-        code => Err(format!("a finder ended with {code:?}: {}", said.text)),
+        code => Err(format!("a finder ended with {code:?}: {}", output.text)),
     }
 }
 
@@ -205,10 +205,10 @@ fn law_of(text: &str) -> String {
         let line = text.lines().find(|line| line.starts_with("  at "))?;
         line.split_once(": ").map(|(_, law)| law)
     };
-    let judged = || after(text, "\n  violation  ");
+    let evaluated = || after(text, "\n  violation  ");
     after(text, "violation of ")
         .or_else(simulated)
-        .or_else(judged)
+        .or_else(evaluated)
         .unwrap_or("?")
         .trim_end_matches(':')
         .to_owned()
@@ -222,27 +222,27 @@ fn after<'a>(text: &'a str, mark: &str) -> Option<&'a str> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Said, law_of};
+    use super::{ProcessOutput, law_of};
 
-    fn said(code: i32, text: &str) -> Said {
+    fn output_of(code: i32, text: &str) -> ProcessOutput {
         let (code, text) = (Some(code), text.to_owned());
-        Said { code, text }
+        ProcessOutput { code, text }
     }
 
     #[test]
     fn a_cry_is_a_violation_and_no_other_word() {
         let harness_failed = "VIOLATION FOUND in 9 operations\n\n  violation  blob: it is lost\n";
-        assert!(said(1, "").is_cry());
-        assert!(said(3, harness_failed).is_cry());
+        assert!(output_of(1, "").is_cry());
+        assert!(output_of(3, harness_failed).is_cry());
         assert_eq!(law_of(harness_failed), "blob");
-        assert!(!said(0, "NO VIOLATION FOUND in 9 operations\n").is_cry());
-        assert!(!said(2, "UNKNOWN: THIS RUN PROVES NOTHING\n").is_cry());
+        assert!(!output_of(0, "NO VIOLATION FOUND in 9 operations\n").is_cry());
+        assert!(!output_of(2, "UNKNOWN: THIS RUN PROVES NOTHING\n").is_cry());
     }
 
     #[test]
-    fn a_harness_that_failed_found_nothing_and_is_no_answer() {
-        assert!(said(3, "error: the harness failed\n").is_failure());
-        assert!(!said(2, "").is_failure());
-        assert!(!said(3, "VIOLATION FOUND\n").is_failure());
+    fn a_harness_that_failed_found_nothing_and_is_no_response() {
+        assert!(output_of(3, "error: the harness failed\n").is_failure());
+        assert!(!output_of(2, "").is_failure());
+        assert!(!output_of(3, "VIOLATION FOUND\n").is_failure());
     }
 }

@@ -43,8 +43,8 @@ fn main() -> ExitCode {
     match run(&Flags::parse()) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(1),
-        Err(why) => {
-            eprintln!("the finders cannot be run: {why}");
+        Err(reason) => {
+            eprintln!("the finders cannot be run: {reason}");
             ExitCode::from(3)
         }
     }

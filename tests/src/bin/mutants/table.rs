@@ -100,7 +100,7 @@ pub(crate) const ASSIGNED: &[Assigned] = &[
     ),
     by(Finder::Model, "chance-in-apply"),
     by(
-        // The record appears only if the video's upload breaks off and its small cover arrives.
+        // The record appears only if the video's upload is interrupted and its small cover arrives.
         Finder::Chaos("s3-cut-uploads"),
         "row-before-bytes",
     ),
@@ -111,7 +111,7 @@ pub(crate) const ASSIGNED: &[Assigned] = &[
     by(Finder::Sim, "level-too-early"),
     by(Finder::Sim, "copy-believed"),
     by(Finder::Chaos("operator-second-cluster"), "bucket-its-own"),
-    by(Finder::Disk, "damage-forgotten"),
+    by(Finder::Disk, "corruption-forgotten"),
     by(Finder::Chaos("partition-one"), "waiter-not-woken"),
     by(Finder::Sim, "late-not-applied"),
     by(Finder::Sim, "session-not-revoked"),

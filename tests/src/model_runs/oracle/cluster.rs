@@ -1,18 +1,18 @@
-//! The oracle's rules for founding, join tokens, nodes and settings.
+//! The oracle's rules for first, join tokens, nodes and settings.
 use model::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::NodeId;
 use model::setting::ChangeSettings;
 use model::token::TokenHash;
 
-use super::{DAY_MS, Expected, Oracle, Ticket};
+use super::{DAY_MS, Expected, Oracle, ValidJoinToken};
 
 impl Oracle {
     pub(super) fn act_on_cluster(&mut self, operation: &Operation, now: u64) -> Expected {
         match operation {
-            Operation::Found(_) => {
-                if std::mem::replace(&mut self.is_founded, true) {
-                    return Err(Rejection::AlreadyFounded);
+            Operation::Bootstrap(_) => {
+                if std::mem::replace(&mut self.is_bootstrapped, true) {
+                    return Err(Rejection::AlreadyBootstrapped);
                 }
                 Ok(self.admit())
             }
@@ -21,7 +21,7 @@ impl Oracle {
                     return Err(Rejection::InvalidJoinToken);
                 }
                 self.is_token_free(it.token)?;
-                let ticket = Ticket {
+                let ticket = ValidJoinToken {
                     expires: it.expires.0,
                     uses: it.uses,
                 };
@@ -68,7 +68,7 @@ impl Oracle {
         replaces: Option<NodeId>,
         now: u64,
     ) -> Expected {
-        let is_valid = |ticket: &Ticket| ticket.uses > 0 && ticket.expires > now;
+        let is_valid = |ticket: &ValidJoinToken| ticket.uses > 0 && ticket.expires > now;
         if let Some(token) = token
             && !self.tickets.get(&token).is_some_and(is_valid)
         {

@@ -82,12 +82,12 @@ impl Oracle {
                 }
                 self.forget_appeals(owner);
                 self.likes.retain(|like| like.0 != owner);
-                let ties = &mut self.ties;
+                let relations = &mut self.relations;
                 for edges in [
                     &mut self.follows,
-                    &mut ties.requests,
-                    &mut ties.blocks,
-                    &mut ties.mutes,
+                    &mut relations.requests,
+                    &mut relations.blocks,
+                    &mut relations.mutes,
                 ] {
                     edges.retain(|edge| edge.0 != owner && edge.1 != owner);
                 }

@@ -16,7 +16,7 @@ impl Oracle {
             .iter()
             .map(|it| self.import_one(it.clone(), stamp));
         let results = results
-            .map(|it| it.unwrap_or_else(ImportResult::Refused))
+            .map(|it| it.unwrap_or_else(ImportResult::Rejected))
             .collect();
         self.is_import = false;
         Reply::Imported { results }

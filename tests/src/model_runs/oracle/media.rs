@@ -207,10 +207,10 @@ impl Oracle {
                     (media.status, media.renditions) = (Status::Ready, renditions.clone());
                 }
             }
-            JobResult::Failed(why) => {
+            JobResult::Failed(reason) => {
                 let media = self.video(job.video)?.media.as_mut();
                 if let Some(media) = media.filter(|_| job.task == Task::Transcode) {
-                    media.status = Status::Failed(why.clone());
+                    media.status = Status::Failed(reason.clone());
                 }
             }
             JobResult::Cover(_) | JobResult::Renditions(_) => return Err(Rejection::JobTaken),

@@ -10,7 +10,7 @@ use super::{Expected, Oracle, Video, set};
 
 /// Each pair is from the user who acted to the other one.
 #[derive(Debug, Default)]
-pub(in super::super) struct Ties {
+pub(in super::super) struct Relations {
     pub(in super::super) blocks: Vec<(UserId, UserId)>,
     pub(in super::super) mutes: Vec<(UserId, UserId)>,
     pub(in super::super) requests: Vec<(UserId, UserId)>,
@@ -61,28 +61,28 @@ impl Oracle {
             Operation::SetPrivacy(it) => actor.map(|me| self.set_privacy(me, it)),
             Operation::SetBlock(it) => actor.and_then(|me| {
                 self.check_barrier(me, it.user)?;
-                set(&mut self.ties.blocks, (me, it.user), it.is_on);
+                set(&mut self.relations.blocks, (me, it.user), it.is_on);
                 for edge in [(me, it.user), (it.user, me)]
                     .into_iter()
                     .filter(|_| it.is_on)
                 {
                     set(&mut self.follows, edge, false);
-                    set(&mut self.ties.requests, edge, false);
+                    set(&mut self.relations.requests, edge, false);
                 }
                 Ok(())
             }),
             Operation::SetMute(it) => actor.and_then(|me| {
                 self.check_barrier(me, it.user)?;
-                set(&mut self.ties.mutes, (me, it.user), it.is_on);
+                set(&mut self.relations.mutes, (me, it.user), it.is_on);
                 Ok(())
             }),
             Operation::AcceptFollower(it) => actor.and_then(|me| {
                 self.reach(self.active(me)?, it.user)?;
                 let edge = (it.user, me);
-                if !self.ties.requests.contains(&edge) && !self.follows.contains(&edge) {
+                if !self.relations.requests.contains(&edge) && !self.follows.contains(&edge) {
                     return Err(Rejection::UserNotFound);
                 }
-                set(&mut self.ties.requests, edge, false);
+                set(&mut self.relations.requests, edge, false);
                 set(&mut self.follows, edge, true);
                 Ok(())
             }),
@@ -138,10 +138,11 @@ impl Oracle {
 
     /// Checks that `me` may follow or message `user`.
     pub(super) fn reach(&self, me: UserId, user: UserId) -> Result<(), Rejection> {
-        if me != user && (self.active(user).is_err() || self.ties.blocks.contains(&(user, me))) {
+        if me != user && (self.active(user).is_err() || self.relations.blocks.contains(&(user, me)))
+        {
             return Err(Rejection::UserNotFound);
         }
-        if self.ties.blocks.contains(&(me, user)) {
+        if self.relations.blocks.contains(&(me, user)) {
             return Err(Rejection::Blocked);
         }
         Ok(())
@@ -149,7 +150,7 @@ impl Oracle {
 
     /// Returns whether `viewer` finds `user` by id.
     pub(in super::super) fn finds(&self, viewer: Option<UserId>, user: UserId) -> bool {
-        let is_blocked = viewer.is_some_and(|me| self.ties.blocks.contains(&(user, me)));
+        let is_blocked = viewer.is_some_and(|me| self.relations.blocks.contains(&(user, me)));
         self.standing(user).state != UserState::Deleted
             && (viewer == Some(user)
                 || self.moderates(viewer)
@@ -165,7 +166,7 @@ impl Oracle {
     /// Returns whether lists show `me` what `sender` has sent to `me`.
     pub(in super::super) fn receives(&self, me: UserId, sender: UserId) -> bool {
         self.lists(Some(me), sender)
-            || self.lists(None, sender) && !self.ties.blocks.contains(&(me, sender))
+            || self.lists(None, sender) && !self.relations.blocks.contains(&(me, sender))
     }
 
     /// Returns whether `viewer` sees what `user` shows only to followers if the account is private.

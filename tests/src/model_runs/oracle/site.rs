@@ -53,10 +53,10 @@ impl Oracle {
             }
             Operation::WithdrawInvitation(it) => moderator.and_then(|()| {
                 let all = &mut self.site.invitations;
-                let place = all
+                let index = all
                     .iter()
                     .position(|other| other.id == it.id && other.expires.0 > now);
-                all.remove(place.ok_or(Rejection::InvitationNotFound)?);
+                all.remove(index.ok_or(Rejection::InvitationNotFound)?);
                 Ok(Reply::Done)
             }),
             Operation::CountVideos(_) | Operation::SetWebhook(_) | Operation::AckEvents(_) => {
@@ -73,8 +73,8 @@ impl Oracle {
             Some("invite") => {
                 let code = code.ok_or(Rejection::InvitationRequired)?;
                 let is_valid = |it: &Invitation| it.code == code && it.expires.0 > self.site.now;
-                let place = self.site.invitations.iter().position(is_valid);
-                place.map(Some).ok_or(Rejection::InvitationNotFound)
+                let index = self.site.invitations.iter().position(is_valid);
+                index.map(Some).ok_or(Rejection::InvitationNotFound)
             }
             _ => Ok(None),
         }

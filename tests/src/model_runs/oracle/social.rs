@@ -148,10 +148,10 @@ impl Oracle {
 
     pub(super) fn delete_comment(&mut self, actor: UserId, it: &DeleteComment) -> Expected {
         let is_it = |comment: &Comment| comment.id == it.comment && comment.video == it.video;
-        let place = self.comments.iter().position(is_it);
-        let place = place.ok_or(Rejection::CommentNotFound)?;
+        let index = self.comments.iter().position(is_it);
+        let index = index.ok_or(Rejection::CommentNotFound)?;
         let (author, video) = (
-            self.comments[place].author,
+            self.comments[index].author,
             self.open(Some(actor), it.video),
         );
         if author != actor && !video.as_ref().is_ok_and(|video| video.author == actor) {
@@ -160,7 +160,7 @@ impl Oracle {
                 false => Rejection::CommentNotFound,
             });
         }
-        self.comments.remove(place);
+        self.comments.remove(index);
         self.comments
             .retain(|reply| reply.reply_to != Some(it.comment));
         Ok(Reply::Done)
@@ -173,7 +173,7 @@ impl Oracle {
         self.reach(actor, user)?;
         let is_allowed = self.is_inside(Some(actor), user);
         set(&mut self.follows, (actor, user), is_allowed);
-        set(&mut self.ties.requests, (actor, user), !is_allowed);
+        set(&mut self.relations.requests, (actor, user), !is_allowed);
         Ok(Reply::Done)
     }
 
@@ -187,12 +187,12 @@ impl Oracle {
         if actor == other {
             return Err(Rejection::CannotFollowSelf);
         }
-        let exists = self.follows.contains(&edge) || self.ties.requests.contains(&edge);
+        let exists = self.follows.contains(&edge) || self.relations.requests.contains(&edge);
         if !exists && !self.finds(Some(actor), other) {
             return Err(Rejection::UserNotFound);
         }
         set(&mut self.follows, edge, false);
-        set(&mut self.ties.requests, edge, false);
+        set(&mut self.relations.requests, edge, false);
         Ok(Reply::Done)
     }
 

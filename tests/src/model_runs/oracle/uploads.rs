@@ -72,7 +72,7 @@ impl Oracle {
         // The daily quota is checked now, and spent by the publication.
         let spent = self.site.actions.len();
         let (before, bytes) = (self.uploads.clone(), it.length.unwrap_or(0));
-        // There are two ids, so at most one other upload can make room.
+        // There are two ids, so at most one other upload can make space.
         if self.check_storage(me, bytes).is_err() {
             self.uploads
                 .retain(|key, it| key.0 != me || it.published.is_some());

@@ -124,7 +124,7 @@ impl Steps {
 fn result(rng: &mut Rng, file: BlobRef) -> JobResult {
     let (width, height) = (16, 9);
     match rng.below(5) {
-        0 => JobResult::Failed("why".to_owned()),
+        0 => JobResult::Failed("reason".to_owned()),
         1 | 2 => JobResult::Cover(file),
         _ => JobResult::Renditions(vec![Rendition {
             file,

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use harness::clock::{self, Clock};
 use harness::process::{path, words, yin};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use rustix::fs::{FallocateFlags, fallocate};
 
-use super::{Fan, NO_FAULT, SYNCS_FAIL, Watched, add_faults, count, set_fault, tell};
+use super::{FollowLoad, NO_FAULT, SYNCS_FAIL, Watched, add_faults, count, run_command, set_fault};
 
 const DAY_S: i64 = 24 * 3_600;
 
@@ -18,7 +18,7 @@ async fn alerts_about_a_bad_disk() {
     let Some(mut watched) = Watched::start(1, add_faults).await else {
         return;
     };
-    let fan = Fan::at(&watched.cluster.nodes[0]).await;
+    let fan = FollowLoad::at(&watched.cluster.nodes[0]).await;
     let slow = ["YinLogSyncSlow", "YinCommitSlow", "YinRequestsSlow"];
     // Passwords take long in a build for tests.
     watched.until_silent(&slow).await;
@@ -49,7 +49,7 @@ async fn alerts_about_a_bad_disk() {
     set_fault(&watched.cluster, SYNCS_FAIL);
     fan.write().await;
     let process = watched.cluster.nodes[0].process.as_mut();
-    let ended = process.expect("it ran").ended(PATIENCE).await;
+    let ended = process.expect("it ran").ended(TIMEOUT).await;
     assert!(!ended.expect("it ends").success());
     set_fault(&watched.cluster, NO_FAULT);
     watched.start_again(0).await;
@@ -60,10 +60,10 @@ async fn alerts_about_a_bad_disk() {
 /// Takes so many more bytes of the disk.
 fn fill(file: &File, bytes: u64) {
     let end = file.metadata().expect("a file").len();
-    fallocate(file, FallocateFlags::empty(), end, bytes).expect("there is room");
+    fallocate(file, FallocateFlags::empty(), end, bytes).expect("there is space");
 }
 
-/// Starts the node anew with this reserve.
+/// Starts the node again with this reserve.
 async fn reserve(watched: &mut Watched, bytes: u64) {
     watched.cluster.stop(0).await;
     let flags = &mut watched.cluster.nodes[0].extra;
@@ -79,7 +79,7 @@ async fn alerts_about_a_full_disk() {
     let Some(mut watched) = Watched::start(1, |_, _| {}).await else {
         return;
     };
-    let fan = Fan::at(&watched.cluster.nodes[0]).await;
+    let fan = FollowLoad::at(&watched.cluster.nodes[0]).await;
     let free = count(&watched.cluster.nodes[0], "yin_disk_free_bytes").await;
     let filler = watched.cluster.dir.path().join("filler");
 
@@ -96,7 +96,7 @@ async fn alerts_about_a_full_disk() {
 
     let margin = 512 << 20;
     reserve(&mut watched, free - margin).await;
-    let full = ["YinDiskFull", "YinWritesRefused"];
+    let full = ["YinDiskFull", "YinWritesRejected"];
     watched.until_silent(&full).await;
     let file = File::create(&filler).expect("made");
     fill(&file, 2 * margin);
@@ -143,37 +143,43 @@ async fn alerts_about_clocks_certificates_and_backups() {
     let node = &watched.cluster.nodes[0];
     let place = watched.cluster.dir.path().join("backups");
     let backup = ["backup", "--to", path(&place)];
-    assert!(tell(node, &backup), "no backup");
+    assert!(run_command(node, &backup), "no backup");
     let old = ["YinCertificateNotRenewed", "YinBackupOld"];
     watched.until_firing(&old, async || {}).await;
     // The place is a file.
     let file = watched.cluster.dir.path().join("yin.toml");
-    let fail = async || assert!(!tell(node, &["backup", "--to", path(&file)]));
+    let fail = async || assert!(!run_command(node, &["backup", "--to", path(&file)]));
     watched.until_firing(&["YinBackupFails"], fail).await;
     for clock in &clocks {
         clock.set_ahead(0).expect("it is set");
     }
     watched.until_silent(&["YinClockWrong"]).await;
-    wait::until("the cluster to accept its clocks", PATIENCE, || async {
-        tell(node, &["clock", "--accept"]).then_some(())
+    wait::until("the cluster to accept its clocks", TIMEOUT, || async {
+        run_command(node, &["clock", "--accept"]).then_some(())
     })
     .await;
-    assert!(tell(node, &backup), "no backup");
+    assert!(run_command(node, &backup), "no backup");
     watched.until_silent(&old).await;
     watched.until_silent(&["YinBackupFails"]).await;
 
-    assert!(tell(node, &["config", "set", "backup.to", path(&place)]));
+    assert!(run_command(
+        node,
+        &["config", "set", "backup.to", path(&place)]
+    ));
     std::fs::rename(&place, place.with_extension("away")).expect("moved");
     std::fs::write(&place, "").expect("the location is a file now");
     watched
         .until_firing(&["YinBackupUnhealthy"], async || {})
         .await;
     let deadline = ["config", "set", "erasure.deadline_s"];
-    assert!(tell(node, &[&deadline[..], &["10"]].concat()));
+    assert!(run_command(node, &[&deadline[..], &["10"]].concat()));
     let overdue = ["YinErasureOverdue"];
     watched.until_firing(&overdue, async || {}).await;
-    assert!(tell(node, &[&deadline[..], &["--default"]].concat()));
-    assert!(tell(node, &["config", "set", "backup.to", "--default"]));
+    assert!(run_command(node, &[&deadline[..], &["--default"]].concat()));
+    assert!(run_command(
+        node,
+        &["config", "set", "backup.to", "--default"]
+    ));
     watched.until_silent(&["YinBackupUnhealthy"]).await;
     watched.until_silent(&overdue).await;
 }

@@ -4,11 +4,11 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use harness::cluster::Node;
 use harness::process::words;
-use harness::wait::{self, PATIENCE, PAUSE};
+use harness::wait::{self, PAUSE, TIMEOUT};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::slow_line::SlowLine;
-use super::{Fan, Watched, tell};
+use super::{FollowLoad, Watched, run_command};
 use crate::renditions;
 
 fn signal(node: &Node, signal: Signal) {
@@ -18,7 +18,7 @@ fn signal(node: &Node, signal: Signal) {
 }
 
 fn leads(node: &Node) -> bool {
-    let status = node.ask("status");
+    let status = node.admin("status");
     status.is_ok_and(|status| status["role"] == "leader")
 }
 
@@ -30,11 +30,11 @@ async fn alerts_about_dead_nodes() {
     };
     let leader = watched.cluster.leader().await;
     let (left, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    let fan = Fan::at(&watched.cluster.nodes[left]).await;
+    let fan = FollowLoad::at(&watched.cluster.nodes[left]).await;
     let one = [
         "YinNodeDown",
         "YinMemberDead",
-        "YinNoFailureLeft",
+        "YinNoFaultTolerance",
         "YinPeerUnreachable",
     ];
     let most = [
@@ -65,14 +65,14 @@ async fn alerts_about_dead_nodes() {
 
 #[tokio::test]
 #[ignore = "long: waits for alerts to fire"]
-async fn alerts_about_nodes_that_stand_still() {
+async fn alerts_about_nodes_that_stall() {
     let Some(watched) = Watched::start(3, |_, _| {}).await else {
         return;
     };
     let nodes = &watched.cluster.nodes;
     let leader = watched.cluster.leader().await;
     let others = [&nodes[(leader + 1) % 3], &nodes[(leader + 2) % 3]];
-    let fan = Fan::at(&nodes[leader]).await;
+    let fan = FollowLoad::at(&nodes[leader]).await;
     let alerts = ["YinLeaderChangesOften", "YinProposalsFail"];
     watched.until_silent(&alerts).await;
     let number = (leader + 1).to_string();
@@ -83,19 +83,19 @@ async fn alerts_about_nodes_that_stand_still() {
             }
         });
         let standing_still = async {
-            // Some writes are under way then.
+            // Some writes are in progress then.
             tokio::time::sleep(PAUSE).await;
             signal(&nodes[leader], Signal::STOP);
-            wait::until("another leader", PATIENCE, || async {
+            wait::until("another leader", TIMEOUT, || async {
                 others.iter().any(|other| leads(other)).then_some(())
             })
             .await;
             signal(&nodes[leader], Signal::CONT);
         };
         tokio::join!(join_all(writing), standing_still);
-        wait::until("the old leader to lead again", PATIENCE, || async {
+        wait::until("the old leader to lead again", TIMEOUT, || async {
             if !leads(&nodes[leader]) {
-                tell(others[0], &["transfer", "--to", &number]);
+                run_command(others[0], &["transfer", "--to", &number]);
                 return None;
             }
             Some(())

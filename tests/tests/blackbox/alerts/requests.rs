@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use harness::client::{Client, clip};
 use harness::cluster::Node;
 
-use super::{NO_FAULT, NO_TOKENS, Watched, add_faults, count, set_fault, tell};
+use super::{NO_FAULT, NO_TOKENS, Watched, add_faults, count, run_command, set_fault};
 use crate::https::{PemFiles, make_certificate};
 
 /// Sets the soft limit of open files of a running node.
@@ -39,14 +39,16 @@ async fn alerts_about_requests_and_restarts() {
         })
         .await;
 
-    watched.until_silent(&["YinFilesRunOut"]).await;
+    watched.until_silent(&["YinFileDescriptorsLow"]).await;
     let open = count(node, "process_open_fds").await;
     let most = count(node, "process_max_fds").await;
     limit_files(node, open + open / 6);
-    watched.until_firing(&["YinFilesRunOut"], async || {}).await;
+    watched
+        .until_firing(&["YinFileDescriptorsLow"], async || {})
+        .await;
     limit_files(node, most);
     watched
-        .until_silent(&["YinFilesRunOut", "YinPasswordsGuessed"])
+        .until_silent(&["YinFileDescriptorsLow", "YinPasswordsGuessed"])
         .await;
 
     watched.until_silent(&["YinPanics"]).await;
@@ -111,7 +113,7 @@ async fn alerts_about_an_https_certificate() {
     });
     let Some(watched) = watched.await else { return };
     let files = files.expect("there is one node");
-    let ends = ["YinHttpsCertificateEnds"];
+    let ends = ["YinHttpsCertificateExpiring"];
     watched.until_silent(&ends).await;
     files.write_pair(&make_certificate(9));
     watched.until_firing(&ends, async || {}).await;
@@ -128,11 +130,11 @@ async fn an_alert_about_a_webhook_whose_receiver_is_down() {
     let node = &watched.cluster.nodes[0];
     let nowhere = harness::ports::free_address().expect("a free port");
     let url = format!("http://{nowhere}/");
-    assert!(tell(node, &["webhook", "set", "moderation", &url]));
+    assert!(run_command(node, &["webhook", "set", "moderation", &url]));
     node.client().register("anna").await;
     watched
         .until_firing(&["YinWebhookStuck"], async || {})
         .await;
-    assert!(tell(node, &["webhook", "skip", "moderation"]));
+    assert!(run_command(node, &["webhook", "skip", "moderation"]));
     watched.until_silent(&["YinWebhookStuck"]).await;
 }

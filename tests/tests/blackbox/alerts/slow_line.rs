@@ -11,7 +11,7 @@ use tokio::sync::watch;
 /// The largest UDP packet.
 const PACKET_BYTES: usize = 1 << 16;
 
-/// Passes on the packets of other nodes, and the answers.
+/// Passes on the packets of other nodes, and the responses.
 pub(super) struct SlowLine {
     /// Where the other nodes find this one.
     pub(super) address: SocketAddr,
@@ -32,7 +32,7 @@ impl SlowLine {
     }
 }
 
-/// Each sender gets a socket of its own, so that the answers find the way back.
+/// Each sender gets a socket of its own, so that the responses find the way back.
 async fn pass_on(line: Arc<UdpSocket>, node: SocketAddr, delay: watch::Receiver<Duration>) {
     let mut sockets: HashMap<SocketAddr, Arc<UdpSocket>> = HashMap::new();
     let mut packet = vec![0; PACKET_BYTES];

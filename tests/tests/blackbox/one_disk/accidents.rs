@@ -9,12 +9,12 @@ use futures_util::{StreamExt as _, stream};
 use harness::process::path;
 use harness::rng::Rng;
 use harness::tier;
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use serde_json::Value;
-use tests::damage::flip_bit;
+use tests::corruption::flip_bit;
 
 use super::site::{Site, Video, copies, files};
-use crate::damage::lock_mounts;
+use crate::corruption::lock_mounts;
 
 const ACCIDENTS: usize = 4;
 /// Seeds that once showed a bug: a truncated MANIFEST looked like the format of another version.
@@ -171,7 +171,7 @@ impl History {
                 .process
                 .as_mut()
                 .expect("a process")
-                .ended(PATIENCE)
+                .ended(TIMEOUT)
                 .await
                 .expect("an exit");
             started = self.site.ready_or_exited().await;
@@ -218,7 +218,7 @@ impl History {
         self.note(&format!("fill the disk to {free_mib} MiB"));
         // After an earlier accident, the node takes up to two seconds to set space aside again.
         let ballast = self.site.node.data.join("reserved-space");
-        wait::until("the reserve", PATIENCE, || async {
+        wait::until("the reserve", TIMEOUT, || async {
             ballast.metadata().ok().filter(|it| it.len() > 0)
         })
         .await;
@@ -234,11 +234,11 @@ impl History {
         );
         let has_reserve =
             || async { (storage::free_space::free_bytes(&filler).ok()? > 8 << 20).then_some(()) };
-        wait::until("the release of the reserve", PATIENCE, has_reserve).await;
+        wait::until("the release of the reserve", TIMEOUT, has_reserve).await;
         self.site.log_in().await.expect("a login");
         let deleted = self.delete().await;
         let file = self.site.node.data.join(deleted.file);
-        wait::until("the space of a deleted video", PATIENCE, || async {
+        wait::until("the space of a deleted video", TIMEOUT, || async {
             (!file.exists()).then_some(())
         })
         .await;
@@ -247,7 +247,7 @@ impl History {
     }
 
     async fn move_site(&mut self) -> bool {
-        let cluster = self.site.node.ask("status").expect("a status")["cluster_id"]
+        let cluster = self.site.node.admin("status").expect("a status")["cluster_id"]
             .as_str()
             .expect("an id")
             .to_owned();

@@ -8,13 +8,13 @@ use harness::client::{clip, provide_tls};
 use harness::clip::with_filler;
 use harness::cluster::{Node, hide_settings};
 use harness::process::{path, yin};
-use harness::wait::{self, PATIENCE};
+use harness::wait::{self, TIMEOUT};
 use reqwest::multipart::{Form, Part};
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::damage::Mount;
+use crate::corruption::Mount;
 use crate::up::sign_up;
 
 /// Without transcoding, videos are served as they were uploaded.
@@ -88,7 +88,7 @@ impl Site {
     pub(super) async fn ready_or_exited(&mut self) -> Result<(), String> {
         let mut process = self.node.process.take().expect("a process");
         tokio::select! {
-            _ = process.ended(2 * PATIENCE) => {
+            _ = process.ended(2 * TIMEOUT) => {
                 let log = self.node.log();
                 return Err(log.lines().rfind(|it| it.contains("fatal")).unwrap_or_default().to_owned());
             }
@@ -104,7 +104,7 @@ impl Site {
             .process
             .take()
             .expect("a process")
-            .terminate(PATIENCE)
+            .terminate(TIMEOUT)
             .await;
         assert!(status.expect("an exit").success());
     }
@@ -122,7 +122,7 @@ impl Site {
             .arg(&self.node.data)
             .stdin(Stdio::null())
             .kill_on_drop(true);
-        let output = tokio::time::timeout(2 * PATIENCE, command.output())
+        let output = tokio::time::timeout(2 * TIMEOUT, command.output())
             .await
             .expect("an exit")
             .expect("a process");
@@ -136,7 +136,7 @@ impl Site {
 
     /// Waits until `yin status` fails with a warning that contains `part`.
     pub(super) async fn warns(&self, part: &str) {
-        wait::until(part, PATIENCE, || async {
+        wait::until(part, TIMEOUT, || async {
             self.run("status")
                 .await
                 .err()
@@ -147,7 +147,7 @@ impl Site {
 
     /// Waits until `yin status` has no warning, and returns its output.
     pub(super) async fn healthy(&self) -> String {
-        match wait::within(PATIENCE, || async { self.run("status").await.ok() }).await {
+        match wait::within(TIMEOUT, || async { self.run("status").await.ok() }).await {
             Some(output) => output,
             None => panic!("not healthy: {:?}", self.run("status").await),
         }

@@ -139,7 +139,7 @@ impl SampleCollector {
     /// Adds a track and its samples in the old index.
     fn track(&mut self, track: &Track<'_>) -> Result<(), InvalidVideo> {
         if track.timescale == 0 {
-            return Err(InvalidVideo::damaged("one of its tracks has no timescale"));
+            return Err(InvalidVideo::corrupt("one of its tracks has no timescale"));
         }
         let joined = JoinedTrack {
             timescale: track.timescale,

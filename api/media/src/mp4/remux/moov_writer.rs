@@ -333,13 +333,13 @@ fn edit_list(trak: &[u8]) -> Option<&[u8]> {
     counted(elst, 4, if *elst.first()? == 0 { 12 } else { 20 }).ok()
 }
 
-/// Whether a track's samples are in this file: a flag says so, or an empty address.
+/// Whether a track's samples are in this file: a flag reports it, or an empty address.
 fn is_in_this_file(dinf: &[u8]) -> Result<bool, InvalidVideo> {
     let dref = child(dinf, b"dref")?.unwrap_or_default();
     for part in children(dref.get(8..).unwrap_or_default()) {
         let (name, body) = part?;
         let is_flagged = body.get(3).is_some_and(|flags| flags & 1 == 1);
-        let has_address = name != *b"url " || body.iter().skip(4).any(|letter| *letter != 0);
+        let has_address = name != *b"url " || body.iter().skip(4).any(|character| *character != 0);
         if !is_flagged && has_address {
             return Ok(false);
         }

@@ -13,7 +13,7 @@ pub(super) struct MemoryBudget {
 }
 
 impl MemoryBudget {
-    /// Makes room for `bytes` more bytes in a list. Lists grow by a quarter: doubling would need too much
+    /// Makes space for `bytes` more bytes in a list. Lists grow by a quarter: doubling would need too much
     /// memory, and less would copy them too often.
     fn reserve(&mut self, list: &mut Vec<u8>, bytes: usize) -> Result<(), InvalidVideo> {
         let what = "the memory for its new index in bytes";
@@ -41,7 +41,7 @@ pub(super) struct SampleTableBuilder {
     /// From the decoding time of the last sample to its end.
     last: Range<u64>,
     /// The time that a fragment gives for its first sample.
-    told: Option<u64>,
+    reported: Option<u64>,
     /// When the first picture is shown and when the last one ends, in the plain file.
     pub(super) shown: Range<i64>,
     durations: RunLengthList,
@@ -58,7 +58,7 @@ pub(super) struct SampleTableBuilder {
 impl SampleTableBuilder {
     /// Sets the decoding time of the next sample.
     pub(super) fn time(&mut self, time: u64) {
-        self.told = Some(time);
+        self.reported = Some(time);
     }
 
     pub(super) fn push(
@@ -66,7 +66,7 @@ impl SampleTableBuilder {
         sample: &Sample,
         budget: &mut MemoryBudget,
     ) -> Result<(), InvalidVideo> {
-        let at = self.told.take().unwrap_or(self.last.end);
+        let at = self.reported.take().unwrap_or(self.last.end);
         if self.samples == 0 {
             self.begins = at;
         } else {
@@ -74,7 +74,7 @@ impl SampleTableBuilder {
             // the same.
             let lasts = at.checked_sub(self.last.start).map(u32::try_from);
             let Some(Ok(lasts)) = lasts else {
-                return Err(InvalidVideo::damaged(
+                return Err(InvalidVideo::corrupt(
                     "its fragments' timestamps are discontinuous",
                 ));
             };
@@ -195,7 +195,7 @@ impl SampleSizeList {
         budget: &mut MemoryBudget,
     ) -> Result<(), InvalidVideo> {
         let bytes = u32::try_from(bytes)
-            .map_err(|_| InvalidVideo::damaged("one of its samples has more than 4 GiB"))?;
+            .map_err(|_| InvalidVideo::corrupt("one of its samples has more than 4 GiB"))?;
         if samples == 0 {
             self.same = bytes;
         }

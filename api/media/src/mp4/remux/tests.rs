@@ -161,8 +161,8 @@ fn stored(bytes: &[u8]) -> Vec<u8> {
 
 #[track_caller]
 fn is_rejected(bytes: &[u8], reason: &str) {
-    let why = clean_file(written(bytes).path(), written(&[]).path()).unwrap_err();
-    assert!(why.to_string().contains(reason), "{why}");
+    let cause = clean_file(written(bytes).path(), written(&[]).path()).unwrap_err();
+    assert!(cause.to_string().contains(reason), "{cause}");
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -298,11 +298,11 @@ fn pictures_may_be_shown_before_their_time_of_decoding() {
 
 #[test]
 fn samples_of_the_index_come_before_those_of_fragments() {
-    let build = |place: usize| {
+    let build = |index: usize| {
         let mut video = track(VIDEO, b"vide", 1000);
         // Two samples of 10 ticks in one chunk, coded as the second description says.
-        let place = u32::try_from(place).unwrap();
-        video.lists = [vec![1, 2, 10], vec![1, 1, 2, 2], vec![4, 2], vec![1, place]];
+        let index = u32::try_from(index).unwrap();
+        video.lists = [vec![1, 2, 10], vec![1, 1, 2, 2], vec![4, 2], vec![1, index]];
         file(&[&moov(&[video])])
     };
     let first = boxed(b"mdat", &[b"onlytwo!"]);

@@ -20,7 +20,7 @@ pub(crate) fn edit(step: &str, path: &Path) -> bool {
         ["no-brands"] => forget_brands(&mut file),
         ["packed-sizes"] => pack_sizes(&mut file),
         ["only-track", track] => enable(&mut file, track.parse().unwrap()),
-        ["colr", coding] => tell_colors(&mut file, Coding::named(coding)),
+        ["colr", coding] => signal_colors(&mut file, Coding::named(coding)),
         ["avc3"] => leave_parameters_to_pictures(&mut file),
         ["zero-in-doctype"] => lengthen_doctype(&mut file),
         _ => return false,
@@ -96,7 +96,7 @@ fn enable(file: &mut Vec<u8>, track: usize) {
 }
 
 /// Sets the colours that the container describes; without a coding it removes them.
-fn tell_colors(file: &mut Vec<u8>, coding: Option<Coding>) {
+fn signal_colors(file: &mut Vec<u8>, coding: Option<Coding>) {
     change(file, H264, &mut |entry: &mut Vec<u8>| {
         if let Some(at) = entry.windows(4).position(|name| name == b"colr") {
             let end = at - 4 + number(entry, at - 4);

@@ -92,9 +92,9 @@ fn byte(number: f64) -> u8 {
 /// Returns the colours of these letters, when one coding is read as another. With `is_grey` only the
 /// brightness is used.
 pub(crate) fn seen(letters: &str, coded: Coding, read: Coding, is_grey: bool) -> [[u8; 3]; 4] {
-    let colors = letters.chars().map(|letter| {
-        let color = COLORS.iter().find(|(name, _)| *name == letter);
-        let (_, color) = color.unwrap_or_else(|| panic!("no colour is called {letter}"));
+    let colors = letters.chars().map(|character| {
+        let color = COLORS.iter().find(|(name, _)| *name == character);
+        let (_, color) = color.unwrap_or_else(|| panic!("no colour is called {character}"));
         let [light, blueness, redness] = coded.encode(*color);
         match is_grey {
             true => read.decode([light, 128, 128]),
@@ -129,25 +129,25 @@ impl Scene {
 
 /// The input of the encoder, with 25 pictures per second.
 #[derive(Debug)]
-pub(crate) struct Film {
+pub(crate) struct SourceVideo {
     pub(crate) size: (usize, usize),
     pub(crate) coding: Coding,
     scenes: Vec<(Scene, usize)>,
 }
 
-impl Film {
+impl SourceVideo {
     /// Parses a text like `320x180 709 black*5 still*20`. Without scenes there are five still pictures.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let mut words = text.split_whitespace();
         let (width, height) = words.next()?.split_once('x')?;
-        let mut film = Self {
+        let mut source_video = Self {
             size: (width.parse().ok()?, height.parse().ok()?),
             coding: Coding::named("601")?,
             scenes: Vec::new(),
         };
         for word in words {
             if let Some(coding) = Coding::named(word) {
-                film.coding = coding;
+                source_video.coding = coding;
                 continue;
             }
             let (scene, pictures) = word.split_once('*')?;
@@ -157,12 +157,12 @@ impl Film {
                 "black" => Scene::Black,
                 _ => return None,
             };
-            film.scenes.push((scene, pictures.parse().ok()?));
+            source_video.scenes.push((scene, pictures.parse().ok()?));
         }
-        if film.scenes.is_empty() {
-            film.scenes.push((Scene::Still, 5));
+        if source_video.scenes.is_empty() {
+            source_video.scenes.push((Scene::Still, 5));
         }
-        Some(film)
+        Some(source_video)
     }
 
     /// Returns all pictures, for ffmpeg's `-f rawvideo -pixel_format yuv420p`.

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use super::edit::edit;
-use super::picture::{Coding, Film, seen};
+use super::picture::{Coding, SourceVideo, seen};
 
 /// How to make a file, and the expected result.
 pub(crate) struct Recipe {
@@ -13,13 +13,13 @@ pub(crate) struct Recipe {
     /// Also made in short test runs.
     pub(crate) is_common: bool,
     pub(crate) outcome: Outcome,
-    film: Film,
+    source_video: SourceVideo,
     steps: Vec<String>,
 }
 
 pub(crate) enum Outcome {
-    /// Refused, with a text that contains these words.
-    Refused(Vec<String>),
+    /// Rejected, with a text that contains these words.
+    Rejected(Vec<String>),
     Shown(Shown),
 }
 
@@ -56,14 +56,20 @@ fn colors() -> Vec<String> {
         ("1920x1080", "709"),
     ] {
         for coding in ["601", "709", "2020", "601-full", "709-full", "2020-full"] {
-            let film = format!("{size} {coding} still*2 | x264");
+            let source_video = format!("{size} {coding} still*2 | x264");
             let shown = format!("=> RGBY {size}");
             let is_full = coding.ends_with("-full");
             let by_file = if is_full { " as-601-full" } else { "" };
             lines.extend([
-                format!("vui-{coding}-{size}.mp4: {film} h264-says-{coding} | colr none {shown}"),
-                format!("colr-{coding}-{size}.mp4: {film} | colr {coding} {shown}{by_file}"),
-                format!("untold-{coding}-{size}.mp4: {film} | colr none {shown} as-{usual}"),
+                format!(
+                    "vui-{coding}-{size}.mp4: {source_video} h264-says-{coding} | colr none {shown}"
+                ),
+                format!(
+                    "colr-{coding}-{size}.mp4: {source_video} | colr {coding} {shown}{by_file}"
+                ),
+                format!(
+                    "untold-{coding}-{size}.mp4: {source_video} | colr none {shown} as-{usual}"
+                ),
             ]);
         }
     }
@@ -80,18 +86,18 @@ impl Recipe {
         let (name, rest) = common.unwrap_or(line).split_once(": ")?;
         let (steps, outcome) = rest.split_once(" => ")?;
         let mut steps: Vec<String> = steps.split(" | ").map(str::to_owned).collect();
-        let film = match Film::parse(&steps[0]) {
-            Some(film) => {
+        let source_video = match SourceVideo::parse(&steps[0]) {
+            Some(source_video) => {
                 steps.remove(0);
-                film
+                source_video
             }
-            None => Film::parse("320x180")?,
+            None => SourceVideo::parse("320x180")?,
         };
         Some(Self {
             name: name.to_owned(),
             is_common: common.is_some(),
-            outcome: Outcome::parse(outcome, film.coding)?,
-            film,
+            outcome: Outcome::parse(outcome, source_video.coding)?,
+            source_video,
             steps,
         })
     }
@@ -100,8 +106,8 @@ impl Recipe {
     pub(crate) fn make(&self, ffmpeg: &Path, folder: &Path) -> Result<PathBuf, String> {
         let scratch = tempfile::tempdir_in(folder).unwrap();
         let mut file = scratch.path().join("film.yuv");
-        std::fs::write(&file, self.film.frames()).unwrap();
-        let (width, height) = self.film.size;
+        std::fs::write(&file, self.source_video.frames()).unwrap();
+        let (width, height) = self.source_video.size;
         let mut input = format!(
             "-f rawvideo -pixel_format yuv420p -video_size {width}x{height} -framerate 25 -i film.yuv"
         );
@@ -127,7 +133,7 @@ impl Outcome {
         let mut words = text.split_whitespace();
         let colors = words.next()?;
         if colors == "refused" {
-            return Some(Outcome::Refused(words.map(str::to_owned).collect()));
+            return Some(Outcome::Rejected(words.map(str::to_owned).collect()));
         }
         let (width, height) = words.next()?.split_once('x')?;
         let size = (width.parse().ok()?, height.parse().ok()?);
@@ -188,9 +194,13 @@ fn in_full(word: &str, input: &str) -> String {
                      matrix_coefficients=6"
                 );
             }
-            let told = word.split_once("-says-");
-            let told = told.and_then(|(codec, coding)| Some((codec, Coding::named(coding)?)));
-            return told.map_or_else(|| word.to_owned(), |(codec, coding)| tell(codec, coding));
+            let reported = word.split_once("-says-");
+            let reported =
+                reported.and_then(|(codec, coding)| Some((codec, Coding::named(coding)?)));
+            return reported.map_or_else(
+                || word.to_owned(),
+                |(codec, coding)| color_flags(codec, coding),
+            );
         }
     };
     words.to_owned()
@@ -206,7 +216,7 @@ fn hdr(transfer: &str) -> String {
 }
 
 /// Writes a description of colours into an H.264 (`h264`) or H.265 (`hevc`) stream.
-fn tell(codec: &str, coding: Coding) -> String {
+fn color_flags(codec: &str, coding: Coding) -> String {
     let (matrix, range) = (coding.matrix, u8::from(coding.is_full_range));
     format!(
         "-bsf:v {codec}_metadata=colour_primaries=1:transfer_characteristics=1:\
@@ -216,7 +226,7 @@ fn tell(codec: &str, coding: Coding) -> String {
 
 fn run(ffmpeg: &Path, words: &[String], output: &str, folder: &Path) -> Result<(), String> {
     let mut command = Command::new(ffmpeg);
-    // No recipe needs more than a few seconds of processor time.
+    // No recipe needs more than a few seconds of CPU time.
     command.args(["-v", "error", "-nostdin", "-timelimit", "60"]);
     let command = command.args(words).arg(output).current_dir(folder);
     let done = command.stdin(Stdio::null()).output().unwrap();

@@ -7,7 +7,7 @@ use image::RgbImage;
 
 use super::picture::corners;
 use super::recipe::{Outcome, Recipe, recipes};
-use super::{OFF_MAX, SIDE, Seen, ffmpeg, have_same_shape, off, page};
+use super::{OFF_MAX, PlaybackResult, SIDE, ffmpeg, have_same_shape, off, page};
 use crate::browser;
 use crate::transcode::transcoder;
 
@@ -39,17 +39,20 @@ pub(crate) async fn check_phone_videos(transcoding: &Path) {
         );
     }
     let page = page(&recipes).replace("PLAYS = false", "PLAYS = true");
-    let answers = browser::ask(page, renditions.path(), recipes.len()).await;
-    let complaints = recipes.iter().zip(answers).filter_map(|(recipe, answer)| {
-        let complaint = compare(recipe, &serde_json::from_str(&answer).unwrap()).err()?;
-        Some(format!("{}: {complaint}", recipe.name))
-    });
-    assert_eq!(complaints.collect::<Vec<_>>(), [""; 0]);
+    let responses = browser::send_request(page, renditions.path(), recipes.len()).await;
+    let violations = recipes
+        .iter()
+        .zip(responses)
+        .filter_map(|(recipe, response)| {
+            let violation = compare(recipe, &serde_json::from_str(&response).unwrap()).err()?;
+            Some(format!("{}: {violation}", recipe.name))
+        });
+    assert_eq!(violations.collect::<Vec<_>>(), [""; 0]);
 }
 
-fn compare(recipe: &Recipe, seen: &Seen) -> Result<(), String> {
+fn compare(recipe: &Recipe, seen: &PlaybackResult) -> Result<(), String> {
     let (Outcome::Shown(shown), Some(picture)) = (&recipe.outcome, seen.pictures.first()) else {
-        return Err(format!("not played: {}", seen.why));
+        return Err(format!("not played: {}", seen.reason));
     };
     have_same_shape("the rendition", (seen.width, seen.height), shown.size)?;
     let found = corners(

@@ -125,7 +125,7 @@ impl Model for Unique {
             } => {
                 let id = format!("id{}", self.names.len());
                 *granted = Some(if self.names.contains_key(name) {
-                    Grant::Refused
+                    Grant::Rejected
                 } else {
                     self.names
                         .insert(name.clone(), (password.clone(), id.clone()));
@@ -141,7 +141,7 @@ impl Model for Unique {
                 let id = known
                     .filter(|(known, _)| known == password)
                     .map(|known| known.1.clone());
-                *granted = Some(id.map_or(Grant::Refused, Grant::To));
+                *granted = Some(id.map_or(Grant::Rejected, Grant::To));
             }
             other => panic!("{other:?}"),
         }

@@ -84,7 +84,7 @@ function Node({ node }) {
       <td class="number on-wide">${figure(requests)}</td>
       <td class="number on-wide ${failed > 0 ? "is-bad" : ""}">${figure(failed)}</td>
       <td class="on-wide">${describeCache(node.media_cache)}</td>
-      <td class="on-wide">${node.why}</td>
+      <td class="on-wide">${node.reason}</td>
     </tr>
   `;
 }

@@ -78,10 +78,10 @@ impl Args {
         args
     }
 
-    pub(crate) fn word(&self, place: usize) -> &str {
+    pub(crate) fn word(&self, index: usize) -> &str {
         self.words
-            .get(place)
-            .unwrap_or_else(|| panic!("word {place} is missing in {self:?}"))
+            .get(index)
+            .unwrap_or_else(|| panic!("word {index} is missing in {self:?}"))
     }
 
     /// Returns the same options, and the words after the first `count`.

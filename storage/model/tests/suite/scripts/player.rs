@@ -8,7 +8,7 @@ use model::account::{
 };
 use model::bucket::{self, Mark, MarkBucket};
 use model::cluster::{
-    self, AdmitNode, CreateJoinToken, Found, RenewNode, RetireNode, WithdrawJoinToken,
+    self, AdmitNode, Bootstrap, CreateJoinToken, RenewNode, RetireNode, WithdrawJoinToken,
 };
 use model::command::{Command, Operation, Reply};
 use model::comment::{self, AddComment, AddReply, DeleteComment};
@@ -210,7 +210,7 @@ impl Player {
     }
 
     fn operation(&self, word: &str, args: &Args) -> Operation {
-        let text = |place: usize| args.word(place).to_owned();
+        let text = |index: usize| args.word(index).to_owned();
         let video = || self.video(args.word(0));
         let user = || self.user(args.word(0));
         match word {
@@ -382,7 +382,7 @@ impl Player {
     fn cluster_operation(&self, word: &str, args: &Args) -> Operation {
         let node_id = |text: &str| NodeId(text.parse().expect("a node id"));
         match word {
-            "found" => Operation::Found(Found {
+            "found" => Operation::Bootstrap(Bootstrap {
                 identity: identity(),
                 node: node(1),
             }),
@@ -616,8 +616,8 @@ fn change_settings(args: &Args) -> ChangeSettings {
 
 /// Reads `NOUN OLD-ID … time=N`, with the ids of the other system.
 fn old_record(args: &Args) -> OldRecord {
-    let id = |place: usize| args.word(place).parse().expect("an old id");
-    let text = |place: usize| args.word(place).to_owned();
+    let id = |index: usize| args.word(index).parse().expect("an old id");
+    let text = |index: usize| args.word(index).to_owned();
     let time = || Timestamp(args.number("time").expect("a time"));
     match args.word(0) {
         "user" => OldRecord::User(OldUser {

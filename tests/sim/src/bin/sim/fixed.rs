@@ -37,7 +37,7 @@ pub(crate) fn begin(seed: u64, warm_up: impl FnOnce()) {
 /// Replaces libc's function of this name.
 ///
 /// # Safety
-/// As for libc's: `buffer` has room for `length` bytes.
+/// As for libc's: `buffer` has space for `length` bytes.
 #[unsafe(no_mangle)]
 pub(crate) unsafe extern "C" fn getrandom(
     buffer: *mut c_void,
@@ -49,7 +49,7 @@ pub(crate) unsafe extern "C" fn getrandom(
         let got = unsafe { libc::syscall(libc::SYS_getrandom, buffer, length, flags) };
         return got.try_into().unwrap_or(-1);
     }
-    // SAFETY: the caller says that there is room.
+    // SAFETY: the caller says that there is space.
     let bytes = unsafe { std::slice::from_raw_parts_mut(buffer.cast::<u8>(), length) };
     if let Ok(mut rng) = RNG.lock()
         && let Some(rng) = rng.as_mut()
@@ -82,11 +82,11 @@ pub(crate) unsafe extern "C" fn clock_gettime(id: clockid_t, time: *mut timespec
     } else {
         clock::now_ms()
     };
-    let told = timespec {
+    let reported = timespec {
         tv_sec: (base + now / 1_000).try_into().unwrap_or(0),
         tv_nsec: (now % 1_000 * 1_000_000).try_into().unwrap_or(0),
     };
     // SAFETY: the caller promises that it may be written.
-    unsafe { time.write(told) };
+    unsafe { time.write(reported) };
     0
 }

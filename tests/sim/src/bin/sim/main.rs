@@ -16,7 +16,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use sim::panics;
-use sim::shape::Profile;
+use sim::run_config::Profile;
 use sim::trace::Trace;
 use sim::world::{self, Options, Outcome, Verdict};
 
@@ -62,9 +62,9 @@ fn main() -> ExitCode {
     panics::collect();
     log();
     match one(&flags) {
-        Ok(outcome) => tell(&flags, &outcome),
-        Err(why) => {
-            eprintln!("seed {}: the simulator failed: {why}", flags.seed);
+        Ok(outcome) => report(&flags, &outcome),
+        Err(reason) => {
+            eprintln!("seed {}: the simulator failed: {reason}", flags.seed);
             eprintln!("  reproduce: {}", again(&flags));
             ExitCode::from(3)
         }
@@ -126,7 +126,7 @@ fn again(flags: &Flags) -> String {
     )
 }
 
-fn tell(flags: &Flags, outcome: &Outcome) -> ExitCode {
+fn report(flags: &Flags, outcome: &Outcome) -> ExitCode {
     let Outcome {
         coverage,
         ended_ms,
@@ -145,7 +145,7 @@ fn tell(flags: &Flags, outcome: &Outcome) -> ExitCode {
     );
     match &outcome.verdict {
         Verdict::Pass => {}
-        Verdict::Unknown(why) => println!("  {why}"),
+        Verdict::Unknown(reason) => println!("  {reason}"),
         Verdict::Violated(violation) => {
             println!("  at {} ms: {}", violation.at_ms, violation.invariant);
             println!("  {}", violation.detail);

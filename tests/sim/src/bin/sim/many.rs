@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
-use sim::shape::Profile;
+use sim::run_config::Profile;
 
 use crate::Flags;
 
@@ -52,7 +52,7 @@ pub(crate) fn run(flags: &Flags) -> ExitCode {
             tally.add(seed, output);
         }
     });
-    tally.tell(began.elapsed())
+    tally.report(began.elapsed())
 }
 
 fn run_one(flags: &Flags, seed: u64) -> std::io::Result<Output> {
@@ -86,12 +86,12 @@ impl Tally {
             }
         };
         *count += 1;
-        let told = String::from_utf8_lossy(&output.stdout);
-        self.lost_writes += counted(&told, "lost_writes: ");
-        print!("{told}");
+        let reported = String::from_utf8_lossy(&output.stdout);
+        self.lost_writes += counted(&reported, "lost_writes: ");
+        print!("{reported}");
     }
 
-    fn tell(&self, took: Duration) -> ExitCode {
+    fn report(&self, took: Duration) -> ExitCode {
         let Self {
             pass,
             violation,
@@ -117,8 +117,8 @@ impl Tally {
 }
 
 /// Returns the number after `name` in the output of a run.
-fn counted(told: &str, name: &str) -> u64 {
-    let rest = told.split_once(name).map_or("", |(_, rest)| rest);
+fn counted(reported: &str, name: &str) -> u64 {
+    let rest = reported.split_once(name).map_or("", |(_, rest)| rest);
     let digits = rest.find(|it: char| !it.is_ascii_digit());
     rest[..digits.unwrap_or(rest.len())].parse().unwrap_or(0)
 }

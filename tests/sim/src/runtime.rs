@@ -1,0 +1,34 @@
+//! Implements the API's injectable dependencies: random bytes come from the seed, and blocking work runs
+//! inline.
+
+use api::runtime::{BlockingExecutor, Random};
+use parking_lot::Mutex;
+
+use harness::rng::Rng;
+
+/// Random bytes from the seed.
+pub(crate) struct Seeded(Mutex<Rng>);
+
+impl Seeded {
+    pub(crate) fn new(seed: u64, purpose: &str) -> Self {
+        Self(Mutex::new(Rng::for_purpose(seed, purpose)))
+    }
+}
+
+impl Random for Seeded {
+    fn fill(&self, bytes: &mut [u8]) {
+        let mut rng = self.0.lock();
+        for part in bytes.chunks_mut(8) {
+            part.copy_from_slice(&rng.next_u64().to_le_bytes()[..part.len()]);
+        }
+    }
+}
+
+/// There is only one thread.
+pub(crate) struct InPlace;
+
+impl BlockingExecutor for InPlace {
+    fn start(&self, work: Box<dyn FnOnce() + Send>) {
+        work();
+    }
+}

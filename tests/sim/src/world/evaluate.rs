@@ -1,0 +1,302 @@
+//! The end of a run: faults are healed, the cluster must converge and accept writes, and the history is
+//! checked.
+use std::sync::Arc;
+
+use checkers::history::{self, Action, Event, Kind};
+use checkers::verdict::Verdict as Checked;
+use checkers::{counter, graph, ordered_log, register, set_full, unique, visibility};
+use harness::rng::Rng;
+use model::level::{self, LATEST};
+use model::purge;
+use raft::interface::Role;
+use storage::state::StateStore;
+
+use super::{StepResult, Stop, Verdict, World};
+use crate::clients::Client;
+use crate::clients::stage::Setup;
+use crate::clock;
+use crate::faults::FaultAction;
+use crate::invariants::Coverage;
+use crate::run_config::Profile;
+use crate::trace::note;
+
+/// Time limit for converging after the last fault.
+const CONVERGE_TIMEOUT_MS: u64 = 40_000;
+/// A run about machines with fewer changes proves nothing.
+const MACHINES_MIN: u64 = 3;
+/// Time limit for the last requests at one node.
+const READ_TIMEOUT_MS: u64 = 60_000;
+
+impl World {
+    /// Ends all faults, and upgrades nodes with an older build.
+    pub(super) fn mend(&mut self) -> StepResult {
+        note!(self.trace, "everything is mended");
+        self.has_faults = false;
+        self.actions.clear();
+        if !self.run_config.is_planned {
+            self.later(1, FaultAction::Repair);
+        }
+        self.net.heal();
+        for host in self.hosts.values_mut() {
+            host.clock.correct();
+            host.disk.disk_state.clear_faults();
+            host.resume();
+            if host.is_up() && host.level() < LATEST {
+                note!(self.trace, "n{} is upgraded", host.id);
+                host.kill(false).map_err(Stop::Broken)?;
+            }
+            if !host.is_up() {
+                host.start()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until the cluster has converged, with clients still at work.
+    pub(super) fn converge(&mut self) -> StepResult {
+        let until = clock::now_ms() + CONVERGE_TIMEOUT_MS;
+        while clock::now_ms() < until {
+            for _ in 0..50 {
+                self.tick()?;
+            }
+            if self.has_converged() && (!self.run_config.is_planned || self.is_as_wanted().is_ok())
+            {
+                note!(self.trace, "the cluster converges");
+                return Ok(());
+            }
+        }
+        let stands: Vec<String> = self.hosts.values().map(stand).collect();
+        let wanted = self.run_config.is_planned.then(|| self.is_as_wanted());
+        let reason = format!(
+            "no convergence after {CONVERGE_TIMEOUT_MS} ms: {}; {wanted:?}",
+            stands.join("; ")
+        );
+        self.watch.evaluate("liveness", Err(reason));
+        Err(Stop::Violated)
+    }
+
+    /// Has the cluster converged? All members know one leader, have recovered, are near, and at the
+    /// latest feature level.
+    fn has_converged(&self) -> bool {
+        let Some(leader) = self.leader() else {
+            return false;
+        };
+        let Some(leading) = self.hosts[&leader].running() else {
+            return false;
+        };
+        let leading = leading.replica.status();
+        let members = leading.voters.iter().chain(&leading.learners);
+        let mut members = members.map(|member| self.hosts.get(&member.0));
+        members.all(|host| {
+            let Some(status) = host.and_then(|host| Some(host.running()?.replica.status())) else {
+                return false;
+            };
+            let level = host.map(|host| host.disk.state.read().map(|it| level::of(&it.view)));
+            let is_raised = matches!(level, Some(Ok(Ok(LATEST))));
+            is_raised
+                && status.leader.map(|id| id.0) == Some(leader)
+                && status.is_recovered
+                && status.role != Role::Outside
+                && status.applied_index + 200 >= leading.committed_index
+        })
+    }
+
+    /// The present members.
+    pub(super) fn members(&self) -> Vec<u64> {
+        let leader = self.leader().and_then(|id| self.hosts.get(&id)?.running());
+        let Some(status) = leader.map(|leader| leader.replica.status()) else {
+            return Vec::new();
+        };
+        let members = status.voters.iter().chain(&status.learners);
+        members.map(|member| member.0).collect()
+    }
+
+    /// Checks that every member takes a write.
+    pub(super) fn last_writes(&mut self, stage: &Arc<Setup>) -> StepResult {
+        for node in self.members() {
+            let rng = Rng::for_purpose(self.options.seed, &format!("last write {node}"));
+            let client = Client::new(self.context.clone(), Arc::clone(stage), 0, rng);
+            let mut client = client.guest();
+            let writing = self
+                .outside
+                .spawn(async move { client.write_at_last(node).await });
+            let evaluated = self.wait_for(writing, READ_TIMEOUT_MS, "the last writes")?;
+            // An earlier order may have removed it.
+            if self.members().contains(&node) {
+                self.watch.evaluate("liveness", evaluated);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn last_reads(&mut self, stage: &Arc<Setup>) -> StepResult {
+        for (turn, node) in self.members().into_iter().enumerate() {
+            let number = turn % self.run_config.clients;
+            let rng = Rng::for_purpose(self.options.seed, &format!("last {node}"));
+            let client = Client::new(self.context.clone(), Arc::clone(stage), number, rng);
+            let mut client = client.guest();
+            let reading = self
+                .outside
+                .spawn(async move { client.read_everything(node).await });
+            self.wait_for(reading, READ_TIMEOUT_MS, "the last reads")?;
+        }
+        Ok(())
+    }
+
+    /// Checks what only a finished run can show.
+    pub(super) fn evaluate_all(&mut self) -> StepResult {
+        self.finish_purges()?;
+        self.await_same_index()?;
+        for id in self.members() {
+            self.recount(id);
+            self.evaluate_blobs(id);
+        }
+        self.evaluate_history();
+        match self.watch.violation() {
+            Some(_) => Err(Stop::Violated),
+            None => Ok(()),
+        }
+    }
+
+    /// Waits until the data of all deleted videos and accounts is purged.
+    fn finish_purges(&mut self) -> StepResult {
+        let until = clock::now_ms() + CONVERGE_TIMEOUT_MS;
+        while clock::now_ms() < until {
+            let state = self.leader().map(|id| self.hosts[&id].disk.state.read());
+            if matches!(state, Some(Ok(it)) if purge::pending(&it.view).next().is_none()) {
+                return Ok(());
+            }
+            for _ in 0..50 {
+                self.tick()?;
+            }
+        }
+        let reason = format!("a purge is unfinished after {CONVERGE_TIMEOUT_MS} ms without faults");
+        self.watch.evaluate("liveness", Err(reason));
+        Err(Stop::Violated)
+    }
+
+    /// Waits until all members have applied the same index.
+    fn await_same_index(&mut self) -> StepResult {
+        let until = clock::now_ms() + CONVERGE_TIMEOUT_MS;
+        loop {
+            let members = self.members();
+            let mut applied = members.iter().map(|id| {
+                let running = self.hosts.get(id).and_then(super::Host::running);
+                running.map(|running| running.replica.status().applied_index)
+            });
+            let first = applied.next().flatten();
+            if first.is_some() && applied.all(|index| index == first) {
+                return Ok(());
+            }
+            if clock::now_ms() > until {
+                let stands: Vec<String> = self.hosts.values().map(stand).collect();
+                let reason = format!("the members did not converge: {}", stands.join("; "));
+                self.watch.evaluate("liveness", Err(reason));
+                return Err(Stop::Violated);
+            }
+            self.tick()?;
+        }
+    }
+
+    /// No video may lack its bytes.
+    fn evaluate_blobs(&self, id: u64) {
+        let Ok(reading) = self.hosts[&id].disk.state.read() else {
+            return;
+        };
+        let keys = self.blobs.keys();
+        let evaluated = crate::invariants::blobs(id, &reading.view, &keys);
+        self.watch.evaluate("every video has its blob", evaluated);
+    }
+
+    fn evaluate_history(&self) {
+        let mut events = self.context.record.events();
+        if self.options.is_canary {
+            corrupt(&mut events);
+        }
+        let calls = match history::calls(&events) {
+            Ok(calls) => calls,
+            Err(reason) => {
+                return self
+                    .watch
+                    .evaluate("the harness records a valid history", Err(reason));
+            }
+        };
+        let verdicts = [
+            ("registers are linearizable", register::check(&calls, 0)),
+            ("nothing acknowledged is lost", set_full::check(&calls)),
+            ("one order per conversation", ordered_log::check(&calls)),
+            ("counts are possible", counter::check(&calls)),
+            ("a name has one winner", unique::check(&calls)),
+            ("both ends of an edge agree", graph::check(&calls)),
+            ("restricted videos are hidden", visibility::check(&calls)),
+        ];
+        for (invariant, verdict) in verdicts {
+            if let Checked::Invalid { reason, operations } = verdict {
+                let seen: Vec<String> = operations
+                    .iter()
+                    .filter_map(|index| events.get(*index))
+                    .map(|event| format!("{event:?}"))
+                    .collect();
+                let reason = format!("{reason}\n    {}", seen.join("\n    "));
+                self.watch.evaluate(invariant, Err(reason));
+            }
+        }
+    }
+
+    /// Did enough happen for a pass to mean anything?
+    pub(super) fn enough(&self) -> Verdict {
+        let Coverage {
+            elections,
+            faults,
+            memberships,
+            ok_operations,
+            ..
+        } = self.watch.coverage();
+        if ok_operations < 20 {
+            return Verdict::Unknown(format!("only {ok_operations} operations succeeded"));
+        }
+        if self.options.profile != Profile::Calm && (faults == 0 || elections < 2) {
+            return Verdict::Unknown(format!("{faults} faults, {elections} elections"));
+        }
+        if self.options.profile == Profile::Machines && memberships < MACHINES_MIN {
+            return Verdict::Unknown(format!("only {memberships} machines joined, moved or left"));
+        }
+        Verdict::Pass
+    }
+}
+
+/// Empties the last set that was read.
+fn corrupt(events: &mut [Event]) {
+    let is_full = |event: &&mut Event| {
+        let is_read =
+            matches!(&event.action, Action::ReadSet { elements: Some(it), .. } if !it.is_empty());
+        event.kind == Kind::Ok && is_read
+    };
+    if let Some(event) = events.iter_mut().rev().find(is_full)
+        && let Action::ReadSet { elements, .. } = &mut event.action
+    {
+        *elements = Some(Vec::new());
+    }
+}
+
+fn stand(host: &super::Host) -> String {
+    match host.running() {
+        None => format!("n{} up {} not booted", host.id, host.is_up()),
+        Some(running) => {
+            let it = running.replica.status();
+            format!(
+                "n{} {:?} of {:?} term {} applied {} committed {} last {} recovered {} stopped {:?} voters {:?}",
+                host.id,
+                it.role,
+                it.leader,
+                it.term,
+                it.applied_index,
+                it.committed_index,
+                it.last_log_index,
+                it.is_recovered,
+                it.stopped,
+                it.voters,
+            )
+        }
+    }
+}

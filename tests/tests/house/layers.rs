@@ -1,0 +1,134 @@
+//! The tables for `architecture.rs`: allowed dependencies and libraries.
+
+/// A package, its folder, and the workspace packages that it may use. There are no cycles.
+pub(crate) const LAYERS: [(&str, &str, &[&str]); 23] = [
+    ("model", "storage/model", &[]),
+    ("media", "api/media", &[]),
+    ("dev-s3", "node/dev-s3", &[]),
+    ("transport", "raft/transport", &[]),
+    ("storage", "storage", &["model"]),
+    ("index", "storage/index", &["model"]),
+    ("gossip", "gossip", &["transport"]),
+    ("raft", "raft", &["model", "storage", "transport"]),
+    (
+        "api",
+        "api",
+        &["index", "media", "model", "raft", "storage"],
+    ),
+    ("jobs", "node/jobs", &["api", "model", "raft", "storage"]),
+    (
+        "node",
+        "node",
+        &[
+            "api",
+            "gossip",
+            // For its tests only.
+            "harness",
+            "jobs",
+            "load",
+            "media",
+            "model",
+            "raft",
+            "dev-s3",
+            "storage",
+            "transport",
+        ],
+    ),
+    (
+        "tests",
+        "tests",
+        &[
+            "gossip",
+            "harness",
+            "model",
+            "mutants",
+            "node",
+            "dev-s3",
+            "storage",
+            "transport",
+        ],
+    ),
+    // The simulator has its own package, so that cargo optimises it but not the other tests.
+    (
+        "sim",
+        "tests/sim",
+        &[
+            "api",
+            "checkers",
+            "harness",
+            "jobs",
+            "media",
+            "model",
+            "raft",
+            "storage",
+            "transport",
+        ],
+    ),
+    // Apart, because a counting allocator counts for a whole program.
+    (
+        "ratchet",
+        "tests/ratchet",
+        &["api", "media", "model", "raft", "storage", "transport"],
+    ),
+    // Measures the costs of model and state alone; fills states for the bench.
+    (
+        "micro",
+        "tests/bench/micro",
+        &["harness", "index", "model", "storage"],
+    ),
+    // These use only the built binary: its HTTP API and its command line.
+    ("demo", "deploy/demo", &["harness"]),
+    ("jepsen", "jepsen", &["checkers", "harness", "router"]),
+    // Load over the public API, for users and for the bench.
+    ("load", "node/load", &[]),
+    ("bench", "tests/bench", &["harness", "load", "dev-s3"]),
+    // A network between namespaces.
+    ("router", "jepsen/router", &[]),
+    // What all of them share: processes, requests, waiting, random numbers.
+    ("harness", "tests/harness", &[]),
+    // The product uses it only in the copy that `make mutants` builds.
+    ("mutants", "tests/mutants", &[]),
+    // Checks histories, whatever recorded them.
+    ("checkers", "jepsen/checkers", &[]),
+];
+
+/// What a package's tests may use in addition.
+pub(crate) const TEST_DEPENDENCIES: [(&str, &[&str]); 8] = [
+    // Seeds.
+    ("index", &["harness"]),
+    // Seeds, and a transport for a whole node in one process.
+    ("api", &["harness", "transport"]),
+    // Test tiers and skipped tests.
+    ("media", &["harness"]),
+    ("load", &["harness"]),
+    ("router", &["harness"]),
+    // Random histories.
+    ("checkers", &["harness"]),
+    // Micro-benchmarks of whole responses, of the search for words and of QUIC.
+    ("micro", &["api", "ratchet", "transport"]),
+    // The only place with both the bucket's client and a server.
+    ("dev-s3", &["storage"]),
+];
+
+/// Libraries that only some packages may use, so that they can be replaced.
+pub(crate) const LIBRARY_USERS: [(&str, &[&str]); 16] = [
+    ("argon2", &["api"]),
+    ("axum", &["api", "bench", "jepsen", "node", "ratchet"]),
+    ("chitchat", &["gossip"]),
+    (
+        "clap",
+        &["bench", "demo", "jepsen", "micro", "node", "ratchet", "sim"],
+    ),
+    ("governor", &["api"]),
+    ("mysql_async", &["bench"]),
+    ("object_store", &["storage"]),
+    ("openraft", &["raft"]),
+    ("quinn", &["transport"]),
+    ("rust_h264", &["media"]),
+    ("rcgen", &["api", "bench", "node", "tests", "transport"]),
+    ("redis", &["bench"]),
+    ("rocksdb", &["storage"]),
+    ("s3s", &["dev-s3"]),
+    ("s3s-fs", &["dev-s3"]),
+    ("tokio-rustls", &["api"]),
+];
