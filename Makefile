@@ -95,13 +95,13 @@ release: release-rocksdb ## builds an optimized `yin` for servers, with RocksDB 
 	@$(RELEASE_ENV); $(RELEASE) -p node --bin yin; deploy/smoke-test.sh "$$CARGO_TARGET_DIR/release/yin"; \
 		ls -l "$$CARGO_TARGET_DIR/release/yin"
 
-# `--test house` gives the libraries the features that the tests need. Otherwise cargo would compile tokio and
+# `--test tidy` gives the libraries the features that the tests need. Otherwise cargo would compile tokio and
 # all that depends on it a second time for the tests.
 build: rocksdb ## builds all programs with the development profile
-	@$(ENV); $(HUGE_PAGES) cargo build --workspace --locked --bins --test house
+	@$(ENV); $(HUGE_PAGES) cargo build --workspace --locked --bins --test tidy
 
 # The unit tests of all libraries, the model's suite, the HTTP API on in-process nodes, and the repository rules.
-CHECK_TESTS := --lib --test suite --test contract --test house
+CHECK_TESTS := --lib --test suite --test contract --test tidy
 check: check-packages rocksdb lint ## for the edit loop: runs rustfmt, clippy and the fast in-process tests
 	@$(HUGE_PAGES) tests/scripts/test.sh --in-process $(CHECK_TESTS)
 

@@ -7,7 +7,7 @@ pub(crate) mod cache;
 mod eviction;
 pub(crate) mod fetch;
 mod hot;
-pub(crate) mod keeper;
+pub(crate) mod maintenance;
 pub(crate) mod outage;
 pub(crate) mod player;
 pub(crate) mod range;

@@ -26,7 +26,7 @@ use axum::Router;
 pub use index::feed::SETTINGS as FEED_SETTINGS;
 
 pub use crate::delivery::cache::{CacheOptions, CacheStats, MediaCache};
-pub use crate::delivery::keeper::CacheKeeper;
+pub use crate::delivery::maintenance::CacheKeeper;
 pub use crate::http::error::Code;
 pub use crate::http::recent_requests::{MinuteCount, RecentRequests};
 pub use crate::limits::rejections::{RejectedClient, Rejections};

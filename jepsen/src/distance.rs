@@ -3,14 +3,14 @@
 //! The one-way delay between zones is 20 to 90 ms ([`zones`]). Clients also run in the zones ([`place`]).
 //! Each check compares a guarantee with a measurement ([`finding`]).
 mod finding;
-mod lines;
-mod moving;
+mod leader_placement;
+mod links;
 mod nearest;
 mod pairs;
 mod place;
 mod region;
-mod staying;
-mod witness;
+mod session_latency;
+mod staleness;
 mod zones;
 
 use std::path::PathBuf;
@@ -127,11 +127,11 @@ impl Distance {
             println!("checking {check:?}");
             let from_ns = begun.elapsed_ns();
             let found = match check {
-                Check::Staying => staying::check(&region, phase / 6).await,
+                Check::Staying => session_latency::check(&region, phase / 6).await,
                 Check::Pairs => pairs::check(&region, self.pairs, seed).await,
-                Check::Staleness => witness::check(&region, phase / 3).await,
-                Check::Lines => lines::check(&region, phase / 2).await,
-                Check::Likes => moving::check(&region, phase).await,
+                Check::Staleness => staleness::check(&region, phase / 3).await,
+                Check::Lines => links::check(&region, phase / 2).await,
+                Check::Likes => leader_placement::check(&region, phase).await,
                 Check::Nearest => nearest::check(&region, Duration::from_secs(self.settle)).await,
             };
             // What one check leaves behind must not disturb the next one.

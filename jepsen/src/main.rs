@@ -13,11 +13,11 @@ mod distance;
 mod edn;
 mod evidence;
 mod nemesis;
-mod prove;
 mod record;
 mod report;
 mod run;
 mod schedule;
+mod self_test;
 mod target;
 mod workload;
 mod world;
@@ -48,7 +48,7 @@ enum Command {
     /// Lists the faults that this machine supports, and why others are unavailable.
     Doctor,
     /// Injects each fault in isolation, and checks that it takes effect and can be healed.
-    SelfTest(prove::SelfTest),
+    SelfTest(self_test::SelfTest),
     /// Reruns the checkers on an earlier run, and regenerates its report.
     Recheck {
         /// The folder of the run.
@@ -71,7 +71,7 @@ fn main() -> ExitCode {
         Command::Chaos(chaos) => chaos.run(),
         Command::Distance(distance) => distance.run(),
         Command::Run(run) => runtime().and_then(|runtime| runtime.block_on(run.run())),
-        Command::Doctor => prove::doctor(),
+        Command::Doctor => self_test::doctor(),
         Command::SelfTest(test) => test.run(),
         Command::Recheck { dir } => again(&dir, true),
         Command::Report { dir } => again(&dir, false),

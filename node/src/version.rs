@@ -8,7 +8,7 @@ pub(crate) static VERSION: LazyLock<String> = LazyLock::new(|| {
         "{} (commit {}, feature level {})",
         env!("CARGO_PKG_VERSION"),
         env!("YIN_BUILD_COMMIT"),
-        model::level::LATEST
+        model::engine::level::LATEST
     )
 });
 
@@ -24,7 +24,7 @@ mod tests {
             .unwrap_err()
             .to_string();
         let start = concat!("yin ", env!("CARGO_PKG_VERSION"), " (commit ");
-        let end = format!(", feature level {})\n", model::level::LATEST);
+        let end = format!(", feature level {})\n", model::engine::level::LATEST);
         assert!(
             printed.starts_with(start) && printed.ends_with(&end),
             "{printed}"

@@ -8,7 +8,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use model::command::Command;
+use model::engine::command::Command;
 use model::error::Fault;
 use openraft::entry::RaftEntry;
 use serde::de::DeserializeOwned;

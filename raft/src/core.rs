@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use model::cluster;
-use model::command::RequestId;
+use model::engine::command::RequestId;
+use model::engine::level;
 use model::error::Fault;
-use model::level;
 use model::time::{self, Timestamp};
 use parking_lot::{Mutex, RwLock};
 use storage::log::LogStore;

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use model::command::{Operation, Reply, RequestId};
+use model::account::token::TokenHash;
+use model::engine::command::{Operation, Reply, RequestId};
 use model::id::NodeId;
 use model::time::Timestamp;
-use model::token::TokenHash;
 use storage::state::SharedView;
 
 use crate::read::position::Position;

@@ -3,9 +3,9 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use model::command::{Operation, Reply, RequestId};
+use model::account::token::TokenHash;
+use model::engine::command::{Operation, Reply, RequestId};
 use model::time::Timestamp;
-use model::token::TokenHash;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
 use transport::network::{Service, TrafficClass};

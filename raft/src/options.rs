@@ -53,7 +53,7 @@ impl Options {
             timing: Timing::lan(),
             limits: Limits::default(),
             blocking: Blocking::default(),
-            level: model::level::LATEST,
+            level: model::engine::level::LATEST,
         }
     }
 }
@@ -72,7 +72,7 @@ pub const LAN_ROUND_TRIP_MS: u64 = 80;
 pub const WAN_ROUND_TRIP_MS: u64 = 250;
 
 /// Intervals and timeouts. All nodes of a cluster should have the same. If some differ, the cluster still
-/// works, but elections may begin earlier or later (`decisions/0025-times-follow-the-round-trip.md`).
+/// works, but elections may begin earlier or later (`docs/decisions/0028-all-timeouts-derive-from-one-latency-profile.md`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timing {
     /// How often the leader sends heartbeats. A follower that is further away gets one per round trip.

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use model::command::{Operation, Reply};
+use model::account::token::TokenHash;
+use model::engine::command::{Operation, Reply};
 use model::id::NodeId;
-use model::token::TokenHash;
 use parking_lot::Mutex;
 use storage::breaker::CircuitBreaker;
 use tokio::sync::{mpsc, watch};

@@ -4,7 +4,7 @@
 //! applied after that view. Whenever events are missing, it yields a new view instead.
 use std::sync::{Arc, Weak};
 
-use model::event::Event;
+use model::engine::event::Event;
 use tokio::sync::broadcast::{self, error::RecvError};
 
 use crate::core::Core;

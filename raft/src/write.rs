@@ -9,7 +9,7 @@ pub(crate) mod proposer;
 
 use std::time::Duration;
 
-use model::command::Reply;
+use model::engine::command::Reply;
 use model::error::Rejection;
 use model::time::Timestamp;
 use tokio::sync::watch;

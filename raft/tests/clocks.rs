@@ -1,7 +1,7 @@
 //! Clock skew: no write is rejected, and log time stays close to real time.
 use std::time::Duration;
 
-use model::command::Reply;
+use model::engine::command::Reply;
 use model::time::log_time;
 
 use crate::interface::Consistency;

@@ -3,12 +3,12 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use model::command::{Command, Operation, Reply, RequestId};
+use model::account::token::TokenHash;
+use model::engine::command::{Command, Operation, Reply, RequestId};
 use model::error::Rejection;
 use model::id::UserId;
-use model::relation::Follow;
+use model::social::relation::Follow;
 use model::time::Timestamp;
-use model::token::TokenHash;
 use openraft::entry::RaftEntry;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
 

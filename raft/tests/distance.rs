@@ -2,8 +2,8 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use model::account::token::TokenHash;
 use model::id::NodeId;
-use model::token::TokenHash;
 use tokio::time::{Instant, sleep};
 use transport::memory::Link;
 use transport::network::PeerId;

@@ -14,8 +14,8 @@ use transport::network::PeerId;
 use crate::interface::{Consistency, Error, Role};
 use crate::options::{Limits, Options};
 use crate::tests::support::cluster::{Cluster, TIMEOUT};
+use crate::tests::support::commands;
 use crate::tests::support::wait::{eventually, until};
-use crate::tests::support::words;
 
 #[tokio::test(start_paused = true)]
 async fn another_node_leads_when_the_leader_is_cut_off() {
@@ -42,7 +42,7 @@ async fn a_write_that_a_cut_off_leader_took_is_unknown_and_is_done_once() {
     // A repeat is recognised by its id and its time of issue.
     let proposal = crate::interface::Proposal {
         issued: Some(model::time::request_time(&reading.view).unwrap()),
-        ..words::proposal(words::send_message(cluster.bob, "in doubt"))
+        ..commands::proposal(commands::send_message(cluster.bob, "in doubt"))
     };
     // At once, while the leader still believes that it has a quorum.
     let lost = node
@@ -54,7 +54,7 @@ async fn a_write_that_a_cut_off_leader_took_is_unknown_and_is_done_once() {
     let rejected = node
         .replica
         .write(
-            words::proposal(words::send_message(cluster.bob, "no")),
+            commands::proposal(commands::send_message(cluster.bob, "no")),
             Duration::from_secs(1),
         )
         .await;
@@ -98,7 +98,7 @@ async fn without_a_quorum_nothing_is_certainly_done() {
     .await;
     for id in [1, 2, 3] {
         let node = cluster.node(id);
-        let write = words::proposal(words::send_message(cluster.bob, "no"));
+        let write = commands::proposal(commands::send_message(cluster.bob, "no"));
         let rejected = node.replica.write(write, Duration::from_secs(2)).await;
         assert!(
             matches!(rejected, Err(Error::Unavailable { .. })),
@@ -147,7 +147,7 @@ async fn requests_that_vanished_do_not_hold_up_those_behind_them() {
     cluster.hub.set_link(way.0, way.1, silent);
     let node = cluster.node(follower);
     let write = |text: &str, timeout| {
-        let proposal = words::proposal(words::send_message(cluster.bob, text));
+        let proposal = commands::proposal(commands::send_message(cluster.bob, text));
         node.replica.write(proposal, timeout)
     };
     let vanishing = ["one", "two", "three", "four"]
@@ -232,7 +232,7 @@ async fn a_full_queue_is_certainly_not_done() {
     let texts: Vec<String> = (0..20).map(|number| format!("number {number}")).collect();
     let node = cluster.node(leader);
     let writes = texts.iter().map(|text| {
-        let write = words::proposal(words::send_message(cluster.bob, text));
+        let write = commands::proposal(commands::send_message(cluster.bob, text));
         node.replica.write(write, Duration::from_millis(200))
     });
     let outcomes = join_all(writes).await;

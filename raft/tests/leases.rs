@@ -12,8 +12,8 @@ use transport::network::{Network, PeerId};
 
 use crate::interface::{Consistency, Error};
 use crate::tests::support::cluster::Cluster;
+use crate::tests::support::commands::TOKEN;
 use crate::tests::support::wait::eventually;
-use crate::tests::support::words::TOKEN;
 
 /// Reads like an app that sends only its token. All messages of these tests are written with it.
 const SESSION: Consistency = Consistency::Token(TOKEN);
@@ -144,7 +144,7 @@ async fn a_password_reset_waits_for_the_holder_of_an_ended_session() {
     let cluster = Cluster::raised(3).await;
     let [leader, holder, _] = roles(&cluster).await;
     let view = cluster.node(leader).read(SESSION).await.unwrap().view;
-    let user = model::token::user(&view, TOKEN).unwrap().unwrap();
+    let user = model::account::token::user(&view, TOKEN).unwrap().unwrap();
     let (replica, code) = (&cluster.node(leader).replica, CodeHash([3; 32]));
     let issue = IssueResetCode {
         user,

@@ -1,15 +1,15 @@
 //! Feature levels: one cluster with old and new builds, upgraded node by node.
 use std::time::Duration;
 
+use model::engine::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
+use model::engine::level::{self, LATEST, OLDEST};
 use model::id::NodeId;
-use model::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
-use model::level::{self, LATEST, OLDEST};
 
 use crate::interface::{Consistency, Error};
 use crate::options::Options;
 use crate::tests::support::cluster::Cluster;
+use crate::tests::support::commands;
 use crate::tests::support::wait::eventually;
-use crate::tests::support::words;
 
 /// Options of the previous release.
 fn old(node: NodeId) -> Options {
@@ -87,7 +87,7 @@ async fn a_command_of_a_later_level_does_not_get_into_the_log() {
     for id in [leader, cluster.follower().await] {
         let replica = &cluster.node(id).replica;
         let rejected = replica.write(
-            words::proposal(newer.clone().into()),
+            commands::proposal(newer.clone().into()),
             Duration::from_secs(2),
         );
         let Err(Error::Unavailable { reason, .. }) = rejected.await else {

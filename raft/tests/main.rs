@@ -1,15 +1,13 @@
 //! Tests of a replica's guarantees, on whole clusters in one process. All tests are one binary that
 //! sees the private parts of the crate: openraft's own test suite runs on the adapters, and the
 //! codec's bytes are compared with fixed ones.
-mod agreement;
 mod candidates;
 mod clocks;
 mod codec;
-mod copies;
 mod distance;
+mod durability;
 mod faults;
-mod fitness;
-mod lasting;
+mod full_disk;
 mod leadership;
 mod lease_paths;
 mod leases;
@@ -18,8 +16,10 @@ mod members;
 mod on_disk;
 mod reading;
 mod rebootstrap;
+mod replication;
 mod slow_leader;
 mod snapshots;
+mod stale_copies;
 mod subscriber;
 mod suite;
 pub(crate) mod support;

@@ -16,8 +16,8 @@ use transport::network::{Network, PeerId};
 use crate::interface::{Consistency, Error, Role, Written};
 use crate::options::{Limits, Options, Parts, Timing};
 use crate::replica::Replica;
+use crate::tests::support::commands;
 use crate::tests::support::wait::until;
-use crate::tests::support::words;
 use crate::time::clock::SystemClock;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -76,7 +76,7 @@ async fn start(hub: &Hub, id: u64, dir: TempDir, is_new: bool) -> Node {
 }
 
 async fn send_message(node: &Node, bob: UserId, text: &str) -> Result<Written, Error> {
-    let proposal = words::proposal(words::send_message(bob, text));
+    let proposal = commands::proposal(commands::send_message(bob, text));
     node.replica.write(proposal, TIMEOUT).await
 }
 
@@ -99,14 +99,14 @@ async fn a_cluster_on_disk_writes_restarts_and_continues() {
         .unwrap();
     let mut users = Vec::new();
     for operation in [
-        words::found(),
-        words::register("ann"),
-        words::register("bob"),
+        commands::found(),
+        commands::register("ann"),
+        commands::register("bob"),
     ] {
-        let proposal = words::proposal(operation);
+        let proposal = commands::proposal(operation);
         users.push(first.write(proposal, TIMEOUT).await.unwrap().reply);
     }
-    let (ann, bob) = (words::user_of(&users[1]), words::user_of(&users[2]));
+    let (ann, bob) = (commands::user_of(&users[1]), commands::user_of(&users[2]));
 
     let texts: Vec<String> = (0..600).map(|number| format!("number {number}")).collect();
     let (before, after) = texts.split_at(500);
@@ -134,7 +134,7 @@ async fn a_cluster_on_disk_writes_restarts_and_continues() {
     }
     for node in &again {
         let reading = node.replica.read(Consistency::Linearizable, TIMEOUT).await;
-        let output = words::messages(&reading.unwrap(), ann, bob);
+        let output = commands::messages(&reading.unwrap(), ann, bob);
         assert_eq!(output.len(), texts.len());
         let output: BTreeSet<_> = output.into_iter().collect();
         assert_eq!(output, texts.iter().cloned().collect());

@@ -8,7 +8,7 @@ use transport::network::Network;
 use crate::interface::{Consistency, Error};
 use crate::read::position::{Invalid, Position};
 use crate::tests::support::cluster::Cluster;
-use crate::tests::support::words::{EPOCH, POSITION_KEY};
+use crate::tests::support::commands::{EPOCH, POSITION_KEY};
 
 #[tokio::test(start_paused = true)]
 async fn reads_at_once_share_a_read_index() {

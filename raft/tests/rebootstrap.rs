@@ -1,8 +1,8 @@
 //! Tests creating a new cluster from the state and the log of an old one.
 use std::sync::Arc;
 
+use model::engine::overlay::Changes;
 use model::id::NodeId;
-use model::overlay::Changes;
 use storage::log::LogStore as _;
 use storage::log::memory::{MemoryLog, Syncing};
 use storage::state::StateStore;

@@ -12,8 +12,8 @@ use crate::interface::{Consistency, Error};
 use crate::options::BREAKER_RULES;
 use crate::replica::Replica;
 use crate::tests::support::cluster::{Cluster, TIMEOUT};
+use crate::tests::support::commands;
 use crate::tests::support::wait::eventually;
-use crate::tests::support::words;
 
 /// Reads as many clients do that open the breaker if all are slow. Returns how many were served.
 async fn crowd(clients: &Replica, timeout: Duration) -> usize {
@@ -29,7 +29,7 @@ async fn fails_at_once(cluster: &Cluster, clients: &Replica) {
     let began = Instant::now();
     let read = clients.read(Consistency::Linearizable, TIMEOUT).await;
     assert!(matches!(read, Err(Error::Unavailable { .. })));
-    let proposal = words::proposal(words::send_message(cluster.bob, "too late"));
+    let proposal = commands::proposal(commands::send_message(cluster.bob, "too late"));
     let written = clients.write(proposal, TIMEOUT).await;
     assert!(matches!(written, Err(Error::Unavailable { .. })));
     let local = clients.read(Consistency::Local, TIMEOUT).await;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use model::engine::overlay::Changes;
 use model::id::NodeId;
-use model::overlay::Changes;
 use storage::directory_owner::DirectoryOwner;
 use storage::state::memory::MemoryState;
 use storage::state::rocks::RocksState;

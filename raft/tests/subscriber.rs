@@ -1,9 +1,9 @@
 //! A subscriber sees every change exactly once: in a view or as an event.
 use futures_util::FutureExt as _;
-use model::event::Event;
+use model::engine::event::Event;
+use model::engine::key;
+use model::engine::read::Read as _;
 use model::id::NodeId;
-use model::key;
-use model::read::Read as _;
 
 use crate::options::Options;
 use crate::subscriber::{Subscriber, Update};
@@ -73,7 +73,7 @@ async fn a_lagging_subscriber_rebuilds_once() {
 
 #[tokio::test(start_paused = true)]
 async fn an_installed_snapshot_causes_a_rebuild() {
-    let cluster = Cluster::with(3, super::lasting::short_log).await;
+    let cluster = Cluster::with(3, super::durability::short_log).await;
     let behind = cluster.follower().await;
     cluster.settled().await;
     let mut counter = Counter::on(&cluster, behind);

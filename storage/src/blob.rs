@@ -16,7 +16,7 @@
 //! 5. object_store retries a failed attempt up to three times.
 //!
 //! The process must install a TLS provider (`rustls` with ring) before it creates the first `S3Bucket`,
-//! also for plain HTTP. For the rationale, see `storage/decisions/0019-uploads-to-the-bucket.md`.
+//! also for plain HTTP. For the rationale, see `docs/decisions/0016-bucket-client-assumes-little-of-s3-server.md`.
 pub mod bucket;
 mod check;
 pub mod config;

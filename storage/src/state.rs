@@ -2,9 +2,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use model::engine::overlay::Changes;
+use model::engine::view::View;
 use model::error::Fault;
-use model::overlay::Changes;
-use model::view::View;
 
 mod cache_shard;
 mod cached_view;

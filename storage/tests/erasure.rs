@@ -3,8 +3,8 @@ use std::fs;
 use std::path::Path;
 
 use bytes::Bytes;
+use model::engine::overlay::Changes;
 use model::error::Fault;
-use model::overlay::Changes;
 use storage::log::LogStore as _;
 use storage::state::StateStore as _;
 use storage::state::options::Options;

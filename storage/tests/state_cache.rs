@@ -3,8 +3,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use bytes::Bytes;
-use model::adjacency::KINDS;
-use model::overlay::Changes;
+use model::engine::overlay::Changes;
+use model::social::adjacency::KINDS;
 use proptest::prelude::*;
 use storage::state::memory::MemoryState;
 use storage::state::options::Options;

@@ -3,7 +3,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use model::overlay::Changes;
+use model::engine::overlay::Changes;
 use rocksdb::{DB, DBRecoveryMode, IteratorMode, WriteOptions};
 use storage::state::rocks::RocksState;
 use storage::state::{StateOpenError, StateStore};

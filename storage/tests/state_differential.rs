@@ -2,8 +2,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use model::overlay::Changes;
-use model::view::Pair;
+use model::engine::overlay::Changes;
+use model::engine::view::Pair;
 use proptest::prelude::*;
 use storage::state::memory::MemoryState;
 use storage::state::options::Options;

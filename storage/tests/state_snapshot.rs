@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use model::overlay::Changes;
-use model::view::View as _;
+use model::engine::overlay::Changes;
+use model::engine::view::View as _;
 use proptest::prelude::*;
 use storage::state::StateStore;
 use storage::state::memory::MemoryState;

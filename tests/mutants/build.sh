@@ -2,7 +2,7 @@
 # Builds the finders with all mutants in them: $CARGO_TARGET_DIR/mutants/bin
 #
 # The build happens in a copy of the repository, so no mutant gets into the product's own code. Why the
-# copy has a version of its own: tests/mutants/decisions/0001-mutants-are-patches.md.
+# copy has a version of its own: docs/decisions/0076-mutants-are-patches-applied-to-copy-of-repository.md.
 set -euo pipefail
 
 source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
@@ -39,7 +39,7 @@ mv "$new" "$tree"
 
 # Not `--locked`, because Cargo.lock does not know the new version and dependencies.
 cd "$tree"
-cargo build --workspace --bins --test house
+cargo build --workspace --bins --test tidy
 # Other programs must not find a `yin` with mutants.
 for program in yin jepsen sim model disk mutants; do
     rm -f "$home/bin/$program"

@@ -15,8 +15,8 @@ cd "$YIN_ROOT"
 
 tests=("${@:2}")
 # By default, the tests that use the seed.
-[ $# -gt 1 ] || tests=(new_seeds mutated:: cursors:: search:: sei:: clean:: hostile:: shapes:: words:: register:: keys::
-    laws:: marks:: overlay:: time:: breaker:: memtable:: _twin:: state_cache:: state_snapshot:: accidents::)
+[ $# -gt 1 ] || tests=(new_seeds abuse::fuzz:: cursors:: search:: sei:: clean:: hostile:: shapes:: words:: register:: keys::
+    laws:: marks:: overlay:: time:: breaker:: memtable:: _differential:: state_cache:: state_snapshot:: accidents::)
 while [ "$SECONDS" -lt $((60 * $1)) ]; do
     seed=$((RANDOM << 15 | RANDOM))
     if ! YIN_SEED=$seed tests/scripts/test.sh --tests -- "${tests[@]}"; then

@@ -44,8 +44,8 @@ fi
 # Builds the programs that tests start.
 build_programs() {
     local rebuilt
-    # For `--test house`, see the Makefile's target `build`.
-    cargo build "${cargo_flags[@]}" --bins --test house
+    # For `--test tidy`, see the Makefile's target `build`.
+    cargo build "${cargo_flags[@]}" --bins --test tidy
 
     # `make demo` and the tests must share their compiled libraries.
     rebuilt=$(cargo build --locked -p node -p demo --bins "${features[@]}" --message-format=json | sed -n \

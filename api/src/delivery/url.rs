@@ -3,11 +3,11 @@
 //! A blob's URL contains a prefix of the content's hash, so its content never changes.
 use std::borrow::Cow;
 
+use model::account::user::Profile;
 use model::id::VideoId;
-use model::media::TAG_BYTES;
-use model::user::Profile;
+use model::privacy::visibility::UserState;
+use model::video::media::TAG_BYTES;
 use model::video::{BlobRef, VideoItem};
-use model::visibility::UserState;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::http::base_url::BaseUrl;

@@ -4,7 +4,7 @@ use std::ops::Deref;
 use axum::extract::{FromRequest, Request};
 use bytes::Bytes;
 use http::request;
-use model::command::Operation;
+use model::engine::command::Operation;
 use model::error::Fault;
 use model::time::Timestamp;
 use serde::Serialize;

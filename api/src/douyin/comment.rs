@@ -1,9 +1,9 @@
 //! `/douyin/comment/…`: comments under videos.
-use model::command::Operation;
-use model::comment::{self, CommentItem, DeleteComment};
+use model::engine::command::Operation;
 use model::error::Fault;
 use model::id::{CommentId, UserId, VideoId};
 use model::page::Page;
+use model::social::comment::{self, CommentItem, DeleteComment};
 use model::video;
 use storage::state::SharedView;
 

@@ -1,9 +1,9 @@
 //! `/douyin/favorite/…`: likes of videos.
+use model::account::user;
 use model::error::Fault;
-use model::favorite::{self, Like, Unlike};
 use model::id::{UserId, VideoId};
 use model::page::Page;
-use model::user;
+use model::social::favorite::{self, Like, Unlike};
 use model::video::VideoItem;
 use storage::state::SharedView;
 

@@ -3,10 +3,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::error::Fault;
-use model::feed;
 use model::id::UserId;
 use model::page::Page;
 use model::time::Timestamp;
+use model::video::feed;
 
 use crate::douyin::call::DouyinCall;
 use crate::douyin::feed_cache::FirstPage;

@@ -17,12 +17,12 @@
 //! ```
 
 use bytes::Bytes;
+use model::engine::view::View;
 use model::error::Fault;
 use model::id::UserId;
-use model::marks;
+use model::social::marks;
 use model::time::Timestamp;
 use model::video::VideoItem;
-use model::view::View;
 
 use crate::douyin::json::Json;
 use crate::douyin::wire::{self, RenderContext};
@@ -95,15 +95,15 @@ fn filled(text: &[u8], flags: &[usize], marks: impl Iterator<Item = bool>) -> By
 #[cfg(test)]
 mod tests {
     use jiff::tz::TimeZone;
-    use model::apply::apply;
-    use model::command::{Command, Operation, Reply, RequestId};
-    use model::favorite::Like;
-    use model::feed;
+    use model::account::registration::Register;
+    use model::account::token::TokenHash;
+    use model::engine::apply::apply;
+    use model::engine::command::{Command, Operation, Reply, RequestId};
+    use model::engine::memory::Memory;
     use model::id::VideoId;
-    use model::memory::Memory;
-    use model::registration::Register;
-    use model::relation::Follow;
-    use model::token::TokenHash;
+    use model::social::favorite::Like;
+    use model::social::relation::Follow;
+    use model::video::feed;
     use model::video::{BlobRef, Publish};
 
     use super::*;

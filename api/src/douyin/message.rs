@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use model::id::{MessageId, UserId};
-use model::message::{self, ChatMessage, Part};
+use model::social::message::{self, ChatMessage, Part};
 use tokio::time::Instant;
 
 use crate::douyin::call::{DouyinCall, NoFields, respond};

@@ -1,10 +1,10 @@
 //! `/douyin/publish/…`: uploads, and videos by author.
 use axum::extract::{Request, State};
 use bytes::Bytes;
+use model::account::user;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::page::Page;
-use model::user;
 use model::video::{self, VideoItem};
 use storage::state::SharedView;
 

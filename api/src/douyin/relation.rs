@@ -1,10 +1,10 @@
 //! `/douyin/relation/…`: follows, followers and friends.
-use model::command::Operation;
+use model::account::user::{self, Profile};
+use model::engine::command::Operation;
 use model::error::Fault;
 use model::id::UserId;
 use model::page::Page;
-use model::relation::{self, Follow, Unfollow};
-use model::user::{self, Profile};
+use model::social::relation::{self, Follow, Unfollow};
 use storage::state::SharedView;
 
 use crate::douyin::call::DouyinCall;

@@ -11,10 +11,10 @@
 //! ```
 use std::time::Duration;
 
+use model::engine::view::View;
 use model::error::Fault;
-use model::message::ChatMessage;
+use model::social::message::ChatMessage;
 use model::time::{self, Timestamp};
-use model::view::View;
 use parking_lot::Mutex;
 use raft::clock::Clock;
 
@@ -94,8 +94,8 @@ impl WholeSeconds {
 
 #[cfg(test)]
 mod tests {
+    use model::engine::memory::Memory;
     use model::id::{MessageId, UserId};
-    use model::memory::Memory;
 
     use super::*;
 

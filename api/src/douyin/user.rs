@@ -1,6 +1,6 @@
 //! `/douyin/user/…`: accounts and profiles.
+use model::account::user;
 use model::id::UserId;
-use model::user;
 use serde::Serialize;
 
 use crate::douyin::call::{DouyinCall, respond};

@@ -1,11 +1,11 @@
 //! The JSON of responses. It is frozen: clients depend on its names, units and quirks.
 use bytes::{BufMut, Bytes, BytesMut};
 use jiff::tz::TimeZone;
-use model::comment::CommentItem;
-use model::message::ChatMessage;
-use model::relation::FriendItem;
+use model::account::user::Profile;
+use model::social::comment::CommentItem;
+use model::social::message::ChatMessage;
+use model::social::relation::FriendItem;
 use model::time::Timestamp;
-use model::user::Profile;
 use model::video::VideoItem;
 use serde::Serialize;
 

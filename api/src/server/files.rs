@@ -14,10 +14,10 @@ use http::header::{
 };
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
+use model::account::profile::{self, AvatarId};
 use model::id::{ID_MAX, UserId, VideoId};
-use model::profile::{self, AvatarId};
+use model::privacy::visibility::{self, Context};
 use model::video::BlobRef;
-use model::visibility::{self, Context};
 use raft::interface::Consistency;
 use storage::blob;
 use storage::state::SharedView;
@@ -128,12 +128,12 @@ fn locate(
     let (found, best) = if kind == "cover" {
         (Some(&record.cover).filter(is_named), &record.cover)
     } else {
-        let best = model::media::playable(&record.video, record.media.as_ref());
+        let best = model::video::media::playable(&record.video, record.media.as_ref());
         (record.sources().find(is_named), best)
     };
     Ok(match (found, u64::from_str_radix(tag, 16)) {
         (Some(blob), _) => Some(Located::Current(blob.clone())),
-        (None, Ok(tag)) if model::media::is_former(view, id, tag)? => {
+        (None, Ok(tag)) if model::video::media::is_former(view, id, tag)? => {
             Some(Located::ReplacedBy(best.clone()))
         }
         (None, _) => None,

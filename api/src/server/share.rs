@@ -2,10 +2,10 @@
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use http::request::Parts;
+use model::account::user::Profile;
 use model::id::VideoId;
-use model::user::Profile;
+use model::privacy::visibility::VideoRef;
 use model::video;
-use model::visibility::VideoRef;
 
 use crate::delivery::url;
 use crate::http::error::{ApiError, Code, HandlerResult};

@@ -2,15 +2,15 @@
 //!
 //! Every password check here counts against the same limit as logins for that name.
 use lettre::Address;
+use model::account::user;
 use model::account::{
     self, ChangePassword, CodeHash, IssueResetCode, Recovery, ResetPassword, SetEmail,
     SetRecoveryCodes, VerifyEmail,
 };
-use model::command::Reply;
-use model::deletion::DeleteAccount;
+use model::engine::command::Reply;
 use model::id::UserId;
+use model::privacy::deletion::DeleteAccount;
 use model::time::Timestamp;
-use model::user;
 use raft::interface::{Consistency, Written};
 
 use crate::http::error::{ApiError, Code};
@@ -207,7 +207,7 @@ pub(crate) async fn confirm_password(
     }
     let view = call.read_behind_barrier().await?.view;
     // An ended session must not be able to test passwords.
-    model::token::user(&view, caller.token)?.ok_or(Code::TokenInvalid)?;
+    account::token::user(&view, caller.token)?.ok_or(Code::TokenInvalid)?;
     let name = name_of(&view, caller.user)?;
     let stored = account::password_hash(&view, caller.user)?.ok_or(Code::TokenInvalid)?;
     let (app, address) = (&call.app, call.origin.address);

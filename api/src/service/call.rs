@@ -3,12 +3,12 @@ use std::net::IpAddr;
 use std::time::Instant;
 
 use http::request;
-use model::command::{Operation, Reply, RequestId};
+use model::account::token::TokenHash;
+use model::engine::command::{Operation, Reply, RequestId};
+use model::engine::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
+use model::engine::level;
 use model::error::Fault;
 use model::id::UserId;
-use model::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
-use model::level;
-use model::token::TokenHash;
 use raft::interface::Error as ReplicaError;
 use raft::interface::{Consistency, Proposal, Reading, Written};
 use raft::position::Position;
@@ -174,7 +174,7 @@ impl Call {
             token @ Consistency::Token(_) => self.reader(token).await?,
             _ => self.read_locally().await?,
         };
-        model::token::user(&reader.view, caller.token)?.ok_or(Code::TokenInvalid)?;
+        model::account::token::user(&reader.view, caller.token)?.ok_or(Code::TokenInvalid)?;
         Ok(reader)
     }
 
@@ -422,7 +422,7 @@ impl Call {
         mut reader: Reader,
         token: UnverifiedToken,
     ) -> Result<Reader, ApiError> {
-        let mut user = model::token::user(&reader.view, token.hash)?;
+        let mut user = model::account::token::user(&reader.view, token.hash)?;
         if user.is_none() && token.birth > reader.position.index {
             let birth = Position {
                 index: token.birth,
@@ -431,7 +431,7 @@ impl Call {
             match self.reader(Consistency::Session(Some(birth))).await {
                 Ok(newer) => {
                     reader = newer;
-                    user = model::token::user(&reader.view, token.hash)?;
+                    user = model::account::token::user(&reader.view, token.hash)?;
                 }
                 // Beyond the end of the log: the client invented it.
                 Err(error) if error.code == Code::PositionFuture => {}

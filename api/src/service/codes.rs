@@ -30,7 +30,7 @@ pub(crate) fn recovery_set(random: &dyn Random) -> Vec<String> {
 #[must_use]
 pub fn hash(code: &str) -> CodeHash {
     // Normalizing a long text is expensive, and no code is this long.
-    let folded = model::user::fold_name(&code.chars().take(100).collect::<String>());
+    let folded = model::account::user::fold_name(&code.chars().take(100).collect::<String>());
     let symbols = folded.chars().filter(|symbol| symbol.is_alphanumeric());
     let canonical: String = symbols
         .map(|symbol| match symbol {

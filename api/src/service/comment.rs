@@ -1,11 +1,11 @@
 //! Comments on videos.
-use model::command::Reply;
-use model::comment::{AddComment, AddReply, CommentItem};
+use model::engine::command::Reply;
+use model::engine::idempotency::fingerprint;
+use model::engine::key::{CommentOn, Newest};
+use model::engine::read::Read as _;
 use model::id::CommentId;
-use model::idempotency::fingerprint;
-use model::key::{CommentOn, Newest};
-use model::read::Read as _;
-use model::visibility::VideoRef;
+use model::privacy::visibility::VideoRef;
+use model::social::comment::{AddComment, AddReply, CommentItem};
 
 use crate::http::error::{ApiError, Code};
 use crate::service::call::Call;
@@ -46,7 +46,7 @@ pub(crate) async fn add(
         other => return Err(call.unexpected(other)),
     };
     let reader = call.read_on(caller, &written).await?;
-    let author = model::user::profile(&reader.view, Some(caller.user), comment.author)?
+    let author = model::account::user::profile(&reader.view, Some(caller.user), comment.author)?
         .ok_or(Code::UserNotFound)?;
     // A retry shows the text as the first request stored it.
     let stored = reader.view.read(&CommentOn {

@@ -1,14 +1,14 @@
 //! Caches for the feed of all videos: the ids of the newest ones, and rendered first pages.
 use std::sync::Arc;
 
+use model::engine::view::View;
 use model::error::Fault;
-use model::feed::{self, Head};
 use model::id::{UserId, VideoId};
 use model::page::Page;
+use model::privacy::visibility::Labels;
 use model::time::Timestamp;
 use model::video::VideoItem;
-use model::view::View;
-use model::visibility::Labels;
+use model::video::feed::{self, Head};
 use parking_lot::RwLock;
 use raft::position::Position;
 use storage::state::SharedView;

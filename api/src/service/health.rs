@@ -2,8 +2,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::cluster::setting;
 use model::id::NodeId;
-use model::setting;
 use raft::interface::{Consistency, Error, Reading, Role, Status};
 use raft::replica::Replica;
 use serde::{Deserialize, Serialize};

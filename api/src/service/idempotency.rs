@@ -3,11 +3,11 @@
 //! Keys are stored in the replicated state, so the retry may go to any node. A retry is recognised by what the
 //! client sent, so it gets the first reply even if a setting would now change or reject the request.
 use http::{HeaderMap, HeaderName};
-use model::command::Operation;
+use model::engine::command::Operation;
+use model::engine::idempotency::{IdempotencyKey, KeyedReply};
+use model::engine::key;
+use model::engine::read::Read as _;
 use model::error::Rejection;
-use model::idempotency::{IdempotencyKey, KeyedReply};
-use model::key;
-use model::read::Read as _;
 use raft::interface::Written;
 use sha2::{Digest, Sha256};
 

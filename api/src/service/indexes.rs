@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use index::Index;
+use model::engine::event::Event;
 use model::error::Fault;
-use model::event::Event;
 use raft::position::Position;
 use raft::subscriber::{Subscriber, Update};
 use storage::state::SharedView;
@@ -188,10 +188,10 @@ impl<I: Index> Follower<I> {
 
 #[cfg(test)]
 mod tests {
-    use model::command::Operation;
+    use model::account::token::TokenHash;
+    use model::engine::command::Operation;
+    use model::engine::view::View;
     use model::id::NodeId;
-    use model::token::TokenHash;
-    use model::view::View;
     use parking_lot::Mutex;
     use raft::interface::Consistency;
     use raft::options::{Options, Parts};
@@ -248,7 +248,7 @@ mod tests {
         let index =
             Followed::<Count>::start("test", replica.subscribe(), [held.clone(), held.clone()]);
         let register_and_count = async |number: u8| {
-            let register = Operation::Register(model::registration::Register::new(
+            let register = Operation::Register(model::account::registration::Register::new(
                 number.to_string(),
                 String::new(),
                 TokenHash([number; 32]),

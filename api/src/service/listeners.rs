@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use model::event::Event;
+use model::engine::event::Event;
 use model::id::UserId;
 use parking_lot::Mutex;
 use raft::replica::Replica;

@@ -3,12 +3,12 @@
 //! A `<video>` element sends no token, so the URLs of such files are signed: `?viewer=…&expires=…&signature=…`.
 //! The signature only proves who the viewer is, and that the viewer had the video's current link. The visibility
 //! rule is applied to that viewer on every request, so a URL stops working as soon as its viewer loses access.
+use model::engine::record;
+use model::engine::view::View;
 use model::id::{UserId, VideoId};
-use model::record;
+use model::privacy::visibility::{self, Context, VideoRef};
 use model::time::Timestamp;
 use model::video::{self, BlobRef, VideoItem};
-use model::view::View;
-use model::visibility::{self, Context, VideoRef};
 
 use crate::delivery::url;
 use crate::http::base_url::BaseUrl;

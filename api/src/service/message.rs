@@ -1,8 +1,8 @@
 //! Chat messages.
+use model::engine::idempotency::fingerprint;
 use model::id::UserId;
-use model::idempotency::fingerprint;
-use model::message::{SendMessage, SendVideo};
-use model::visibility::VideoRef;
+use model::privacy::visibility::VideoRef;
+use model::social::message::{SendMessage, SendVideo};
 use raft::interface::Written;
 
 use crate::http::error::ApiError;

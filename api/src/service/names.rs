@@ -2,16 +2,16 @@
 //!
 //! Skeletons also equate `1`, `I` and `l`, and `rn` and `m`. Programs generate such names, so by default two
 //! names conflict only if at least one has a character outside ASCII.
+use model::account::registration::NameForms;
+use model::account::user::canonical_name;
+use model::cluster::site;
+use model::engine::view::View;
 use model::error::Fault;
-use model::registration::NameForms;
-use model::site;
-use model::user::canonical_name;
-use model::view::View;
 use sha2::{Digest, Sha256};
 use unicode_normalization::UnicodeNormalization;
 use unicode_security::skeleton;
 
-/// Returns the forms that an existing name takes; see [`model::registration`].
+/// Returns the forms that an existing name takes; see [`model::account::registration`].
 #[must_use]
 pub fn own_forms(name: &str) -> Vec<u64> {
     hashes(name, name.is_ascii())
@@ -60,7 +60,7 @@ fn hashes(name: &str, is_ascii: bool) -> Vec<u64> {
 
 #[cfg(test)]
 mod tests {
-    use model::memory::Memory;
+    use model::engine::memory::Memory;
 
     use super::*;
 

@@ -1,8 +1,9 @@
 //! Checks that precede expensive work, such as hashing a password or receiving a video. The command repeats them.
+use model::account::quota;
+use model::engine::key;
+use model::engine::read::Read as _;
 use model::error::{Error, Fault};
-use model::read::Read as _;
 use model::time::{Timestamp, log_time};
-use model::{key, quota};
 use storage::state::SharedView;
 
 use crate::http::error::ApiError;

@@ -8,9 +8,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::TryStreamExt;
 use media::{Cleaned, Clip, InvalidVideo, TranscodeError, Transcoder};
-use model::media::{Need, Properties, Rendition};
-use model::record::Video;
+use model::engine::record::Video;
 use model::video::BlobRef;
+use model::video::media::{Need, Properties, Rendition};
 use storage::blob::{self, ByteRange};
 use tempfile::TempPath;
 

@@ -1,6 +1,6 @@
 //! Editing the caller's profile: display name, bio and avatar.
-use model::idempotency::fingerprint;
-use model::profile::{EditProfile, SetAvatar};
+use model::account::profile::{EditProfile, SetAvatar};
+use model::engine::idempotency::fingerprint;
 use raft::interface::Written;
 
 use crate::http::error::ApiError;

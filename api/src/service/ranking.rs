@@ -1,13 +1,15 @@
 //! Builds pages of the trending and for-you feeds from the candidates of the index, filled up with the latest videos.
 use index::feed::{FeedIndex, Reason, Tuning, VideoSet, Viewer};
+use model::engine::key;
+use model::engine::read::Read as _;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
-use model::media::Status;
 use model::page::SKIPPED_MAX;
-use model::read::Read as _;
+use model::time;
 use model::time::Timestamp;
+use model::video::media::Status;
 use model::video::{self, VideoItem};
-use model::{feed, key, time, viewing};
+use model::video::{feed, viewing};
 
 use crate::runtime::{self, Random};
 use crate::service::app::App;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt as _;
-use model::upload::{self, AppendUpload, EndUpload, Piece, Upload};
+use model::video::upload::{self, AppendUpload, EndUpload, Piece, Upload};
 use tokio::time;
 
 use crate::http::body::too_large;

@@ -2,7 +2,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use model::moderation::{IssueServiceToken, role};
-use model::visibility::Role;
+use model::privacy::visibility::Role;
 
 use crate::http::error::{ApiError, Code};
 use crate::limits::rate_limit::LimitScope;
@@ -29,7 +29,7 @@ impl Call {
 
     async fn authorize(&self, caller: Caller, needed: Role) -> Result<Reader, ApiError> {
         let mut reader = self.read_behind_barrier().await?;
-        model::token::user(&reader.view, caller.token)?.ok_or(Code::TokenInvalid)?;
+        model::account::token::user(&reader.view, caller.token)?.ok_or(Code::TokenInvalid)?;
         if role::effective(&reader.view, caller.user)? < needed {
             let message = format!("this requires the role {}: ask an admin", needed.name());
             return Err(ApiError::new(Code::RoleRequired, message));

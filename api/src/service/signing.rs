@@ -2,7 +2,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use model::cluster;
-use model::view::View;
+use model::engine::view::View;
 use ring::hmac;
 
 use crate::http::error::{ApiError, Code};

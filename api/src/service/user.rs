@@ -1,11 +1,11 @@
 //! Registration and login.
-use model::command::Reply;
+use model::account::registration;
+use model::account::registration::Register;
+use model::account::user::{self, Login, Profile};
+use model::engine::command::Reply;
+use model::engine::view::View;
 use model::error::Fault;
 use model::id::UserId;
-use model::registration;
-use model::registration::Register;
-use model::user::{self, Login, Profile};
-use model::view::View;
 use raft::interface::Written;
 
 use crate::http::error::{ApiError, Code};

@@ -6,13 +6,13 @@ use std::time::Duration;
 use axum::extract::Request;
 use bytes::{Bytes, BytesMut};
 use http::{HeaderMap, request};
-use model::command::{Operation, Reply};
+use model::engine::command::{Operation, Reply};
+use model::engine::level;
 use model::id::UserId;
-use model::level;
+use model::privacy::visibility::Labels;
 use model::privacy::{Sharing, WithLink};
-use model::upload::PublishUpload;
+use model::video::upload::PublishUpload;
 use model::video::{self, Publish};
-use model::visibility::Labels;
 use raft::interface::Written;
 use sha2::{Digest as _, Sha256};
 use tokio::time;
@@ -171,7 +171,7 @@ pub(crate) async fn publish_resumable<F: UploadForm>(
 /// Returns the reply of the request that has published the upload `id`, if any.
 async fn earlier_reply(call: &Call, caller: Caller, id: u64) -> Result<Option<Written>, ApiError> {
     let reader = call.read_behind_barrier().await?;
-    let found = model::upload::get(&reader.view, caller.user, id, call.now(&reader.view)?)?;
+    let found = video::upload::get(&reader.view, caller.user, id, call.now(&reader.view)?)?;
     let published = found.and_then(|it| it.published);
     Ok(published.map(|(video, published)| Written {
         reply: Reply::Published { video, published },

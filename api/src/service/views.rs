@@ -6,7 +6,7 @@ use index::feed::FeedIndex;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::time;
-use model::viewing::{self, BATCH_MAX, Group, RecordViews, Signal};
+use model::video::viewing::{self, BATCH_MAX, Group, RecordViews, Signal};
 use parking_lot::Mutex;
 use raft::interface::{Consistency, Error, Reading};
 use storage::state::SharedView;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::TryStreamExt as _;
 use memmap2::MmapMut;
 use model::id::UserId;
-use model::upload::Piece;
+use model::video::upload::Piece;
 use sha2::{Digest as _, Sha256};
 use storage::blob::{self, ByteRange};
 

@@ -1,11 +1,11 @@
 //! Moderators' actions: the audit log, the notices of the affected user, appeals, and roles.
 use axum::response::IntoResponse;
 use http::StatusCode;
-use model::command::{Operation, Reply};
+use model::engine::command::{Operation, Reply};
 use model::id::UserId;
 use model::moderation::action::{self, ActionItem, Measure};
 use model::moderation::{Decide, FileAppeal, Subject};
-use model::visibility::{Labels, Role};
+use model::privacy::visibility::{Labels, Role};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,6 +1,6 @@
 //! Comments, with one level of replies.
-use model::comment::{self, CommentItem, DeleteComment};
 use model::id::{CommentId, VideoId};
+use model::social::comment::{self, CommentItem, DeleteComment};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,11 +1,11 @@
 //! Conversations between two users, and their messages.
-use model::command::Reply;
-use model::conversation::{self, MarkRead};
+use model::engine::command::Reply;
 use model::id::{MessageId, UserId, VideoId};
-use model::message::{self, ChatMessage, Part};
 use model::page::Page;
+use model::privacy::visibility::VideoRef;
+use model::social::conversation::{self, MarkRead};
+use model::social::message::{self, ChatMessage, Part};
 use model::video;
-use model::visibility::VideoRef;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

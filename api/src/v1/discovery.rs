@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use axum::response::IntoResponse;
 use http::StatusCode;
 use index::feed::{FeedIndex, Reason, Tuning};
-use model::feed;
 use model::id::VideoId;
 use model::page::Page;
-use model::viewing::{self, Signal, TuneFeed};
-use model::visibility::{self, Context, UserState, VideoRef};
+use model::privacy::visibility::{self, Context, UserState, VideoRef};
+use model::video::feed;
+use model::video::viewing::{self, Signal, TuneFeed};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

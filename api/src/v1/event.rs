@@ -193,7 +193,7 @@ impl Stream {
         let (app, recent) = (&self.call.app, Consistency::Bounded(STALENESS_MAX));
         let timeout = app.options().read_timeout();
         let reading = app.parts.replica.read(recent, timeout).await?;
-        model::token::user(&reading.view, self.caller.token)?.ok_or(Code::TokenInvalid)?;
+        model::account::token::user(&reading.view, self.caller.token)?.ok_or(Code::TokenInvalid)?;
         Ok(Reader {
             view: reading.view,
             position: reading.position,

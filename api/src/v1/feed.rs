@@ -2,8 +2,8 @@
 use bytes::Bytes;
 use model::error::Fault;
 use model::id::UserId;
-use model::marks;
 use model::page::Page;
+use model::social::marks;
 use model::time::Timestamp;
 use model::video::VideoItem;
 use storage::state::SharedView;

@@ -1,6 +1,6 @@
 //! `/v1/invites`: invitations, for sites where registration needs one.
-use model::registration::{self, CreateInvitation, Invitation, WithdrawInvitation};
-use model::visibility::Role;
+use model::account::registration::{self, CreateInvitation, Invitation, WithdrawInvitation};
+use model::privacy::visibility::Role;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,8 +1,9 @@
 //! The caller's own profile.
 use axum::extract::{Request, State};
-use model::profile::SetAvatar;
-use model::visibility::Role;
-use model::{account, user};
+use model::account;
+use model::account::profile::SetAvatar;
+use model::account::user;
+use model::privacy::visibility::Role;
 use raft::interface::Written;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

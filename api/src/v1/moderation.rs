@@ -2,12 +2,12 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use model::engine::key;
+use model::engine::read::Read as _;
 use model::error::Fault;
 use model::id::UserId;
-use model::key;
 use model::moderation::queue::{self, Queue, QueueItem, SiteCounts};
-use model::read::Read as _;
-use model::visibility::{Role, UserState};
+use model::privacy::visibility::{Role, UserState};
 use parking_lot::Mutex;
 use serde::Serialize;
 use storage::state::SharedView;
@@ -216,7 +216,7 @@ pub(super) async fn get_stats(call: V1Call) -> HandlerResult {
             open_reports: length(Queue::Reports)?,
             held_videos: length(Queue::Review)?,
             open_appeals: length(Queue::Appeals)?,
-            has_backups: model::setting::is_set(&view, "backup.to")?,
+            has_backups: model::cluster::setting::is_set(&view, "backup.to")?,
             disk,
         })
     };

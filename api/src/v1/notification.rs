@@ -1,6 +1,8 @@
 //! Notifications, their settings, and unread counts.
-use model::conversation;
-use model::notification::{self, Kind, NotificationItem, ReadNotifications, SetNotifications};
+use model::social::conversation;
+use model::social::notification::{
+    self, Kind, NotificationItem, ReadNotifications, SetNotifications,
+};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,8 +1,8 @@
 //! Privacy settings, blocks, mutes and follow requests.
-use model::block::{self, Barrier, SetBlock, SetMute};
 use model::privacy::SetPrivacy;
-use model::relation::{self, AcceptFollower, RemoveFollower};
-use model::visibility::{self, Audience, MessagesFrom};
+use model::privacy::block::{self, Barrier, SetBlock, SetMute};
+use model::privacy::visibility::{self, Audience, MessagesFrom};
+use model::social::relation::{self, AcceptFollower, RemoveFollower};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

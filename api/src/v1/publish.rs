@@ -3,9 +3,9 @@ use std::collections::BTreeMap;
 
 use axum::extract::{Request, State};
 use bytes::Bytes;
-use model::command::Reply;
+use model::engine::command::Reply;
 use model::privacy::Sharing;
-use model::visibility::Labels;
+use model::privacy::visibility::Labels;
 use raft::interface::Written;
 use serde::Deserialize;
 use utoipa::ToSchema;

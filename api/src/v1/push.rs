@@ -3,7 +3,7 @@ use axum::response::IntoResponse as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::StatusCode;
-use model::push::{SubscribePush, Subscription, UnsubscribePush};
+use model::social::push::{SubscribePush, Subscription, UnsubscribePush};
 use serde::Deserialize;
 use storage::state::SharedView;
 use utoipa::ToSchema;

@@ -1,7 +1,7 @@
 //! Reports, by users and guests.
 use std::time::Duration;
 
-use model::command::Reply;
+use model::engine::command::Reply;
 use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::moderation::report::{self, Category, ReportItem};
 use model::moderation::{self, FileReport, Subject};

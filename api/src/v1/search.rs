@@ -1,8 +1,9 @@
 //! Search, and the videos of a hashtag.
 use index::search::{Query, Search};
+use model::account::user;
 use model::id::VideoId;
 use model::page::Page;
-use model::{feed, user};
+use model::video::feed;
 use serde::Serialize;
 use utoipa::ToSchema;
 

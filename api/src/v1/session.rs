@@ -1,7 +1,7 @@
 //! Logging in and out, and the list of the caller's sessions.
+use model::account::token::{self, EndSession, SessionId, SessionItem};
+use model::account::user::Logout;
 use model::time::Timestamp;
-use model::token::{self, EndSession, SessionId, SessionItem};
-use model::user::Logout;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,6 +1,9 @@
 //! `/v1/site`: what a client needs to know about this service.
-use model::quota::{self, Daily};
-use model::{job, level, site, time};
+use model::account::quota::{self, Daily};
+use model::cluster::site;
+use model::engine::level;
+use model::time;
+use model::video::job;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -97,7 +100,7 @@ pub(super) async fn get_usage(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
     let now = call.now(&reader.view)?;
     let counts = quota::today(&reader.view, caller.user, now)?.counts;
-    let reserved = model::upload::reserved_bytes(&reader.view, caller.user, now)?;
+    let reserved = model::video::upload::reserved_bytes(&reader.view, caller.user, now)?;
     Ok(ok(&Usage {
         stored_bytes: quota::stored_bytes(&reader.view, caller.user)? + reserved,
         uploads_per_day: counts[Daily::Uploads as usize],

@@ -5,11 +5,11 @@ use std::time::Duration;
 use axum::extract::{Request, State};
 use axum::response::{AppendHeaders, IntoResponse, NoContent, Response};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, request};
-use model::command::Reply;
+use model::engine::command::Reply;
+use model::engine::idempotency::fingerprint;
 use model::id::ID_MAX;
-use model::idempotency::fingerprint;
 use model::time::Timestamp;
-use model::upload::{CreateUpload, Upload, expected_bytes};
+use model::video::upload::{CreateUpload, Upload, expected_bytes};
 use tokio::time;
 
 use crate::http::body::{content_type, declared, too_large};

@@ -1,10 +1,10 @@
 //! Users and follows.
+use model::account::user::{self, Profile};
 use model::error::Fault;
 use model::id::UserId;
-use model::marks;
-use model::relation::{self, Follow, Unfollow};
-use model::user::{self, Profile};
-use model::visibility::UserState;
+use model::privacy::visibility::UserState;
+use model::social::marks;
+use model::social::relation::{self, Follow, Unfollow};
 use serde::Serialize;
 use utoipa::ToSchema;
 

@@ -1,7 +1,7 @@
 //! A write with an `Idempotency-Key` is applied once, whichever node receives the retry.
 use api::WordAction;
-use model::command::Operation;
-use model::level;
+use model::engine::command::Operation;
+use model::engine::level;
 use reqwest::multipart::{Form, Part};
 use reqwest::{Method, RequestBuilder};
 
@@ -121,7 +121,7 @@ async fn a_key_belongs_to_one_request_that_was_done() {
     // What was rejected may succeed later, with the same key.
     let friends_only = |value: &str| {
         let seen = u64::from(value == "false");
-        Operation::from(model::setting::ChangeSettings::one(
+        Operation::from(model::cluster::setting::ChangeSettings::one(
             "chat.friends_only",
             value,
             seen,

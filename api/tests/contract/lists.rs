@@ -1,5 +1,5 @@
 //! Long lists, streamed and paginated.
-use model::level;
+use model::engine::level;
 
 use crate::support::client::{Client, User};
 use crate::support::node::{Cluster, options};

@@ -267,7 +267,7 @@ async fn a_cluster_may_want_friendship_first() {
     let client = cluster.client();
     let anna = client.register("anna").await;
     let berta = client.register("berta").await;
-    let change = model::setting::ChangeSettings::one("chat.friends_only", "true", 0);
+    let change = model::cluster::setting::ChangeSettings::one("chat.friends_only", "true", 0);
     cluster.propose(change.into()).await;
     client
         .send_message(&anna, berta.id, "x")

@@ -1,6 +1,6 @@
 //! Tests of the Douyin API, with one module per resource.
 mod comment;
-mod crowd;
+mod connections;
 mod demo;
 mod edge;
 mod favorite;

@@ -1,9 +1,9 @@
 //! Readiness checks. Clients see only the result; operators also see the reasons.
 use std::sync::atomic::Ordering;
 
-use model::command::Operation;
-use model::level;
-use model::setting::{ChangeSettings, SettingEdit};
+use model::cluster::setting::{ChangeSettings, SettingEdit};
+use model::engine::command::Operation;
+use model::engine::level;
 use serde_json::{Value, json};
 
 use crate::support::node::{Cluster, Node, options};

@@ -1,9 +1,9 @@
 //! Accounts and profiles.
 use std::time::{Duration, Instant};
 
-use model::command::Operation;
-use model::registration::Register;
-use model::token::TokenHash;
+use model::account::registration::Register;
+use model::account::token::TokenHash;
+use model::engine::command::Operation;
 use raft::interface::Consistency;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -223,7 +223,7 @@ async fn a_hash_of_other_parameters_is_renewed_by_logins_at_the_same_time() {
             .read(Consistency::Local, TIMEOUT)
             .await
             .unwrap();
-        model::user::account(&reading.view, "old")
+        model::account::user::account(&reading.view, "old")
             .unwrap()
             .unwrap()
             .password_hash

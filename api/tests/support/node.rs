@@ -9,7 +9,7 @@ use api::logins::Tally;
 use api::runtime::{SystemRandom, ThreadPool};
 use media::worker::CoverWorker;
 use model::cluster::{Bootstrap, Identity, NodeInfo};
-use model::command::{Operation, RequestId};
+use model::engine::command::{Operation, RequestId};
 use model::id::NodeId;
 use raft::clock::{Clock, SystemClock};
 use raft::interface::{Proposal, Role, Written};
@@ -90,12 +90,18 @@ impl Cluster {
 
     /// Starts a cluster of `count` voters.
     pub(crate) async fn with(count: u64, options: api::Options) -> Self {
-        Self::start(count, options, model::level::LATEST, Arc::new(SystemClock)).await
+        Self::start(
+            count,
+            options,
+            model::engine::level::LATEST,
+            Arc::new(SystemClock),
+        )
+        .await
     }
 
     /// Like [`Cluster::one`], with the test's own clock.
     pub(crate) async fn with_clock(clock: Arc<dyn Clock>) -> Self {
-        Self::start(1, options(), model::level::LATEST, clock).await
+        Self::start(1, options(), model::engine::level::LATEST, clock).await
     }
 
     async fn start(count: u64, options: api::Options, level: u32, clock: Arc<dyn Clock>) -> Self {

@@ -1,5 +1,5 @@
 //! Accounts, sessions and the caller's profile. Mail is tested in
-//! `tests/tests/blackbox/accounts.rs`.
+//! `tests/tests/blackbox/http/accounts.rs`.
 use reqwest::Method;
 use serde_json::{Value, json};
 

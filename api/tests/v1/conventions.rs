@@ -1,6 +1,6 @@
 //! Tests the conventions that every operation must follow. The OpenAPI document supplies the
 //! operations and their inputs.
-use model::visibility::Role;
+use model::privacy::visibility::Role;
 use serde_json::{Value, json};
 
 use super::{Api, id, start};

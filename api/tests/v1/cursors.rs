@@ -274,10 +274,14 @@ async fn every_list_is_covered() {
 async fn lists_with_fixed_keys_are_paged_completely() {
     let (cluster, api) = start(1).await;
     let owner = api
-        .register_as(&cluster, "owner", model::visibility::Role::Moderator)
+        .register_as(
+            &cluster,
+            "owner",
+            model::privacy::visibility::Role::Moderator,
+        )
         .await;
     let admin = api
-        .register_as(&cluster, "chief", model::visibility::Role::Admin)
+        .register_as(&cluster, "chief", model::privacy::visibility::Role::Admin)
         .await;
     owner
         .send("PATCH /me/privacy", json!({"private": true}))

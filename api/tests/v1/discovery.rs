@@ -22,7 +22,7 @@ pub(super) async fn settle(cluster: &Cluster) {
         node.views.flush().await.unwrap();
     }
     // The first node has applied all batches once it has applied this.
-    cluster.propose(model::level::raise(0)).await;
+    cluster.propose(model::engine::level::raise(0)).await;
     cluster.first().views.count().await.unwrap();
 }
 

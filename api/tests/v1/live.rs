@@ -190,7 +190,7 @@ async fn a_stream_resumes_after_every_event_at_any_node() {
         assert_eq!(events.any().await.unwrap()["kind"], "unread");
     }
     // The oldest of these notifications are no longer stored.
-    for number in 0..=model::notification::STORED_MAX {
+    for number in 0..=model::social::notification::STORED_MAX {
         let text = json!({"text": format!("@ann {number}!")});
         bob.send(&route, text).await.is(201);
         ann.call("PUT /notifications/read").await.is(204);

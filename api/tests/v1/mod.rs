@@ -15,7 +15,7 @@ mod stories;
 mod uploads;
 mod visibility;
 
-use model::level;
+use model::engine::level;
 use reqwest::multipart::{Form, Part};
 use reqwest::{Method, RequestBuilder};
 use serde_json::Value;

@@ -1,9 +1,9 @@
 //! Reports, actions, appeals and review, and every privileged route with every role.
+use model::cluster::setting::{ChangeSettings, SettingEdit};
 use model::id::UserId;
 use model::moderation::action::Measure;
 use model::moderation::{Decide, Subject};
-use model::setting::{ChangeSettings, SettingEdit};
-use model::visibility::Role;
+use model::privacy::visibility::Role;
 use reqwest::multipart::{Form, Part};
 use serde_json::{Value, json};
 

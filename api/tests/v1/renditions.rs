@@ -1,9 +1,11 @@
 //! Status, sources and URLs of videos while the log's commands process them.
-use model::command::{Operation, Reply};
+use model::engine::command::{Operation, Reply};
 use model::id::{NodeId, UserId, VideoId};
-use model::job::{AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, Task};
-use model::media::Rendition;
 use model::video::BlobRef;
+use model::video::job::{
+    AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, Task,
+};
+use model::video::media::Rendition;
 use reqwest::multipart::{Form, Part};
 use serde_json::{Value, json};
 use storage::blob::Blobs;
@@ -246,7 +248,7 @@ async fn a_video_that_is_too_long_is_rejected() {
     options.upload.duration_s_max = 1;
     let cluster = Cluster::with(1, options).await;
     cluster
-        .propose(model::level::raise(model::level::LATEST))
+        .propose(model::engine::level::raise(model::engine::level::LATEST))
         .await;
     let anna = Api::new(cluster.client()).register("anna").await;
     assert_eq!(anna.get("/site").await["max_duration_ms"], 1_000);

@@ -1,9 +1,9 @@
 //! Registration modes, invitations, names, quotas and the site's texts, in both APIs.
+use model::cluster::setting::{ChangeSettings, SettingEdit};
 use model::id::UserId;
 use model::moderation::action::Measure;
 use model::moderation::{Decide, Subject};
-use model::setting::{ChangeSettings, SettingEdit};
-use model::visibility::Role;
+use model::privacy::visibility::Role;
 use reqwest::multipart::{Form, Part};
 use serde_json::json;
 

@@ -2,8 +2,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::level;
-use model::visibility::Role;
+use model::engine::level;
+use model::privacy::visibility::Role;
 use reqwest::Method;
 use reqwest::multipart::{Form, Part};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! The jobs that process videos: workers for the replicated queue ([`model::job`]), its upkeep, and the cleaning
+//! The jobs that process videos: workers for the replicated queue ([`model::video::job`]), its upkeep, and the cleaning
 //! of imported videos.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -8,13 +8,13 @@ use anyhow::{Context as _, Result, bail};
 use api::processing::{ProcessError, Processor};
 use api::runtime::Random;
 use async_trait::async_trait;
-use model::command::{Operation, Reply};
+use model::engine::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::{NodeId, UserId, VideoId};
-use model::job::{
+use model::video::job::{
     self, AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
-use model::media::RecordCleaning;
+use model::video::media::RecordCleaning;
 use model::{time, video};
 use raft::interface::{Consistency, Reading};
 use raft::replica::Replica;

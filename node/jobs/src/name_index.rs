@@ -3,8 +3,8 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use async_trait::async_trait;
-use model::command::Reply;
-use model::registration::{self, IndexNames};
+use model::account::registration::{self, IndexNames};
+use model::engine::command::Reply;
 use raft::interface::Consistency;
 use raft::replica::Replica;
 

@@ -1,11 +1,11 @@
-//! The leader's job that works through the queue of purges ([`model::purge`]).
+//! The leader's job that works through the queue of purges ([`model::privacy::purge`]).
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
-use model::command::Reply;
+use model::engine::command::Reply;
 use model::id::UserId;
-use model::purge::{self, Part, Purge};
+use model::privacy::purge::{self, Part, Purge};
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use tokio::time::{Instant, sleep};

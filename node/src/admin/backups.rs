@@ -3,12 +3,12 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
 use futures_util::future::join_all;
+use model::cluster::setting::{self, SettingEdit};
 use model::id::NodeId;
-use model::setting::{self, SettingEdit};
 use serde::{Deserialize, Serialize};
 use transport::network::PeerId;
 
-use crate::admin::server::{AdminContext, ReadyNode, failure, unavailable};
+use crate::admin::context::{AdminContext, ReadyNode, failure, unavailable};
 use crate::backup::create::{BackupOrder, BackupProgress};
 use crate::backup::listing::{self, ListedBackup};
 use crate::backup::peer;

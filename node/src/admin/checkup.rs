@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use model::id::NodeId;
+use raft::interface::Consistency;
 use raft::plan::{PROMOTION_LAG_MAX, Standing};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
@@ -17,9 +18,12 @@ use transport::network::{
     Error as NetworkError, Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass,
 };
 
-use crate::admin::server::{AdminContext, AdminState};
+use crate::admin::context::{AdminContext, AdminState};
 use crate::admin::setting_warnings::{self, SettingsReport};
 use crate::membership::observer::DRAINING;
+
+/// How long `yin status` waits for a node's report. An unresponsive node is soon reported as down.
+const WARNINGS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Queries a node for its [`Checkup`]. The request is a JSON boolean: whether to include the settings.
 const CHECKUP: Service = Service {
@@ -108,6 +112,38 @@ struct CheckupHandler(AdminState);
 /// Returns the service that other nodes query.
 pub(crate) fn service(state: &AdminState) -> (Service, Arc<dyn Handler>) {
     (CHECKUP, Arc::new(CheckupHandler(state.clone())))
+}
+
+/// Queries all live members, and returns one warning for each setting that lacks its full effect.
+pub(crate) async fn setting_warnings(
+    state: &AdminState,
+    admin: &AdminContext,
+) -> Result<Vec<String>> {
+    let reading = admin
+        .replica
+        .read(Consistency::Local, WARNINGS_TIMEOUT)
+        .await?;
+    let mut stored = model::cluster::setting::stored(&reading.view)?;
+    drop(reading);
+    stored.retain(|_, setting| !setting.value.is_empty());
+    if stored.is_empty() {
+        return Ok(Vec::new());
+    }
+    let status = admin.replica.status();
+    let members: BTreeSet<NodeId> = status.addresses.into_keys().collect();
+    let gossip = admin.members.borrow().clone();
+    let mut alive: Vec<NodeId> = members.iter().copied().collect();
+    alive.retain(|node| *node != admin.me && admin.is_alive(*node, &gossip));
+    alive.push(admin.me);
+    let checkups = query_all(state, admin, &alive, true, WARNINGS_TIMEOUT).await;
+    let reports = checkups.into_iter().map(|(node, it)| (node, it.settings));
+    let mut warnings = setting_warnings::merge(reports);
+    warnings.extend(setting_warnings::of_membership(
+        &stored,
+        &members,
+        status.voters.len(),
+    ));
+    Ok(warnings)
 }
 
 /// Queries `nodes` concurrently. Returns the responses that arrived `timeout` the timeout.

@@ -11,7 +11,7 @@ use raft::options::Timing;
 use raft::wrong_clock::LAG_MS_MAX;
 use serde::{Deserialize, Serialize};
 
-use crate::admin::server::{AdminContext, ReadyNode, failure, unavailable};
+use crate::admin::context::{AdminContext, ReadyNode, failure, unavailable};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 

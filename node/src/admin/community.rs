@@ -11,17 +11,18 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use jobs::{Job, Spec};
 use metrics::{counter, gauge};
+use model::account::registration::CreateInvitation;
+use model::cluster::site;
 use model::error::Fault;
-use model::outbox::{self, AckEvents, Hook, SetWebhook, Target};
-use model::registration::CreateInvitation;
-use model::{site, time};
+use model::moderation::outbox::{self, AckEvents, Hook, SetWebhook, Target};
+use model::time;
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
 
-use crate::admin::server::{ReadyNode, failure, unavailable};
+use crate::admin::context::{ReadyNode, failure, unavailable};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -1,13 +1,27 @@
 //! Changes of cluster settings: their differences, their consequences, and the target of a rollback.
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::setting;
-
-use crate::admin::settings::RevisionInfo;
+use model::cluster::setting;
+use serde::{Deserialize, Serialize};
 
 /// The prefix of a rollback's stored reason, followed by the revision. Later rollbacks parse it, so it must not
 /// change.
 const ROLLBACK: &str = "rollback to revision ";
+
+/// One change of one setting.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct RevisionInfo {
+    pub(crate) revision: u64,
+    pub(crate) name: String,
+    /// `None`: the default.
+    pub(crate) old: Option<String>,
+    /// `None`: the default.
+    pub(crate) new: Option<String>,
+    /// Cluster time, in milliseconds since the Unix epoch.
+    pub(crate) changed_ms: u64,
+    pub(crate) author: String,
+    pub(crate) reason: String,
+}
 
 /// By name: the value before and after; `None` is the default.
 pub(crate) type Differences = BTreeMap<String, [Option<String>; 2]>;

@@ -1,15 +1,15 @@
 //! The handlers behind `yin user delete` and `yin video delete`, and the purges that `yin jobs` lists.
 use axum::Json;
 use axum::response::Response;
-use model::deletion::ForceDelete;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
-use model::purge::{self, Part};
+use model::privacy::deletion::ForceDelete;
+use model::privacy::purge::{self, Part};
 use model::time;
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
 
-use crate::admin::server::ReadyNode;
+use crate::admin::context::ReadyNode;
 use crate::admin::users;
 
 /// A deleted user or video.

@@ -7,24 +7,15 @@ use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use model::cluster::RetireNode;
-use model::command::{Operation, Reply};
+use model::engine::command::{Operation, Reply};
 use model::id::NodeId;
 use raft::replica::Replica;
 use serde::Deserialize;
 
 use crate::admin::checkup::Availability;
-use crate::admin::server::{self, AdminState, ReadyNode, failure, unavailable};
+use crate::admin::context::{self, AdminState, Departure, ReadyNode, failure, unavailable};
 
 const FORCE: &str = "To stop this node anyway, use --force";
-
-/// How an operator wants a node to stop.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Departure {
-    /// How long load balancers have to react.
-    pub(crate) wait: Duration,
-    /// The node retires itself after its last request.
-    pub(crate) is_permanent: bool,
-}
 
 /// These are query parameters, so that the body stays compatible with older builds.
 #[derive(Debug, Default, Deserialize)]
@@ -90,7 +81,7 @@ pub(crate) async fn finish(departure: Option<Departure>, replica: &Replica, me: 
     if !departure.is_some_and(|it| it.is_permanent) || replica.status().voters.contains(&me) {
         return;
     }
-    match server::write(replica, Operation::RetireNode(RetireNode { node: me })).await {
+    match context::write(replica, Operation::RetireNode(RetireNode { node: me })).await {
         Ok(Reply::Rejected(reason)) => {
             tracing::warn!(%reason, "the cluster rejected this node's retirement");
         }

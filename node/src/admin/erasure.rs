@@ -3,11 +3,13 @@ use std::time::Duration;
 
 use anyhow::Result;
 use jobs::{Job, Spec};
-use model::backup::{self, BackupTask};
-use model::erasure::{Place, Schedule};
+use model::cluster::backup::{self, BackupTask};
+use model::engine::view::View;
 use model::error::Fault;
-use model::view::View;
-use model::{cluster, purge, replaced, time};
+use model::privacy::erasure::{Place, Schedule};
+use model::privacy::purge;
+use model::video::replaced;
+use model::{cluster, time};
 use raft::interface::Consistency;
 use raft::replica::Replica;
 

@@ -3,7 +3,7 @@ use metrics::gauge;
 use model::id::NodeId;
 use transport::network::PeerId;
 
-use crate::admin::server::AdminContext;
+use crate::admin::context::AdminContext;
 use crate::data::disk_space;
 
 impl AdminContext {

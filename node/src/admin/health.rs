@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::admin::server::AdminState;
+use crate::admin::context::AdminState;
 use crate::telemetry::process_metrics;
 
 /// `GET /readyz`: 200 if this node is ready for clients, otherwise 503 with the reasons.

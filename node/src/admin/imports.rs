@@ -8,13 +8,13 @@ use axum::response::Response;
 use axum::routing::post;
 use axum::{Json, Router};
 use futures_util::StreamExt as _;
-use model::command::{Operation, Reply};
-use model::import::{Import, ImportResult, OldNoun, OldRecord};
+use model::cluster::import::{Import, ImportResult, OldNoun, OldRecord};
+use model::engine::command::{Operation, Reply};
 use model::video::BlobRef;
 use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 
-use crate::admin::server::{AdminState, ReadyNode, unavailable};
+use crate::admin::context::{AdminState, ReadyNode, unavailable};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -73,7 +73,7 @@ async fn known(
 ) -> Result<Json<Vec<bool>>, Response> {
     let reading = admin.replica.read(Consistency::Linearizable, TIMEOUT).await;
     let view = reading.map_err(unavailable)?.view;
-    let known = model::import::known(&view, request.noun, &request.old);
+    let known = model::cluster::import::known(&view, request.noun, &request.old);
     known.map(Json).map_err(unavailable)
 }
 

@@ -2,7 +2,7 @@
 use axum::Json;
 use jobs::JobStatus;
 
-use crate::admin::server::ReadyNode;
+use crate::admin::context::ReadyNode;
 use crate::backup::manifest::calendar_time;
 
 pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Json<Vec<JobStatus>> {

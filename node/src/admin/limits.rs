@@ -9,7 +9,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 
-use crate::admin::server::{AdminState, ReadyNode, failure, unavailable};
+use crate::admin::context::{AdminState, ReadyNode, failure, unavailable};
 use crate::config::cluster_options::{self, OwnLimits};
 use crate::config::cluster_settings::SETTINGS;
 

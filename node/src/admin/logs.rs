@@ -14,7 +14,7 @@ use model::id::NodeId;
 use tokio::sync::Semaphore;
 use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass};
 
-use crate::admin::server::{AdminContext, AdminState, ReadyNode, failure};
+use crate::admin::context::{AdminContext, AdminState, ReadyNode, failure};
 use crate::admin::status;
 use crate::telemetry;
 use crate::telemetry::logs::disk;

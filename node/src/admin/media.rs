@@ -7,20 +7,21 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use jobs::{Job, Spec};
 use metrics::gauge;
-use model::command::Reply;
+use model::engine::command::Reply;
+use model::engine::key;
+use model::engine::read::Read as _;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
-use model::job::{self, Task};
-use model::read::Read as _;
-use model::replaced::{self, HoldBlobs};
-use model::{key, time, video};
+use model::video::job::{self, Task};
+use model::video::replaced::{self, HoldBlobs};
+use model::{time, video};
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
 
+use crate::admin::context::{ReadyNode, failure, unavailable};
 use crate::admin::deletion::{self, Purges};
-use crate::admin::server::{ReadyNode, failure, unavailable};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The metrics count at most this many jobs of each task, because they are updated often.

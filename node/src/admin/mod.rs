@@ -9,6 +9,7 @@ pub(crate) mod checkup;
 pub(crate) mod clocks;
 pub(crate) mod community;
 pub(crate) mod config_changes;
+pub(crate) mod context;
 pub(crate) mod deletion;
 pub(crate) mod drain;
 pub(crate) mod erasure;

@@ -3,13 +3,13 @@ use api::runtime::SystemRandom;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
-use model::command::Reply;
+use model::engine::command::Reply;
 use model::moderation::action::Measure;
 use model::moderation::{Decide, Subject};
 use model::text;
 use serde::{Deserialize, Serialize};
 
-use crate::admin::server::{ReadyNode, failure, unavailable};
+use crate::admin::context::{ReadyNode, failure, unavailable};
 use crate::admin::users;
 
 /// An operator's decision.

@@ -5,13 +5,13 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use model::cluster::RetireNode;
-use model::command::Operation;
+use model::engine::command::Operation;
 use model::id::NodeId;
 use raft::plan::{self, Standing, Step};
 use serde::{Deserialize, Serialize};
 
 use crate::admin::checkup::Availability;
-use crate::admin::server::{AdminState, ReadyNode, failure, unavailable};
+use crate::admin::context::{AdminState, ReadyNode, failure, unavailable};
 
 /// More steps than the membership plan needs for one node.
 const STEPS_MAX: usize = 16;

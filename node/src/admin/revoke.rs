@@ -8,14 +8,14 @@ use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use model::cluster::{Node, RetireNode, WithdrawJoinToken};
-use model::command::{Operation, Reply};
+use model::engine::command::{Operation, Reply};
 use model::id::NodeId;
 use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
 
 use crate::admin::checkup::Availability;
-use crate::admin::server::{self, AdminContext, AdminState, ReadyNode, failure, unavailable};
+use crate::admin::context::{self, AdminContext, AdminState, ReadyNode, failure, unavailable};
 use crate::admin::{retire, tokens};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -103,7 +103,7 @@ async fn withdraw_tokens(admin: &AdminContext) -> Result<Vec<String>, Response> 
     for token in tickets.into_iter().map(|ticket| ticket.token) {
         let id = tokens::id(&token);
         let withdrawing = Operation::WithdrawJoinToken(WithdrawJoinToken { token });
-        match server::write(&admin.replica, withdrawing).await {
+        match context::write(&admin.replica, withdrawing).await {
             Ok(Reply::Rejected(reason)) => {
                 tracing::warn!(id, %reason, "a join token was not withdrawn");
             }

@@ -9,30 +9,19 @@ use std::time::Duration;
 
 use anyhow::Result;
 use api::WordAction;
+use model::cluster::setting;
+use model::engine::record::Setting;
 use model::id::NodeId;
-use model::record::Setting;
-use model::setting;
 use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 
-use crate::admin::checkup;
-use crate::admin::server::{AdminContext, AdminState};
+use crate::admin::context::NodeLimits;
 use crate::config::cluster_options::ClusterOptions;
 use crate::config::cluster_settings::SETTINGS;
 use crate::telemetry;
 
-/// How long `yin status` waits for a node's report. An unresponsive node is soon reported as down.
-const TIMEOUT: Duration = Duration::from_secs(1);
 /// The leader's circuit breaker waits for at least this many heartbeats, regardless of its setting.
 const SLOW_HEARTBEATS_MIN: u64 = 4;
-
-/// What caps cluster settings on this node until it restarts.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct NodeLimits {
-    /// The maximum number of client connections that the open file limit allows.
-    pub(crate) connections: usize,
-    pub(crate) heartbeat_ms: u64,
-}
 
 /// What one node reports about its settings.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -55,28 +44,6 @@ impl SettingsReport {
             word_file: None,
         }
     }
-}
-
-/// Queries all live members, and returns one warning for each finding.
-pub(crate) async fn warnings(state: &AdminState, admin: &AdminContext) -> Result<Vec<String>> {
-    let reading = admin.replica.read(Consistency::Local, TIMEOUT).await?;
-    let mut stored = setting::stored(&reading.view)?;
-    drop(reading);
-    stored.retain(|_, setting| !setting.value.is_empty());
-    if stored.is_empty() {
-        return Ok(Vec::new());
-    }
-    let status = admin.replica.status();
-    let members: BTreeSet<NodeId> = status.addresses.into_keys().collect();
-    let gossip = admin.members.borrow().clone();
-    let mut alive: Vec<NodeId> = members.iter().copied().collect();
-    alive.retain(|node| *node != admin.me && admin.is_alive(*node, &gossip));
-    alive.push(admin.me);
-    let checkups = checkup::query_all(state, admin, &alive, true, TIMEOUT).await;
-    let reports = checkups.into_iter().map(|(node, it)| (node, it.settings));
-    let mut warnings = merge(reports);
-    warnings.extend(of_membership(&stored, &members, status.voters.len()));
-    Ok(warnings)
 }
 
 /// Checks the options that this node uses.
@@ -209,7 +176,7 @@ fn of_words(name: &str, value: &str, used: &ClusterOptions) -> Option<String> {
 }
 
 /// Turns the nodes' reports into warnings. Nodes with the same finding share one.
-fn merge(reports: impl Iterator<Item = (NodeId, SettingsReport)>) -> Vec<String> {
+pub(super) fn merge(reports: impl Iterator<Item = (NodeId, SettingsReport)>) -> Vec<String> {
     let mut findings: BTreeMap<(String, String), Vec<NodeId>> = BTreeMap::new();
     let mut files: BTreeMap<String, BTreeMap<[u8; 32], Vec<NodeId>>> = BTreeMap::new();
     for (node, report) in reports {
@@ -241,7 +208,7 @@ fn merge(reports: impl Iterator<Item = (NodeId, SettingsReport)>) -> Vec<String>
 }
 
 /// Checks the `stored` values that depend on the members.
-fn of_membership(
+pub(super) fn of_membership(
     stored: &BTreeMap<String, Setting>,
     members: &BTreeSet<NodeId>,
     voters: usize,

@@ -6,18 +6,19 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use model::command::Operation;
+use model::cluster::setting::{self, ChangeSettings, SettingEdit, SettingSpec};
+use model::engine::command::Operation;
+use model::engine::record::Setting;
 use model::id::NodeId;
-use model::record::Setting;
-use model::setting::{self, ChangeSettings, SettingEdit, SettingSpec};
 use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
 
 use crate::admin::config_changes::Differences;
-use crate::admin::server::{AdminContext, AdminState, ReadyNode, failure, unavailable};
+use crate::admin::config_changes::RevisionInfo;
+use crate::admin::context::{AdminContext, AdminState, ReadyNode, failure, unavailable};
 use crate::admin::status::if_readable;
-use crate::admin::{backups, setting_warnings};
+use crate::admin::{backups, checkup};
 use crate::config::cluster_options::{self, ClusterOptions};
 use crate::config::cluster_settings::{self, SETTINGS};
 use crate::data::cluster_settings::UsedSettings;
@@ -128,21 +129,6 @@ pub(crate) struct HistoryRequest {
     pub(crate) limit: usize,
 }
 
-/// One change of one setting.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct RevisionInfo {
-    pub(crate) revision: u64,
-    pub(crate) name: String,
-    /// `None`: the default.
-    pub(crate) old: Option<String>,
-    /// `None`: the default.
-    pub(crate) new: Option<String>,
-    /// Cluster time, in milliseconds since the Unix epoch.
-    pub(crate) changed_ms: u64,
-    pub(crate) author: String,
-    pub(crate) reason: String,
-}
-
 pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<SettingsResponse>, Response> {
     let view = newest_view(&admin).await?;
     let revision = setting::revision(&view).map_err(unavailable)?;
@@ -237,8 +223,11 @@ pub(crate) async fn change(
     let checked = tokio::task::spawn_blocking(move || edits(&members, &requested, &stored));
     let checked = checked.await.map_err(unavailable)?;
     let edits = checked.map_err(|cause| failure(StatusCode::BAD_REQUEST, cause))?;
-    let is_of_site =
-        |edit: &SettingEdit| model::site::SETTINGS.iter().any(|it| it.name == edit.name);
+    let is_of_site = |edit: &SettingEdit| {
+        model::cluster::site::SETTINGS
+            .iter()
+            .any(|it| it.name == edit.name)
+    };
     if edits.iter().any(is_of_site) {
         // Before their feature level, these would be stored without effect.
         admin.current_view().await?;
@@ -365,7 +354,7 @@ async fn rollout(
     let silent = silent.map(|node| without_response(node, reason.to_owned()));
     let mut nodes: Vec<NodeSettingsInfo> = responses.chain(silent).collect();
     nodes.sort_by_key(|shape| shape.node);
-    let warnings = if_readable(setting_warnings::warnings(state, admin)).await;
+    let warnings = if_readable(checkup::setting_warnings(state, admin)).await;
     Ok(Json(RolloutResponse {
         revision,
         nodes,

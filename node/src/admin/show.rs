@@ -5,17 +5,17 @@ use anyhow::Result;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
+use model::account::user;
+use model::engine::key::{self, Row};
+use model::engine::read::Read as _;
+use model::engine::view::View;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
-use model::key::{self, Row};
-use model::read::Read as _;
-use model::user;
 use model::video::BlobRef;
-use model::view::View;
 use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 
-use crate::admin::server::{ReadyNode, failure, unavailable};
+use crate::admin::context::{ReadyNode, failure, unavailable};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// How many messages of a conversation are listed.

@@ -5,15 +5,15 @@ use anyhow::Result;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
+use model::account::token::TokenHash;
 use model::cluster::{CreateJoinToken, WithdrawJoinToken};
-use model::command::Operation;
+use model::engine::command::Operation;
 use model::time::Timestamp;
-use model::token::TokenHash;
 use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 use transport::token::PlainJoinToken;
 
-use crate::admin::server::{ReadyNode, failure, unavailable};
+use crate::admin::context::{ReadyNode, failure, unavailable};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -1,7 +1,7 @@
 //! The handler for `yin trace`: collects recent traces from all nodes.
 use axum::Json;
 
-use crate::admin::server::ReadyNode;
+use crate::admin::context::ReadyNode;
 use crate::telemetry::traces::cluster::RecentTraces;
 
 pub(crate) async fn show(ReadyNode(admin): ReadyNode) -> Json<RecentTraces> {

@@ -8,12 +8,12 @@ use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use jiff::tz::TimeZone;
-use model::traffic::{self, KEPT_HOURS, Place, TrafficSummary};
+use model::cluster::traffic::{self, KEPT_HOURS, Place, TrafficSummary};
 use raft::clock::{Clock as _, SystemClock};
 use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 
-use crate::admin::server::{AdminState, ReadyNode, failure, unavailable};
+use crate::admin::context::{AdminState, ReadyNode, failure, unavailable};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const HOUR_S: u64 = 3_600;

@@ -8,8 +8,8 @@ use axum::response::Response;
 use model::id::NodeId;
 
 use crate::admin::checkup::Availability;
+use crate::admin::context::{AdminState, ReadyNode, failure, unavailable};
 use crate::admin::protocol::TransferRequest;
-use crate::admin::server::{AdminState, ReadyNode, failure, unavailable};
 
 /// How long the queried node may take to learn of the new leader.
 const KNOWN_TIMEOUT: Duration = Duration::from_secs(3);

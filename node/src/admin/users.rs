@@ -9,7 +9,7 @@ use model::account::{CODE_LIFETIME_MS, IssueResetCode};
 use model::id::UserId;
 use serde::{Deserialize, Serialize};
 
-use crate::admin::server::{AdminContext, ReadyNode, failure, unavailable};
+use crate::admin::context::{AdminContext, ReadyNode, failure, unavailable};
 
 /// A new password reset code. It is shown only once.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -47,7 +47,7 @@ pub(crate) async fn issue_reset_code(
 /// Returns the user with this name.
 pub(crate) async fn named(admin: &AdminContext, name: &str) -> Result<UserId, Response> {
     let view = admin.current_view().await?;
-    let Some(user) = model::user::named(&view, name).map_err(unavailable)? else {
+    let Some(user) = model::account::user::named(&view, name).map_err(unavailable)? else {
         let reason = format!(
             "no user is named {name:?}: give the name used to log in, not the display name"
         );

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::{Buf as _, Bytes};
-use model::timeline::{Timeline, TimelineId};
+use model::cluster::timeline::{Timeline, TimelineId};
 use raft::rebootstrap::entry_stamp;
 use ring::digest::SHA256;
 use storage::log::LogStore as _;

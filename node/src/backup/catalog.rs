@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use anyhow::{Result, ensure};
-use model::timeline::{Timeline, TimelineId};
+use model::cluster::timeline::{Timeline, TimelineId};
 
 use crate::backup::archive::Segment;
 use crate::backup::manifest::{self, BackupManifest, calendar_time};
@@ -45,7 +45,7 @@ pub(crate) struct BackupName {
     pub(crate) written_s: u64,
     /// The node that made it.
     pub(crate) node: u64,
-    /// See [`model::backup::is_own`].
+    /// See [`model::cluster::backup::is_own`].
     pub(crate) id: u64,
     /// Only scheduled backups count toward `backup.keep`.
     pub(crate) is_scheduled: bool,

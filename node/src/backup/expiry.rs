@@ -1,6 +1,6 @@
 //! Deletes the backups that are too old for the erasure deadline. The latest backup always stays.
 use anyhow::{Context as _, Result, bail, ensure};
-use model::erasure::{Place, ReportErasure, Schedule};
+use model::privacy::erasure::{Place, ReportErasure, Schedule};
 use model::time::{self, Timestamp};
 
 use crate::backup::catalog::{Catalog, LOG};

@@ -1,8 +1,8 @@
 //! Derives the health of backups from the cluster's state, for `yin status` and the metrics. The state is
 //! replicated, so every node reports the same.
-use model::backup::{self, BackupStatus, BackupTask};
+use model::cluster::backup::{self, BackupStatus, BackupTask};
+use model::engine::view::View;
 use model::error::Fault;
-use model::view::View;
 use serde::{Deserialize, Serialize};
 
 use crate::backup::catalog::Moment;

@@ -9,12 +9,12 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use harness::rng::Rng;
-use model::command::{Operation, Reply, RequestId};
+use model::account::registration::Register;
+use model::account::token::TokenHash;
+use model::account::user;
+use model::engine::command::{Operation, Reply, RequestId};
 use model::id::{NodeId, UserId};
-use model::registration::Register;
 use model::time::Timestamp;
-use model::token::TokenHash;
-use model::user;
 use raft::clock::{Clock, SystemClock};
 use raft::interface::Proposal;
 use raft::options::{Options, Parts};

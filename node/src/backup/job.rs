@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use gossip::members::MemberList;
-use model::backup::{self, BackupEvent, BackupTask};
+use model::cluster::backup::{self, BackupEvent, BackupTask};
 use parking_lot::{Mutex, MutexGuard};
 use raft::interface::Consistency;
 use raft::replica::Replica;

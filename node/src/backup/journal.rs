@@ -1,10 +1,10 @@
-//! Copies the journal of deletions and moderation decisions ([`model::journal`]) to a backup location, and
+//! Copies the journal of deletions and moderation decisions ([`model::privacy::journal`]) to a backup location, and
 //! reads it for a restore.
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use model::journal::{self, JournalEntry};
-use model::timeline::TimelineId;
+use model::cluster::timeline::TimelineId;
+use model::privacy::journal::{self, JournalEntry};
 use storage::state::SharedView;
 
 use crate::backup::manifest;
@@ -123,7 +123,7 @@ pub(crate) async fn later_than(
     store: &BackupStore,
     view: &SharedView,
 ) -> Result<(Vec<JournalEntry>, Option<String>)> {
-    let own = model::timeline::current(view)?.id;
+    let own = model::cluster::timeline::current(view)?.id;
     let length = journal::length(view)?;
     let (mut later, mut unreadable) = (Vec::new(), BTreeMap::new());
     // The last number that was read in each timeline, or that the state has.

@@ -1,6 +1,6 @@
 //! Lists the backups in a location, with their timelines and origins.
 use anyhow::Result;
-use model::timeline::{Cause, Timeline};
+use model::cluster::timeline::{Cause, Timeline};
 use serde::{Deserialize, Serialize};
 
 use crate::backup::catalog::{Catalog, Moment};

@@ -1,8 +1,8 @@
 //! The manifest of a backup, which lists its files. It is stored as JSON after a line with its checksum.
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
+use model::cluster::timeline::Timeline;
 use model::time::Timestamp;
-use model::timeline::Timeline;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

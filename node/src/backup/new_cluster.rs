@@ -6,13 +6,15 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use anyhow::{Context as _, Result, ensure};
+use model::cluster::rebootstrap;
+use model::cluster::timeline::{self, Cause, StartTimeline};
 use model::cluster::{self, Identity, NodeInfo};
+use model::engine::level;
 use model::error::Fault;
 use model::id::NodeId;
-use model::journal::{self, JournalEntry};
-use model::timeline::{self, Cause, StartTimeline};
+use model::privacy::journal::{self, JournalEntry};
+use model::time;
 use model::verify::{self, Report};
-use model::{level, rebootstrap, time};
 use raft::rebootstrap::{LeftOut, Replay, ReplayTarget, found};
 use storage::directory_owner::DirectoryOwner;
 use storage::log::LogStore as _;

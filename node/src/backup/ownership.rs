@@ -9,9 +9,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use anyhow::{Result, bail};
-use model::backup::{self, BackupEvent};
-use model::command::Operation;
-use model::timeline::{self, Cause, StartTimeline, Timeline, TimelineId};
+use model::cluster::backup::{self, BackupEvent};
+use model::cluster::timeline::{self, Cause, StartTimeline, Timeline, TimelineId};
+use model::engine::command::Operation;
 use storage::state::SharedView;
 
 use crate::backup::archive;

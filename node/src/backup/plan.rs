@@ -3,9 +3,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bytes::Bytes;
+use model::cluster::timeline::TimelineId;
+use model::engine::level;
 use model::error::Fault;
-use model::level;
-use model::timeline::TimelineId;
 use raft::rebootstrap::{LeftOut, ReplayTarget, entry_stamp};
 
 use crate::backup::archive::{Segment, digest};

@@ -8,7 +8,9 @@ mod base;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use model::{backup, cluster, level};
+use model::cluster;
+use model::cluster::backup;
+use model::engine::level;
 use storage::log::salvage::{self, SalvagedLog};
 
 use self::base::{Base, Candidate};

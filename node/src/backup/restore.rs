@@ -8,9 +8,9 @@ use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures_util::TryStreamExt as _;
+use model::engine::level;
 use model::error::Fault;
-use model::journal::JournalEntry;
-use model::level;
+use model::privacy::journal::JournalEntry;
 use raft::quorum_recovery;
 use raft::rebootstrap::ReplayTarget;
 use rustix::fs::{FlockOperation, flock};
@@ -263,7 +263,7 @@ async fn look_for_videos(
     has_copies: bool,
 ) -> Result<Option<String>> {
     let view = replayed.view()?;
-    if order.videos == Videos::Verify || model::bucket::used(&view, None, 1)?.is_empty() {
+    if order.videos == Videos::Verify || model::cluster::bucket::used(&view, None, 1)?.is_empty() {
         return Ok(None);
     }
     if order.videos == Videos::Skip {
@@ -332,9 +332,12 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreOrder) -> Result<Res
     if !order.is_exact && replayed.left_out.is_some() {
         // Only the log may have the later entries, so the working copy applies all of it.
         new_cluster::replay(stores.state.clone(), &later, ReplayTarget::End).await?;
-        let first = model::journal::length(&replayed.view()?)? + 1;
+        let first = model::privacy::journal::length(&replayed.view()?)? + 1;
         let view = stores.state.read()?.view;
-        let entries = model::journal::entries(&view, first..=model::journal::length(&view)?)?;
+        let entries = model::privacy::journal::entries(
+            &view,
+            first..=model::privacy::journal::length(&view)?,
+        )?;
         repeat(&replayed, &entries, order)?;
     }
     stores.close().await;

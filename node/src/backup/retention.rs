@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use model::replaced::{self, HoldBlobs};
 use model::time::{self, Timestamp};
+use model::video::replaced::{self, HoldBlobs};
 use raft::interface::Consistency;
 
 use crate::backup::catalog::{BACKUPS, BEGUN, BackupName, Catalog};
@@ -90,7 +90,7 @@ pub(crate) async fn prune(owned: &OwnedLocation, retention: Retention) -> Result
     Ok(())
 }
 
-/// Keeps the blobs in the bucket that the backups in `location` may reference: see [`model::replaced`]. With
+/// Keeps the blobs in the bucket that the backups in `location` may reference: see [`model::video::replaced`]. With
 /// `is_starting`, this includes a backup that is about to begin and needs them.
 ///
 /// # Errors
@@ -186,7 +186,7 @@ async fn is_idle(store: &BackupStore, kept: &[BackupName]) -> Result<bool> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use model::timeline::Timeline;
+    use model::cluster::timeline::Timeline;
 
     use super::*;
     use crate::backup::manifest;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use api::sweeper::Sweeper;
 use jobs::{Job, Spec};
-use model::{backup, bucket, timeline};
+use model::cluster::{backup, bucket, timeline};
 
 use crate::backup::source::BackupSource;
 use crate::backup::store::BackupStore;

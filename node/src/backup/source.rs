@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
-use model::backup::{BackupEvent, ReportBackup};
-use model::command::{Operation, Reply};
+use model::cluster::backup::{BackupEvent, ReportBackup};
+use model::engine::command::{Operation, Reply};
 use model::id::NodeId;
 use raft::interface::{Consistency, Reading};
 use raft::replica::Replica;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use model::backup::{self, BackupEvent, BackupFailure, BackupTask, RestorePoint};
+use model::cluster::backup::{self, BackupEvent, BackupFailure, BackupTask, RestorePoint};
 use model::time::{self, Timestamp};
 use raft::rebootstrap::ReplayTarget;
 use storage::state::SharedView;

@@ -7,8 +7,8 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use model::bucket;
-use model::timeline::TimelineId;
+use model::cluster::bucket;
+use model::cluster::timeline::TimelineId;
 use tokio::time::Instant;
 
 use crate::backup::catalog::BackupName;

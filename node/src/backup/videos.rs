@@ -3,8 +3,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result};
 use futures_util::TryStreamExt as _;
-use model::read::Read as _;
-use model::{bucket, key, video};
+use model::cluster::bucket;
+use model::engine::key;
+use model::engine::read::Read as _;
+use model::video;
 use storage::blob::{self, Blobs};
 use storage::state::SharedView;
 

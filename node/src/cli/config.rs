@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand, ValueEnum};
-use model::{setting, site};
+use model::cluster::{setting, site};
 
+use crate::admin::config_changes::RevisionInfo;
 use crate::admin::config_changes::{self, Differences, differences};
 use crate::admin::protocol::StatusResponse;
 use crate::admin::settings::{
-    ChangeRequest, EditRequest, HistoryRequest, NodeSettingsInfo, RevisionInfo, RolloutResponse,
-    SettingInfo, SettingOrigin, SettingsResponse,
+    ChangeRequest, EditRequest, HistoryRequest, NodeSettingsInfo, RolloutResponse, SettingInfo,
+    SettingOrigin, SettingsResponse,
 };
 use crate::backup::manifest::calendar_time;
 use crate::cli::client::{self, AdminArgs};

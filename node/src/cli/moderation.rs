@@ -5,7 +5,7 @@ use clap::{Args, Subcommand};
 use model::id::{UserId, VideoId};
 use model::moderation::Subject;
 use model::moderation::action::Measure;
-use model::visibility::Role;
+use model::privacy::visibility::Role;
 
 use crate::admin::moderation::{About, Decided, Decision, ServiceToken};
 use crate::cli::client::{self, AdminArgs};

@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
+use model::cluster::timeline::TimelineId;
 use model::time::{LEAP_MS_MAX, Timestamp};
-use model::timeline::TimelineId;
 use raft::rebootstrap::ReplayTarget;
 
 use crate::admin::protocol::StatusResponse;

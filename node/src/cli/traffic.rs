@@ -86,7 +86,7 @@ fn bar(feeds: u64, most: u64) -> String {
 mod tests {
     use expect_test::expect;
     use jiff::tz::TimeZone;
-    use model::traffic::{Place, Traffic, TrafficSummary};
+    use model::cluster::traffic::{Place, Traffic, TrafficSummary};
 
     use super::*;
     use crate::admin::traffic::summarize;

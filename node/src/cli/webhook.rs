@@ -1,7 +1,7 @@
 //! `yin webhook`: manages the moderation webhook and the CDN purge webhook.
 use anyhow::Result;
 use clap::{Args, Subcommand, ValueEnum};
-use model::outbox::Hook;
+use model::moderation::outbox::Hook;
 
 use crate::admin::community::{WebhookChange, WebhookInfo};
 use crate::cli::client::{self, AdminArgs};

@@ -2,10 +2,10 @@
 use std::collections::BTreeMap;
 
 use api::words::WordReview;
+use model::cluster::setting::{self, SettingKind};
+use model::engine::view::View;
 use model::error::Fault;
 use model::id::NodeId;
-use model::setting::{self, SettingKind};
-use model::view::View;
 
 use crate::config::backups::BackupOptions;
 use crate::config::breakers::BreakerOptions;
@@ -240,10 +240,10 @@ fn path(row: &SettingRow) -> &'static str {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use model::command::{Command, Operation, Reply, RequestId};
-    use model::level;
-    use model::memory::Memory;
-    use model::setting::{ChangeSettings, SettingEdit};
+    use model::cluster::setting::{ChangeSettings, SettingEdit};
+    use model::engine::command::{Command, Operation, Reply, RequestId};
+    use model::engine::level;
+    use model::engine::memory::Memory;
     use model::time::Timestamp;
 
     use super::*;
@@ -261,7 +261,7 @@ pub(crate) mod tests {
                 actor: None,
                 operation,
             };
-            let outcome = model::apply::apply(&view, command).unwrap();
+            let outcome = model::engine::apply::apply(&view, command).unwrap();
             assert_eq!(outcome.reply, Reply::Done);
             memory.commit(outcome.changes);
         };

@@ -2,8 +2,8 @@
 //!
 //! To add one, add a row to [`SETTINGS`]. [`ClusterOptions`](super::cluster_options::ClusterOptions) has the
 //! values that a node uses.
-use model::setting::{APPLIED, SettingKind, SettingSpec};
-use model::site;
+use model::cluster::setting::{APPLIED, SettingKind, SettingSpec};
+use model::cluster::site;
 
 /// The values that `yin config preset public` and `yin up` set.
 pub(crate) const PUBLIC_PRESET: [(&str, &str); 7] = [

@@ -1,5 +1,5 @@
 //! Reads and replaces one option of a struct by its name, as the configuration file spells it.
-use model::setting::SettingKind;
+use model::cluster::setting::SettingKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

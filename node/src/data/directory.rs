@@ -79,7 +79,7 @@ pub(crate) struct StoredIdentity {
 
 /// The level of a file without one, which is older than any supported release.
 fn unsupported_level() -> u32 {
-    model::level::OLDEST - 1
+    model::engine::level::OLDEST - 1
 }
 
 /// Release 0.9.0 writes a text instead of `true`.

@@ -10,7 +10,7 @@ use std::io::Read;
 
 use anyhow::{Result, bail, ensure};
 use api::import::goyin_digest;
-use model::import::{OldComment, OldMessage, OldRecord};
+use model::cluster::import::{OldComment, OldMessage, OldRecord};
 use model::text::is_visible;
 use model::time::Timestamp;
 use serde::Deserialize;

@@ -1,7 +1,7 @@
 //! The report of an import: for each table, how many records were read, imported and skipped, and why.
 use std::collections::BTreeMap;
 
-use model::import::ImportResult;
+use model::cluster::import::ImportResult;
 use serde::Serialize;
 
 #[derive(Debug, Default, Serialize)]

@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use model::apply::REPEAT_HORIZON_MS;
+use model::account::token::TokenHash;
 use model::cluster::{AdmitNode, NodeInfo};
-use model::command::{Command, Operation, Reply, RequestId};
+use model::engine::apply::REPEAT_HORIZON_MS;
+use model::engine::command::{Command, Operation, Reply, RequestId};
+use model::engine::read::Read as _;
+use model::engine::view::View;
 use model::error::Fault;
 use model::id::NodeId;
-use model::read::Read as _;
 use model::time::Timestamp;
-use model::token::TokenHash;
-use model::view::View;
 use parking_lot::Mutex;
 use raft::interface::{Consistency, Proposal};
 use raft::replica::Replica;
@@ -122,7 +122,7 @@ pub(crate) fn reject(error: impl std::fmt::Display) -> HandlerError {
 
 /// Rejects a node whose build cannot read this cluster's log.
 fn check_level(view: &impl View, known: u32) -> Result<(), HandlerError> {
-    let level = model::level::of(view).map_err(reject)?;
+    let level = model::engine::level::of(view).map_err(reject)?;
     if known >= level {
         return Ok(());
     }
@@ -180,7 +180,8 @@ impl ClusterAdmission {
             }),
         };
         // Try the command first, so that a wrong token costs no entry in the log.
-        let foreseen = model::apply::apply(&reading.view, command.clone()).map_err(reject)?;
+        let foreseen =
+            model::engine::apply::apply(&reading.view, command.clone()).map_err(reject)?;
         if let Reply::Rejected(rejection) = foreseen.reply {
             return Err(reject(rejection));
         }
@@ -284,7 +285,7 @@ fn issued(view: &impl View, request: RequestId) -> Result<Timestamp, Fault> {
     let period = model::time::request_time(view)?.0 / STEP_MS;
     for earlier in period.saturating_sub(REPEAT_HORIZON_MS / STEP_MS)..period {
         let issued = Timestamp(earlier * STEP_MS);
-        if view.has(&model::key::Request { issued, request })? {
+        if view.has(&model::engine::key::Request { issued, request })? {
             return Ok(issued);
         }
     }
@@ -466,7 +467,7 @@ pub(crate) async fn hand_seal_key(
 
 #[cfg(test)]
 mod tests {
-    use model::memory::Memory;
+    use model::engine::memory::Memory;
 
     use super::*;
 
@@ -480,9 +481,13 @@ mod tests {
                 issued: minute(issued),
                 stamp: minute(stamp),
                 actor: None,
-                operation: model::level::raise(model::level::UNSET),
+                operation: model::engine::level::raise(model::engine::level::UNSET),
             };
-            state.commit(model::apply::apply(&state, command).unwrap().changes);
+            state.commit(
+                model::engine::apply::apply(&state, command)
+                    .unwrap()
+                    .changes,
+            );
         }
         assert_eq!(issued(&state, RequestId([1; 16])).unwrap(), minute(20));
         assert_eq!(issued(&state, RequestId([3; 16])).unwrap(), minute(40));

@@ -3,12 +3,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use model::account::token::TokenHash;
 use model::cluster::{Bootstrap, CreateJoinToken, Identity, NodeInfo};
-use model::command::{Operation, Reply, RequestId};
+use model::engine::command::{Operation, Reply, RequestId};
+use model::engine::level;
 use model::error::Rejection;
-use model::level;
 use model::time::Timestamp;
-use model::token::TokenHash;
 use raft::interface::{Consistency, Proposal};
 use raft::replica::Replica;
 

@@ -60,7 +60,7 @@ pub(crate) async fn join(
         incarnation: array(&pending.incarnation)?,
         zone: config.cluster.zone.clone(),
         request: array(&pending.request)?,
-        level: model::level::LATEST,
+        level: model::engine::level::LATEST,
     };
     let granted = transport::join::join(&config.cluster.join, token, request, TIMEOUT).await;
     if let Err(JoinError::Rejected(_)) = &granted {
@@ -110,7 +110,7 @@ pub(crate) async fn replace(
         incarnation: array(&pending.incarnation)?,
         zone: old.zone.clone(),
         request: array(&pending.request)?,
-        level: model::level::LATEST,
+        level: model::engine::level::LATEST,
     });
     let granted = request_admission(&endpoint, directory, old, &request).await;
     endpoint.close().await;

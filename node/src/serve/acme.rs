@@ -16,7 +16,7 @@ use api::{AcmeCertificate, Https};
 use async_trait::async_trait;
 use bytes::Bytes;
 use jobs::{Job, Progress, Spec};
-use model::acme::AcmeState;
+use model::cluster::acme::AcmeState;
 use raft::interface::Consistency;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -132,7 +132,7 @@ impl Acme {
 
 async fn read_state(node: &ClusterAdmission, consistency: Consistency) -> Result<AcmeState> {
     let reading = node.replica.read(consistency, TIMEOUT).await?;
-    Ok(model::acme::state(&reading.view)?)
+    Ok(model::cluster::acme::state(&reading.view)?)
 }
 
 /// Returns the private key of `state.chain` in PEM, if this node can decrypt it.

@@ -1,4 +1,4 @@
-//! The job that removes deleted data from this node's own files: see [`model::erasure`].
+//! The job that removes deleted data from this node's own files: see [`model::privacy::erasure`].
 //!
 //! A pass begins a new log segment, and waits until followers and backups no longer need the earlier ones. It
 //! then builds a snapshot, purges the log, and rewrites the files of the state. After a restart it begins again.
@@ -8,8 +8,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use async_trait::async_trait;
 use jobs::{Job, Progress, Spec};
-use model::backup;
-use model::erasure::{Place, ReportErasure, Schedule};
+use model::cluster::backup;
+use model::privacy::erasure::{Place, ReportErasure, Schedule};
 use model::time::Timestamp;
 use storage::log::LogStore as _;
 use storage::state::SharedView;

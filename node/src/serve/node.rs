@@ -23,8 +23,8 @@ use tokio_util::task::TaskTracker;
 use transport::endpoint::Endpoint;
 use transport::network::{Handler, Network, Service};
 
+use crate::admin::context::AdminState;
 use crate::admin::page::report;
-use crate::admin::server::AdminState;
 use crate::admin::{checkup, drain};
 use crate::backup::job::Backups;
 use crate::backup::peer;

@@ -8,9 +8,10 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::admin::context::NodeLimits;
+use crate::admin::context::{self, AdminState};
 use crate::admin::port::OperatorPort;
-use crate::admin::server::{self, AdminState};
-use crate::admin::setting_warnings::NodeLimits;
+use crate::admin::server;
 use crate::admin::socket;
 use crate::config::settings::Config;
 use crate::data::directory::{DataDirectory, is_there};

@@ -31,7 +31,7 @@ pub(crate) async fn node(
 ) -> Result<(MonitoredBucket, StoredIdentity, LogAndState)> {
     // Before anything changes the data. An unreadable identity is reported below.
     if let Ok(Some(identity)) = directory.identity() {
-        model::level::check(identity.level)?;
+        model::engine::level::check(identity.level)?;
     }
     telemetry::write_to_disk(DiskOptions::of(&config.storage, directory.path()));
     let aside = startup.when_disk_has_space(directory.path(), || directory.finish_superseding());

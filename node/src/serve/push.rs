@@ -1,6 +1,6 @@
 //! The leader's job that sends Web Push messages for what stays unread.
 //!
-//! It starts a task for each entry of the [queue](model::push) and device, and removes an entry when the tasks of
+//! It starts a task for each entry of the [queue](model::social::push) and device, and removes an entry when the tasks of
 //! all entries up to it have ended. After a change of leader, a message may therefore be sent twice.
 mod encryption;
 mod sender;
@@ -12,10 +12,11 @@ use anyhow::{Context as _, Result};
 use api::push::VapidKey;
 use async_trait::async_trait;
 use jobs::{Job, Progress, Spec};
+use model::account::user::Profile;
+use model::cluster;
 use model::id::UserId;
-use model::push::{self, PushEntry, SETTLED_MAX, SettlePushes, Subject};
-use model::user::Profile;
-use model::{cluster, notification};
+use model::social::notification;
+use model::social::push::{self, PushEntry, SETTLED_MAX, SettlePushes, Subject};
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use serde::Serialize;

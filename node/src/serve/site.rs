@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use api::codes;
-use model::command::{Operation, Reply};
-use model::registration::{self, CreateInvitation};
-use model::setting::{self, ChangeSettings, SettingEdit};
-use model::site;
+use model::account::registration::{self, CreateInvitation};
+use model::cluster::setting::{self, ChangeSettings, SettingEdit};
+use model::cluster::site;
+use model::engine::command::{Operation, Reply};
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use ring::hmac;

@@ -188,7 +188,7 @@ fn describe_webhooks() {
         Unit::Count,
         "Delivery attempts of this node, by hook and result (ok or failed)"
     );
-    for hook in model::outbox::Hook::ALL.map(model::outbox::Hook::name) {
+    for hook in model::moderation::outbox::Hook::ALL.map(model::moderation::outbox::Hook::name) {
         counter!("yin_webhook_events_dropped_total", "hook" => hook).absolute(0);
         for result in ["ok", "failed"] {
             counter!("yin_webhook_requests_total", "hook" => hook, "result" => result).absolute(0);

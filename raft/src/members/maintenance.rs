@@ -2,8 +2,8 @@
 //! higher one, and advances log time after a long downtime of the cluster.
 //!
 //! Both are commands that the leader proposes ahead of queued writes. The model defines their effects.
-use model::command::{Operation, Reply};
-use model::level;
+use model::engine::command::{Operation, Reply};
+use model::engine::level;
 use model::time::{AdvanceClock, Timestamp};
 
 use crate::core::Core;

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use model::engine::view::View;
 use model::error::Fault;
 use model::id::NodeId;
-use model::view::View;
 
 use crate::interface::{Role, Status};
 use crate::members::round_trips::RoundTrips;

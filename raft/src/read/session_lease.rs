@@ -15,7 +15,7 @@
 //! ```
 //!
 //! All sessions of a node depend on one lease, which the node renews while they are in use. An unreachable node
-//! blocks a session from moving only until its lease expires. `decisions/0027-session-leases.md` describes the
+//! blocks a session from moving only until its lease expires. `docs/decisions/0029-session-leases-let-one-node-serve-tokens-reads.md` describes the
 //! full protocol and why it is correct.
 //!
 //! - [`table`], [`holder`] and [`opening`] make the decisions. They are pure, so a test can explore their
@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use model::token::{SessionId, TokenHash};
+use model::account::token::{SessionId, TokenHash};
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, mpsc, watch};

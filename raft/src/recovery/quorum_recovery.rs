@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use model::command::{Command, Operation, RequestId};
+use model::engine::command::{Command, Operation, RequestId};
 use model::id::NodeId;
 use model::time;
 use serde::{Deserialize, Serialize};

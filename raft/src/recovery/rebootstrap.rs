@@ -6,9 +6,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use model::engine::overlay::Changes;
 use model::error::Fault;
 use model::id::NodeId;
-use model::overlay::Changes;
 use model::time::Timestamp;
 use openraft::entry::RaftEntry as _;
 use storage::log::LogStore;

@@ -10,10 +10,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use futures_util::{Stream, TryStreamExt};
-use model::apply::apply_all;
-use model::command::{Command, Reply};
+use model::engine::apply::apply_all;
+use model::engine::command::{Command, Reply};
+use model::engine::event::Event;
 use model::error::Fault;
-use model::event::Event;
 use openraft::OptionalSend;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use storage::state::StateStore;
@@ -265,7 +265,7 @@ impl Work {
         }
         if commands.is_empty() {
             self.state
-                .commit(model::overlay::Changes::new(), self.marker)?;
+                .commit(model::engine::overlay::Changes::new(), self.marker)?;
             let replies = counts.iter().map(|_| Replies::default()).collect();
             return Ok(AppliedRound {
                 replies,

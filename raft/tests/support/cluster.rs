@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use model::command::Operation;
+use model::engine::command::Operation;
 use model::id::{NodeId, UserId};
 use storage::log::memory::{MemoryLog, Syncing};
 use storage::metadata::MemoryMetadata;
@@ -14,10 +14,10 @@ use transport::memory::{Hub, Link, LinkFault, address_of};
 use transport::network::{Network, PeerId};
 
 use super::clock::TestClock;
+use super::commands;
 use super::flaky::{Builds, FlakyState};
 use super::lossy::Lossy;
 use super::wait::{eventually, until};
-use super::words;
 use crate::interface::{Consistency, Error, Reading, Role, Written};
 use crate::options::{DiskProbe, DiskSpace, Options, Parts};
 use crate::replica::Replica;
@@ -43,7 +43,7 @@ pub(crate) struct Node {
 impl Node {
     pub(crate) async fn write(&self, operation: Operation) -> Result<Written, Error> {
         self.replica
-            .write(words::proposal(operation), TIMEOUT)
+            .write(commands::proposal(operation), TIMEOUT)
             .await
     }
 
@@ -77,7 +77,7 @@ impl Cluster {
         let cluster = Self::of(count).await;
         for node in cluster.nodes.values() {
             eventually("the latest level", || async {
-                (node.replica.survey().level == model::level::LATEST).then_some(())
+                (node.replica.survey().level == model::engine::level::LATEST).then_some(())
             })
             .await;
         }
@@ -90,16 +90,16 @@ impl Cluster {
         let first = start(&hub, make(NodeId(1)), log, Place::New(began)).await;
         let address = address_of(PeerId(1));
         first.replica.bootstrap(address).await.unwrap();
-        first.write(words::found()).await.unwrap();
-        let ann = first.write(words::register("ann")).await.unwrap();
-        let bob = first.write(words::register("bob")).await.unwrap();
+        first.write(commands::found()).await.unwrap();
+        let ann = first.write(commands::register("ann")).await.unwrap();
+        let bob = first.write(commands::register("bob")).await.unwrap();
         let mut cluster = Self {
             hub,
             nodes: BTreeMap::from([(1, first)]),
             make,
             began,
-            ann: words::user_of(&ann.reply),
-            bob: words::user_of(&bob.reply),
+            ann: commands::user_of(&ann.reply),
+            bob: commands::user_of(&bob.reply),
         };
         for id in 2..=count {
             cluster.join(id).await;
@@ -209,13 +209,13 @@ impl Cluster {
     /// Sends `text` through node `id`.
     pub(crate) async fn send_message(&self, id: u64, text: &str) -> Result<Written, Error> {
         self.node(id)
-            .write(words::send_message(self.bob, text))
+            .write(commands::send_message(self.bob, text))
             .await
     }
 
     pub(crate) async fn messages(&self, id: u64, consistency: Consistency) -> Vec<String> {
         let reading = self.node(id).read(consistency).await.unwrap();
-        words::messages(&reading, self.ann, self.bob)
+        commands::messages(&reading, self.ann, self.bob)
     }
 
     /// Waits until all nodes have applied the same, and returns the messages.
@@ -223,12 +223,12 @@ impl Cluster {
         let leader = self.leader().await;
         let reading = self.node(leader).read(Consistency::Linearizable).await;
         let reading = reading.unwrap();
-        let output = words::messages(&reading, self.ann, self.bob);
+        let output = commands::messages(&reading, self.ann, self.bob);
         for node in self.nodes.values() {
             let position = Consistency::Session(Some(reading.position));
             let theirs = node.read(position).await.unwrap();
             assert_eq!(
-                words::messages(&theirs, self.ann, self.bob),
+                commands::messages(&theirs, self.ann, self.bob),
                 output,
                 "node {}",
                 node.id

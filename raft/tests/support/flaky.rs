@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use model::engine::overlay::Changes;
 use model::error::Fault;
-use model::overlay::Changes;
 use parking_lot::Mutex;
 use storage::state::memory::MemoryState;
 use storage::state::{MarkedView, SnapshotInfo, SnapshotSink, StateStore};

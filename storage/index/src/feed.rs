@@ -11,12 +11,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::OnceLock;
 
 use hashbrown::HashMap;
+use model::engine::event::Event;
+use model::engine::view::View;
 use model::error::Fault;
-use model::event::Event;
 use model::id::{UserId, VideoId};
 use model::time::Timestamp;
-use model::view::View;
-use model::viewing::{self, BATCH_MAX, CountViews, Group, Signal};
+use model::video::viewing::{self, BATCH_MAX, CountViews, Group, Signal};
 
 pub use self::rank::{Reason, VideoSet, Viewer};
 pub use self::tuning::{SETTINGS, Tuning};

@@ -5,9 +5,9 @@
 pub mod feed;
 pub mod search;
 
+use model::engine::event::Event;
+use model::engine::view::View;
 use model::error::Fault;
-use model::event::Event;
-use model::view::View;
 
 /// Data that is built from a view of the state, and then follows its events.
 pub trait Index: Sized + Send + Sync + 'static {

@@ -10,16 +10,17 @@ mod text;
 
 use std::collections::BTreeSet;
 
+use model::engine::event::Event;
+use model::engine::key::{self, Key as _};
+use model::engine::read::Read as _;
+use model::engine::record;
+use model::engine::view::View;
 use model::error::Fault;
-use model::event::Event;
 use model::id::{ID_MAX, SLOT_BITS, UserId, VideoId};
-use model::key::{self, Key as _};
-use model::media::Status;
 use model::page::Page;
-use model::read::Read as _;
-use model::view::View;
-use model::visibility::{self, Access, Context, Labels, Standing, Viewpoint};
-use model::{record, video};
+use model::privacy::visibility::{self, Access, Context, Labels, Standing, Viewpoint};
+use model::video;
+use model::video::media::Status;
 
 pub use self::query::Query;
 use self::table::{Hit, Kind, Table};

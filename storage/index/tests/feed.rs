@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use harness::rng::Rng;
 use index::Index as _;
 use index::feed::{FeedIndex, VideoSet};
-use model::command::{Command, Operation, RequestId};
+use model::cluster::setting::{ChangeSettings, SettingEdit};
+use model::engine::command::{Command, Operation, RequestId};
+use model::engine::memory::Memory;
+use model::engine::sweep::Sweep;
 use model::id::{UserId, VideoId};
-use model::memory::Memory;
-use model::setting::{ChangeSettings, SettingEdit};
-use model::sweep::Sweep;
 use model::time::{self, Timestamp};
-use model::viewing::{self, Group, RecordViews, Signal};
+use model::video::viewing::{self, Group, RecordViews, Signal};
 
 fn set(name: &str, value: &str) -> Operation {
     let (name, value, seen) = (name.to_owned(), value.to_owned(), 0);
@@ -34,7 +34,7 @@ fn a_rebuilt_index_has_the_same_trend_after_repeats_expiry_and_new_settings() {
         let signal = [Signal::Watched, Signal::Skipped, Signal::Liked][rng.index(3)];
         let groups = vec![Group::new(user, 0, vec![(video, signal)])];
         let operation = match step {
-            0 => model::level::raise(model::level::LATEST),
+            0 => model::engine::level::raise(model::engine::level::LATEST),
             1 => set("erasure.deadline_s", "600"),
             700 => set("feed.half_life_short_s", "60"),
             1_400 => set("feed.like_weight", "7"),
@@ -49,7 +49,7 @@ fn a_rebuilt_index_has_the_same_trend_after_repeats_expiry_and_new_settings() {
             actor: None,
             operation,
         };
-        let outcome = model::apply::apply(&state, command).unwrap();
+        let outcome = model::engine::apply::apply(&state, command).unwrap();
         state.commit(outcome.changes);
         followed.update(&state, &outcome.events).unwrap();
         let trend = |index: &FeedIndex| index.rank(None, &mut VideoSet::new());

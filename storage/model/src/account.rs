@@ -3,18 +3,23 @@
 //! The entry node generates every code and sends any mail after the commit. Only SHA-256 hashes of
 //! codes enter the log. A command that requires the password carries the stored hash against which
 //! the entry node verified it, and is rejected if that hash has changed since.
+pub mod profile;
+pub mod quota;
+pub mod registration;
+pub mod token;
+pub mod user;
+
 use serde::{Deserialize, Serialize};
 
-use crate::command::Reply;
+use crate::engine::command::Reply;
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::record::Account;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::UserId;
-use crate::key;
-use crate::read::Read;
-use crate::record::Account;
 use crate::time::Timestamp;
-use crate::token;
-use crate::transaction::{RuleResult, Transaction};
-use crate::view::View;
 
 const HOUR_MS: u64 = 60 * 60 * 1000;
 /// Lifetime of a mailed password reset code, in milliseconds.

@@ -1,20 +1,30 @@
 //! What the cluster stores about itself: its identity, settings, join tokens and nodes.
+pub mod acme;
+pub mod backup;
+pub mod bucket;
+pub mod import;
+pub mod rebootstrap;
+pub mod setting;
+pub mod site;
+pub mod timeline;
+pub mod traffic;
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::Reply;
+use crate::account::token::{self, TokenHash};
+use crate::cluster::setting::{CHAT_FRIENDS_ONLY, TOKEN_LIFETIME_DAYS, VOTERS};
+use crate::engine::command::Reply;
+use crate::engine::event::Event;
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::record::{self, Expiring};
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
-use crate::event::Event;
 use crate::id::NodeId;
-use crate::key;
-use crate::read::Read;
-use crate::record::{self, Expiring};
-use crate::setting::{self, CHAT_FRIENDS_ONLY, TOKEN_LIFETIME_DAYS, VOTERS};
 use crate::time::Timestamp;
-use crate::token::{self, TokenHash};
-use crate::transaction::{RuleResult, Transaction};
-use crate::view::View;
 
 /// The first command of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,7 +106,7 @@ pub struct WithdrawJoinToken {
     pub token: TokenHash,
 }
 
-/// The settings that commands and the leader's plan read; see [`APPLIED`](crate::setting::APPLIED).
+/// The settings that commands and the leader's plan read; see [`APPLIED`](crate::cluster::setting::APPLIED).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// `chat.friends_only`: only friends can send each other messages. Default false.

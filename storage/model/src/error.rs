@@ -1,7 +1,7 @@
 //! The two ways a command can fail: the rules reject it, or this replica cannot read its state.
 use serde::{Deserialize, Serialize};
 
-use crate::quota::Daily;
+use crate::account::quota::Daily;
 
 /// Why the rules reject a command. All replicas agree on it, so it is a reply, not a fault.
 ///
@@ -144,7 +144,7 @@ pub enum Rejection {
 #[error("this replica cannot read its state: {0}")]
 pub struct Fault(pub String);
 
-/// What a rule may return: `?` passes both kinds up to [`crate::apply`].
+/// What a rule may return: `?` passes both kinds up to [`crate::engine::apply`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]

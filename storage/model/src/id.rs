@@ -1,5 +1,5 @@
 //! Object ids. They are allocated from counters in the state, stay below 2^53, and have a
-//! [slot](crate::slot) in their low 10 bits.
+//! [slot](crate::engine::slot) in their low 10 bits.
 use std::fmt;
 
 use serde::{Deserialize, Serialize};

@@ -6,6 +6,7 @@
 //! The order of all variants in these modules is a stored format: append only.
 pub mod action;
 mod decide;
+pub mod outbox;
 pub mod queue;
 pub mod report;
 pub mod role;
@@ -18,16 +19,18 @@ pub(crate) use self::decide::release_hold;
 use self::queue::Queue;
 pub use self::report::FileReport;
 pub use self::role::IssueServiceToken;
+use crate::cluster::setting::{self, SettingKind, SettingSpec};
+use crate::engine::key::{self, Key, KeyPart, Newest};
+use crate::engine::read::Read;
+use crate::engine::record;
+use crate::engine::transaction::Transaction;
+use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{CommentId, MessageId, UserId, VideoId};
-use crate::key::{self, Key, KeyPart, Newest};
-use crate::read::Read;
-use crate::setting::{self, SettingKind, SettingSpec};
-use crate::transaction::Transaction;
+use crate::privacy::erasure;
+use crate::privacy::visibility::{self, Role, VideoState};
+use crate::video;
 use crate::video::BlobRef;
-use crate::view::View;
-use crate::visibility::{self, Role, VideoState};
-use crate::{erasure, record, video};
 
 /// The most cases whose copied text one sweep visits.
 const SWEPT_CASES_MAX: usize = 1000;

@@ -1,12 +1,19 @@
 //! The commands by which users choose who sees their videos and accounts. The rule is in
-//! [`crate::visibility`].
+//! [`crate::privacy::visibility`].
+pub mod block;
+pub mod deletion;
+pub mod erasure;
+pub mod journal;
+pub mod purge;
+pub mod visibility;
+
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Operation, Reply};
-use crate::transaction::{RuleResult, Transaction};
-use crate::user;
-use crate::view::View;
-use crate::visibility::{self, Access, Audience, MessagesFrom};
+use crate::account::user;
+use crate::engine::command::{Operation, Reply};
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
+use crate::privacy::visibility::{Access, Audience, MessagesFrom};
 
 /// What an author chooses about a video. `None` means unchanged, or the default for a new video.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -22,13 +22,13 @@
 //! ```
 use serde::{Deserialize, Serialize};
 
-use crate::command::Reply;
+use crate::engine::command::Reply;
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::record::Totals;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
 use crate::error::{Fault, Rejection};
-use crate::key;
-use crate::read::Read;
-use crate::record::Totals;
-use crate::transaction::{RuleResult, Transaction};
-use crate::view::View;
 
 /// Milliseconds since the Unix epoch.
 #[derive(

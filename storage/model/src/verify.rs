@@ -26,12 +26,12 @@ mod viewing;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use crate::engine::key::{self, Key};
+use crate::engine::read::Read;
+use crate::engine::record::{Record, Totals};
+use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::VideoId;
-use crate::key::{self, Key};
-use crate::read::Read;
-use crate::record::{Record, Totals};
-use crate::view::View;
 
 /// One mismatch.
 #[derive(Clone, Debug, PartialEq, Eq)]

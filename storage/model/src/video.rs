@@ -1,30 +1,37 @@
 //! Published videos and their authors' lists.
+pub mod feed;
+pub mod job;
+pub mod media;
+pub mod replaced;
+pub mod upload;
+pub mod viewing;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::bucket;
-use crate::command::Reply;
+use crate::account::quota;
+use crate::account::user::{self, Profile};
+use crate::cluster::bucket;
+use crate::engine::command::Reply;
+use crate::engine::event::Event;
+use crate::engine::key::{self, Key as _, Newest};
+use crate::engine::read::{MultiGet, Read};
+use crate::engine::record;
+use crate::engine::slot;
+use crate::engine::transaction::{RuleResult, Transaction, down, up};
+use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
-use crate::event::Event;
 use crate::id::{UserId, VideoId};
-use crate::job::{self, JobId, Task};
-use crate::key::{self, Key as _, Newest};
-use crate::marks;
-use crate::media::{self, Media, Need, Properties, Status};
 use crate::moderation;
-use crate::notification;
 use crate::page::Page;
 use crate::privacy::Sharing;
-use crate::quota;
-use crate::read::{MultiGet, Read};
-use crate::record;
-use crate::slot;
+use crate::privacy::visibility::{self, Access, Context, Labels, VideoRef, VideoState, Viewpoint};
+use crate::social::marks;
+use crate::social::notification;
 use crate::time::Timestamp;
-use crate::transaction::{RuleResult, Transaction, down, up};
-use crate::user::{self, Profile};
-use crate::view::View;
-use crate::visibility::{self, Access, Context, Labels, VideoRef, VideoState, Viewpoint};
+use crate::video::job::{JobId, Task};
+use crate::video::media::{Media, Need, Properties, Status};
 
 /// A file in the bucket, stored before any command names it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

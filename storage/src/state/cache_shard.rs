@@ -1,6 +1,6 @@
 //! One shard of the value cache, under one lock: entries, and the last commits per group of keys.
 use hashbrown::HashTable;
-use model::adjacency::{Adjacency, EdgeChange};
+use model::social::adjacency::{Adjacency, EdgeChange};
 
 use super::common::{Version, index_of_hash};
 

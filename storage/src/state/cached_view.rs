@@ -1,9 +1,9 @@
 //! A read view that consults the value cache before the memtables and the database.
 use std::sync::Arc;
 
-use model::adjacency::Adjacency;
+use model::engine::view::{Pair, View};
 use model::error::Fault;
-use model::view::{Pair, View};
+use model::social::adjacency::Adjacency;
 
 use super::cache_shard::CacheLookup;
 use super::common::Version;

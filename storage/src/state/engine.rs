@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
+use model::engine::overlay::Changes;
 use model::error::Fault;
-use model::overlay::Changes;
 use parking_lot::Mutex;
 
 use super::MarkedView;

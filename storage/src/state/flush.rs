@@ -210,7 +210,7 @@ fn write_file(path: &Path, immutable: &ImmutableMemtable) -> Result<MaxKeys, Fau
 }
 
 /// Returns the newest change of every key.
-fn all(memtable: &Memtable) -> impl Iterator<Item = model::overlay::Change> {
+fn all(memtable: &Memtable) -> impl Iterator<Item = model::engine::overlay::Change> {
     memtable.scan(key::FIRST.to_vec(), key::END.to_vec(), false, Version::MAX)
 }
 

@@ -1,6 +1,6 @@
 //! The model's keys begin with 0x01 to 0xfe. All other keys are reserved for this store.
+use model::engine::overlay::Changes;
 use model::error::Fault;
-use model::overlay::Changes;
 
 /// The key of the last commit's record.
 pub(super) const RECORD: &[u8] = &[0x00];

@@ -23,9 +23,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use model::engine::overlay::{Changes, merge};
+use model::engine::view::{Pair, View};
 use model::error::Fault;
-use model::overlay::{Changes, merge};
-use model::view::{Pair, View};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::common::Version;

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use model::engine::overlay::Changes;
+use model::engine::view::Pair;
 use model::error::Fault;
-use model::overlay::Changes;
-use model::view::Pair;
 use parking_lot::{Mutex, MutexGuard};
 use sha2::{Digest as _, Sha256};
 

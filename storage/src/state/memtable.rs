@@ -26,7 +26,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use hashbrown::hash_table::Entry;
 use hashbrown::{DefaultHashBuilder, HashTable};
-use model::overlay::{Change, Changes};
+use model::engine::overlay::{Change, Changes};
 use parking_lot::Mutex;
 
 use super::common::{Version, index_of_hash};

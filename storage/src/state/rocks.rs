@@ -12,8 +12,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use model::engine::overlay::Changes;
 use model::error::Fault;
-use model::overlay::Changes;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{DB, properties};
 use tokio::sync::oneshot;

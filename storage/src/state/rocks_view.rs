@@ -1,8 +1,8 @@
 //! Read views of the database alone, without the memtables. Each view keeps the database open.
 use std::sync::{Arc, OnceLock};
 
+use model::engine::view::{Pair, View};
 use model::error::Fault;
-use model::view::{Pair, View};
 use rocksdb::{
     BoundColumnFamily, DB, DBRawIteratorWithThreadMode, IteratorMode, ReadOptions,
     SnapshotWithThreadMode,

@@ -86,7 +86,7 @@ fn ingest(engine: &StateEngine, snapshot: &StoredSnapshot) -> Result<(), Fault> 
 
 #[cfg(test)]
 mod tests {
-    use model::overlay::Changes;
+    use model::engine::overlay::Changes;
 
     use super::*;
     use crate::directory_owner::DirectoryOwner;

@@ -19,7 +19,7 @@
 //! commits per group of keys, not per key. So it sometimes rejects a value that is still valid, but
 //! never accepts an old one.
 //!
-//! The cache also holds adjacency lists ([`model::adjacency`]): all edges of one object as one value. A
+//! The cache also holds adjacency lists ([`model::social::adjacency`]): all edges of one object as one value. A
 //! commit that changes an edge changes the cached list, too. For a list that is too long, the cache
 //! only remembers that it is too long. This is a hint: it stays until the entry is dropped, even if the
 //! list becomes shorter.
@@ -27,8 +27,8 @@ use std::hash::BuildHasher as _;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use hashbrown::DefaultHashBuilder;
-use model::adjacency::{self, EdgeChange, PREFIX_BYTES};
-use model::overlay::Changes;
+use model::engine::overlay::Changes;
+use model::social::adjacency::{self, EdgeChange, PREFIX_BYTES};
 use parking_lot::Mutex;
 
 use super::cache_shard::{CacheLookup, CacheShard};

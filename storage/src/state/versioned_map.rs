@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use model::engine::overlay::Changes;
+use model::engine::view::{Pair, View};
 use model::error::Fault;
-use model::overlay::Changes;
-use model::view::{Pair, View};
 use parking_lot::Mutex;
 
 use super::common::Version;

@@ -204,7 +204,7 @@ impl Node {
     }
 
     /// Waits until its output contains `words`. A node writes its log in the background.
-    pub async fn run_command(&self, words: &str) {
+    pub async fn wait_for_log(&self, words: &str) {
         wait::until(
             &format!("{} to log: {words}", self.url()),
             TIMEOUT,

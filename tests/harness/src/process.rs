@@ -302,8 +302,8 @@ pub fn yin() -> PathBuf {
 /// Builds the workspace's programs into `directory`, which is `target/<profile>`.
 fn build_programs(directory: &Path) {
     let mut cargo = Command::new(env!("CARGO"));
-    // For `--test house`, see the Makefile's target `build`.
-    cargo.args(["build", "--workspace", "--bins", "--test", "house"]);
+    // For `--test tidy`, see the Makefile's target `build`.
+    cargo.args(["build", "--workspace", "--bins", "--test", "tidy"]);
     cargo.arg("--target-dir").args(directory.parent());
     if !directory.ends_with("debug") {
         cargo.arg("--profile").args(directory.file_name());

@@ -18,10 +18,10 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http_body_util::BodyExt as _;
 use media::worker::CoverWorker;
 use metrics_exporter_prometheus::PrometheusBuilder;
+use model::account::token::TokenHash;
 use model::cluster::{Bootstrap, Identity, NodeInfo};
-use model::command::{Operation, Reply, RequestId};
+use model::engine::command::{Operation, Reply, RequestId};
 use model::id::{NodeId, UserId, VideoId};
-use model::token::TokenHash;
 use model::video::{BlobRef, Publish};
 use raft::clock::SystemClock;
 use raft::interface::{Consistency, Proposal};
@@ -187,7 +187,7 @@ impl Served {
 
     /// Returns the token and the operation for this like.
     pub fn like(&self, user: usize, video: usize) -> (TokenHash, Operation) {
-        let like = model::favorite::Like {
+        let like = model::social::favorite::Like {
             video: self.videos[video % self.videos.len()],
         };
         (self.users[user].1, Operation::Like(like))
@@ -245,11 +245,14 @@ impl Served {
 
     fn fill(&mut self, scale: Scale) {
         self.write(None, found());
-        self.write(None, model::level::raise(model::level::LATEST));
+        self.write(
+            None,
+            model::engine::level::raise(model::engine::level::LATEST),
+        );
         for number in 0..scale.users {
             let secret: [u8; 32] = Sha256::digest(format!("user {number}")).into();
             let token = TokenHash(Sha256::digest(secret).into());
-            let register = model::registration::Register::new(
+            let register = model::account::registration::Register::new(
                 format!("user number {number}"),
                 "$argon2id$v=19$m=8,t=1,p=1$c2FsdHNhbHQ$aGFzaA".to_owned(),
                 token,
@@ -278,7 +281,7 @@ impl Served {
                 let like = self.like(number, number + 7 * edge).1;
                 self.write(Some(token), like);
                 let user = self.users[(number + edge) % scale.users].0;
-                let follow = Operation::Follow(model::relation::Follow { user });
+                let follow = Operation::Follow(model::social::relation::Follow { user });
                 self.write(Some(token), follow);
             }
         }

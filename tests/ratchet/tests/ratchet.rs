@@ -14,7 +14,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use allocation_counter::measure;
-use model::command::{Command, Reply, RequestId};
+use model::engine::command::{Command, Reply, RequestId};
 use raft::clock::{Clock as _, SystemClock};
 use raft::interface::Consistency;
 use ratchet::{Kind, Scale, Served, observe};
@@ -100,7 +100,7 @@ fn like(served: &Served) -> u64 {
             actor: Some(token),
             operation,
         };
-        let outcome = model::apply::apply(&view, command).unwrap();
+        let outcome = model::engine::apply::apply(&view, command).unwrap();
         assert_eq!(outcome.reply, Reply::Done);
     })
 }

@@ -5,8 +5,8 @@ mod state;
 
 use std::sync::{Arc, OnceLock};
 
+use model::engine::view::View;
 use model::error::Fault;
-use model::view::View;
 use parking_lot::{Mutex, MutexGuard};
 use storage::log::memory::{MemoryLog, Syncing};
 use storage::metadata::MemoryMetadata;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use api::processing::{ProcessError, Processor};
 use api::runtime::Random;
 use async_trait::async_trait;
-use model::media::{Need, Properties, Rendition};
-use model::record::Video;
+use model::engine::record::Video;
 use model::video::BlobRef;
+use model::video::media::{Need, Properties, Rendition};
 use storage::blob::Blobs;
 use storage::blob::memory::MemoryBlobs;
 

@@ -1,8 +1,8 @@
 //! Derives a run's parameters from its seed: node count, timing, network and disk behaviour, and fault
 //! frequency. Limits are small, so that rare code paths run often.
 use harness::rng::Rng;
+use model::engine::level::{LATEST, OLDEST};
 use model::id::NodeId;
-use model::level::{LATEST, OLDEST};
 use raft::options::{Blocking, Limits, Options, Timing};
 use std::time::Duration;
 

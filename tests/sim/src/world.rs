@@ -427,7 +427,7 @@ impl World {
         // After a power cut the disk is unreadable until the next start.
         if let Ok(reading) = host.disk.state.read() {
             self.watch.recount(id, &reading.view);
-            let level = model::level::of(&reading.view).unwrap_or(u32::MAX);
+            let level = model::engine::level::of(&reading.view).unwrap_or(u32::MAX);
             let evaluated = levels::check(id, host.level(), level);
             self.watch.evaluate(
                 "a feature level is activated only when all members support it",

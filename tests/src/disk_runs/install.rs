@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use harness::rng::Rng;
-use model::overlay::Changes;
+use model::engine::overlay::Changes;
 use storage::state::StateStore as _;
 use storage::state::rocks::RocksState;
 

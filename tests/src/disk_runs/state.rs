@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use harness::rng::Rng;
-use model::overlay::Changes;
+use model::engine::overlay::Changes;
 use storage::state::options::Options;
 use storage::state::rocks::RocksState;
 use storage::state::{StateOpenError, StateStore as _};

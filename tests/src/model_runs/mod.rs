@@ -18,11 +18,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use harness::rng::Rng;
-use model::apply::Outcome;
-use model::command::{Command, Operation, Reply};
-use model::event::Event;
+use model::engine::apply::Outcome;
+use model::engine::command::{Command, Operation, Reply};
+use model::engine::event::Event;
+use model::engine::key::{self, Key as _};
 use model::id::{UserId, VideoId};
-use model::key::{self, Key as _};
 use model::verify;
 use oracle::Oracle;
 use replicas::Replicas;

@@ -1,11 +1,13 @@
 //! Random commands about notifications, and the properties of their queries.
 use harness::rng::Rng;
-use model::command::Operation;
-use model::conversation;
+use model::engine::command::Operation;
+use model::engine::memory::Memory;
 use model::id::{MessageId, UserId, VideoId};
-use model::memory::Memory;
-use model::message::{SendMessage, SendVideo};
-use model::notification::{self, Kind, NotificationItem, ReadNotifications, SetNotifications};
+use model::social::conversation;
+use model::social::message::{SendMessage, SendVideo};
+use model::social::notification::{
+    self, Kind, NotificationItem, ReadNotifications, SetNotifications,
+};
 
 use super::oracle::Oracle;
 use super::replicas::faulty;

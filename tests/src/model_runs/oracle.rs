@@ -15,17 +15,17 @@ mod viewing;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::command::{Command, Operation, Reply, RequestId};
+use model::account::registration::Register;
+use model::account::token::TokenHash;
+use model::account::user::{Login, fold_name};
+use model::engine::command::{Command, Operation, Reply, RequestId};
+use model::engine::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
+use model::engine::slot;
 use model::error::Rejection;
 use model::id::{CommentId, MessageId, UserId, VideoId};
-use model::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
-use model::registration::Register;
-use model::slot;
+use model::privacy::visibility::{Access, Standing};
 use model::time::Timestamp;
-use model::token::TokenHash;
-use model::user::{Login, fold_name};
 use model::verify::Report;
-use model::visibility::{Access, Standing};
 
 pub(super) use social::set;
 
@@ -52,7 +52,7 @@ pub(super) struct Video {
     pub(super) file: String,
     /// The current one is the last.
     pub(super) covers: Vec<String>,
-    pub(super) media: Option<model::media::Media>,
+    pub(super) media: Option<model::video::media::Media>,
     pub(super) access: Access,
     /// Of `file`.
     hash: [u8; 32],
@@ -125,7 +125,7 @@ pub(super) struct Oracle {
     is_import: bool,
     /// The only user who is ever imported.
     imported: Option<UserId>,
-    pub(super) purges: BTreeSet<model::purge::PurgeId>,
+    pub(super) purges: BTreeSet<model::privacy::purge::PurgeId>,
     pub(super) site: site::Site,
     used: BTreeSet<String>,
     retired: BTreeSet<String>,

@@ -1,9 +1,9 @@
 //! Repeats a purge in small steps on a copy of the state: each step must leave it consistent.
-use model::apply::apply;
-use model::command::{Command, Operation, Reply};
-use model::key::{self, Key as _};
-use model::memory::Memory;
-use model::purge::Purge;
+use model::engine::apply::apply;
+use model::engine::command::{Command, Operation, Reply};
+use model::engine::key::{self, Key as _};
+use model::engine::memory::Memory;
+use model::privacy::purge::Purge;
 use model::verify;
 
 use super::replicas::faulty;

@@ -3,13 +3,16 @@
 use std::cmp::Reverse;
 
 use harness::rng::Rng;
-use model::block::Barrier;
+use model::account::user::{self, Profile};
+use model::account::{self, token};
+use model::engine::memory::Memory;
+use model::error::Fault;
 use model::id::{MessageId, UserId, VideoId};
-use model::memory::Memory;
-use model::message::{self, Part};
+use model::privacy::block::Barrier;
+use model::social::message::{self, Part};
+use model::social::{comment, conversation, favorite, relation};
 use model::time::Timestamp;
-use model::user::{self, Profile};
-use model::{account, comment, conversation, error::Fault, favorite, feed, relation, token, video};
+use model::video::{self, feed};
 
 use super::oracle::{Comment, Oracle};
 use super::replicas::faulty;

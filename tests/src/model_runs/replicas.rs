@@ -5,11 +5,11 @@
 //! replaces it.
 use bytes::Bytes;
 use harness::rng::Rng;
-use model::apply::{Outcome, apply, apply_all};
-use model::command::{Command, Reply};
+use model::engine::apply::{Outcome, apply, apply_all};
+use model::engine::command::{Command, Reply};
+use model::engine::event::Event;
+use model::engine::memory::Memory;
 use model::error::Fault;
-use model::event::Event;
-use model::memory::Memory;
 use storage::state::StateStore as _;
 use storage::state::memory::MemoryState;
 
@@ -187,7 +187,9 @@ fn difference<'a>(
         other.next();
     }
     let key = |pair: Option<&(&[u8], &[u8])>| {
-        pair.map_or("the end".to_owned(), |(key, _)| model::key::describe(key))
+        pair.map_or("the end".to_owned(), |(key, _)| {
+            model::engine::key::describe(key)
+        })
     };
     format!(
         "they differ at {} and {}",

@@ -9,30 +9,30 @@ mod site;
 mod uploads;
 
 use harness::rng::Rng;
+use model::account::profile::{EditProfile, SetAvatar};
+use model::account::registration::Register;
+use model::account::token::{EndSession, TokenHash};
+use model::account::user::{Login, Logout};
 use model::account::{
     ChangePassword, CodeHash, IssueResetCode, ResetPassword, SetEmail, SetRecoveryCodes,
     VerifyEmail,
 };
+use model::cluster::setting::{ChangeSettings, SettingEdit};
 use model::cluster::{
     AdmitNode, Bootstrap, CreateJoinToken, Identity, NodeInfo, RenewNode, Renewal, RetireNode,
     WithdrawJoinToken,
 };
-use model::command::{Command, Operation, RequestId};
-use model::comment::{AddComment, AddReply, DeleteComment};
-use model::conversation::MarkRead;
-use model::favorite::{Like, Unlike};
+use model::engine::command::{Command, Operation, RequestId};
+use model::engine::idempotency::{Fingerprinted, IdempotencyKey, Idempotent, fingerprint};
+use model::engine::level;
+use model::engine::sweep::{RetireBlob, Sweep};
 use model::id::{CommentId, NodeId, UserId, VideoId};
-use model::idempotency::{Fingerprinted, IdempotencyKey, Idempotent, fingerprint};
-use model::level;
-use model::message::SendMessage;
-use model::profile::{EditProfile, SetAvatar};
-use model::registration::Register;
-use model::relation::{Follow, Unfollow};
-use model::setting::{ChangeSettings, SettingEdit};
-use model::sweep::{RetireBlob, Sweep};
+use model::social::comment::{AddComment, AddReply, DeleteComment};
+use model::social::conversation::MarkRead;
+use model::social::favorite::{Like, Unlike};
+use model::social::message::SendMessage;
+use model::social::relation::{Follow, Unfollow};
 use model::time::{AdvanceClock, Timestamp};
-use model::token::{EndSession, TokenHash};
-use model::user::{Login, Logout};
 use model::video::{BlobRef, Publish};
 
 use super::oracle::Oracle;
@@ -460,7 +460,7 @@ fn social_operation(rng: &mut Rng, oracle: &Oracle, me: UserId) -> Operation {
         }
         5 => {
             let (video, title) = (video(rng, oracle), rng.in_thousand(800).then_some(text));
-            model::compat::EditTitle { video, title }.into()
+            model::engine::compat::EditTitle { video, title }.into()
         }
         _ => {
             let peer = user(rng, oracle);

@@ -1,67 +1,88 @@
 //! Black-box tests of the built binary: several nodes, real faults, the public API.
-mod accounts;
-mod acme;
-mod admin;
-mod alerts;
-mod app;
-mod backup_histories;
-mod backup_rate;
-mod backups;
-mod bench;
-mod breakers;
-mod one_disk;
 // Shared with the tests of `media`, which may not depend on this package.
 #[path = "../../../api/media/tests/media/browser.rs"]
 mod browser;
-mod bucket;
-mod clients;
-mod clocks;
-mod collectors;
-mod community;
-mod config;
-mod consequences;
-mod contract;
-mod copies;
-mod corruption;
-mod credentials;
-mod crowd;
-mod crowd_cost;
-mod deletion;
-mod discovery;
-mod edge;
-mod erasure;
-mod failover;
-mod flips;
-mod floods;
-mod goyin;
-mod growth;
-mod hostile;
-mod https;
-mod idempotency;
-mod jobs;
 mod load;
-mod logins;
-mod logs;
-mod machine;
-mod media_cache;
-mod moderation;
-mod monitoring;
-mod mutated;
-mod page;
-mod playing;
-mod pprof;
-mod publish;
-mod push;
-mod readiness;
-mod renditions;
-mod replacing;
-mod sessions;
-mod shared_bucket;
-mod stores;
-mod traces;
-mod traffic;
-mod unread;
-mod up;
-mod upgrade;
-mod verify;
-mod zones;
+
+mod abuse {
+    pub(crate) mod connection_cost;
+    pub(crate) mod connections;
+    pub(crate) mod floods;
+    pub(crate) mod fuzz;
+    pub(crate) mod hostile;
+}
+
+mod cluster {
+    pub(crate) mod clocks;
+    pub(crate) mod credentials;
+    pub(crate) mod failover;
+    pub(crate) mod growth;
+    pub(crate) mod preconditions;
+    pub(crate) mod readiness;
+    pub(crate) mod replacement;
+    pub(crate) mod stale_copies;
+    pub(crate) mod upgrade;
+    pub(crate) mod zones;
+}
+
+mod durability {
+    pub(crate) mod backup_histories;
+    pub(crate) mod backup_rate;
+    pub(crate) mod backups;
+    pub(crate) mod bit_flips;
+    pub(crate) mod corruption;
+    pub(crate) mod one_disk;
+    pub(crate) mod verify;
+}
+
+mod http {
+    pub(crate) mod accounts;
+    pub(crate) mod acme;
+    pub(crate) mod breakers;
+    pub(crate) mod clients;
+    pub(crate) mod contract;
+    pub(crate) mod edge;
+    pub(crate) mod https;
+    pub(crate) mod idempotency;
+    pub(crate) mod logins;
+    pub(crate) mod sessions;
+}
+
+mod operations {
+    pub(crate) mod admin;
+    pub(crate) mod alerts;
+    pub(crate) mod bench;
+    pub(crate) mod collectors;
+    pub(crate) mod config;
+    pub(crate) mod goyin;
+    pub(crate) mod jobs;
+    pub(crate) mod logs;
+    pub(crate) mod machine;
+    pub(crate) mod monitoring;
+    pub(crate) mod page;
+    pub(crate) mod pprof;
+    pub(crate) mod traces;
+    pub(crate) mod traffic;
+    pub(crate) mod unscraped;
+    pub(crate) mod up;
+}
+
+mod social {
+    pub(crate) mod app;
+    pub(crate) mod community;
+    pub(crate) mod deletion;
+    pub(crate) mod discovery;
+    pub(crate) mod erasure;
+    pub(crate) mod moderation;
+    pub(crate) mod push;
+}
+
+mod video {
+    pub(crate) mod bucket;
+    pub(crate) mod media_cache;
+    pub(crate) mod playback;
+    pub(crate) mod publish;
+    pub(crate) mod renditions;
+    pub(crate) mod shared_bucket;
+    pub(crate) mod stores;
+}

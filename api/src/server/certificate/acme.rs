@@ -96,7 +96,7 @@ impl AcmeCertificate {
         // The leader may have created the account a moment ago.
         for consistency in [Consistency::Linearizable, Consistency::Local] {
             if let Ok(reading) = replica.read(consistency, READ_TIMEOUT).await {
-                let state = model::acme::state(&reading.view).ok()?;
+                let state = model::cluster::acme::state(&reading.view).ok()?;
                 return Some(state.thumbprint).filter(|it| !it.is_empty());
             }
         }

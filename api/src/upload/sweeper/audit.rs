@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use model::bucket::{self, BlobOwner};
+use model::cluster::bucket::{self, BlobOwner};
 use raft::interface::Consistency;
 use storage::blob;
 use storage::state::SharedView;

@@ -7,9 +7,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
+use model::cluster::{bucket, timeline};
+use model::engine::key;
+use model::engine::read::Read as _;
 use model::error::Fault;
-use model::read::Read as _;
-use model::{bucket, key, replaced, timeline};
+use model::video::replaced;
 use raft::interface::Consistency;
 use storage::blob::Blobs as _;
 use storage::blob::local::{LocalBlobs, StoredBlob};

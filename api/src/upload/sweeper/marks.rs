@@ -17,8 +17,8 @@
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
-use model::bucket::{self, Bucket, Mark, MarkBucket};
-use model::command::Operation;
+use model::cluster::bucket::{self, Bucket, Mark, MarkBucket};
+use model::engine::command::Operation;
 use raft::interface::Consistency;
 
 use super::{Error, Sweeper};

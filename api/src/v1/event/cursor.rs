@@ -4,12 +4,12 @@
 //! last of each that the client has got, so no node needs to store events in order to continue a stream.
 use std::fmt;
 
-use model::conversation;
+use model::cluster::timeline::{self, TimelineId};
+use model::engine::view::View;
 use model::error::Fault;
 use model::id::{MessageId, UserId};
-use model::notification::{self, Kind};
-use model::timeline::{self, TimelineId};
-use model::view::View;
+use model::social::conversation;
+use model::social::notification::{self, Kind};
 use serde::Serialize;
 use utoipa::ToSchema;
 

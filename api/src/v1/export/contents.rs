@@ -2,16 +2,20 @@
 //!
 //! Lists are read in pages, each from a newer view. They are ordered by keys that never change, so an element
 //! that exists throughout the download appears exactly once.
+use model::account::quota::{self, Daily};
+use model::account::token;
+use model::engine::key::{self, Key, KeyPart, Newest};
+use model::engine::read::Read;
+use model::engine::record;
 use model::error::Fault;
 use model::id::{CommentId, UserId, VideoId};
-use model::key::{self, Key, KeyPart, Newest};
 use model::moderation::action::{self, ActionItem};
 use model::moderation::{Target, report};
-use model::quota::{self, Daily};
-use model::read::Read;
+use model::privacy::visibility::{self, Context};
+use model::social::notification;
 use model::video::BlobRef;
-use model::visibility::{self, Context};
-use model::{account, notification, record, time, token, viewing};
+use model::video::viewing;
+use model::{account, time};
 use serde_json::{Value, json};
 use storage::state::SharedView;
 
@@ -39,7 +43,7 @@ pub(super) type Document = (Value, Vec<(String, BlobRef)>);
 pub(super) const LISTS: &[(&str, List)] = &[
     ("sessions.json", sessions),
     ("push.json", |view, user, _| {
-        let all = model::push::subscriptions(view, user)?.into_iter();
+        let all = model::social::push::subscriptions(view, user)?.into_iter();
         let items = all.map(|it| json!({"endpoint": it.endpoint})).collect();
         Ok(Page { items, next: None })
     }),

@@ -1,5 +1,5 @@
 //! Checks that new kinds of stored data are not forgotten in the export.
-use model::key::TABLE;
+use model::engine::key::TABLE;
 
 /// The kinds of keys whose content is exported, by the path that `README.txt` names.
 #[rustfmt::skip]

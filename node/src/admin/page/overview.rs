@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::sync::Arc;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use api::MinuteCount;
@@ -25,11 +26,12 @@ use ring::digest::{SHA256, digest};
 use serde::Serialize;
 use tokio::sync::Mutex;
 
-use crate::admin::page::VERSION;
+use crate::admin::config_changes::RevisionInfo;
+use crate::admin::context::{AdminContext, AdminState, ReadyNode, unavailable};
+use crate::admin::page::files::VERSION;
 use crate::admin::page::report::{self, PageReport};
 use crate::admin::protocol::{MemberInfo, StatusResponse};
-use crate::admin::server::{AdminContext, AdminState, ReadyNode, unavailable};
-use crate::admin::settings::{self, HistoryRequest, RevisionInfo, SettingsResponse};
+use crate::admin::settings::{self, HistoryRequest, SettingsResponse};
 use crate::admin::traffic::{self, TrafficQuery, TrafficResponse};
 use crate::admin::{status, traces};
 use crate::backup::create::BackupProgress;
@@ -49,13 +51,8 @@ const REVISIONS_SHOWN: usize = 20;
 /// Free space is rounded down to a multiple of this, so that the response does not change every time.
 const DISK_STEP_BYTES: u64 = 128 << 20;
 
-/// What the pages of a node share.
-#[derive(Default)]
-pub(crate) struct PageState {
-    /// The problems in this node's log, for the pages of all nodes.
-    pub(crate) log: Arc<Mutex<LogTally>>,
-    latest: Mutex<LatestOverview>,
-}
+/// The cache that all open pages of this node share.
+static LATEST: LazyLock<Mutex<LatestOverview>> = LazyLock::new(Mutex::default);
 
 #[derive(Default)]
 struct LatestOverview {
@@ -159,7 +156,7 @@ pub(crate) async fn show(
     headers: HeaderMap,
     ReadyNode(admin): ReadyNode,
 ) -> Result<Response, Response> {
-    let mut latest = state.page.latest.lock().await;
+    let mut latest = LATEST.lock().await;
     if latest.details.is_older(DETAILS_EVERY) {
         latest.details = Timed::new(details(&state, &admin).await);
     }

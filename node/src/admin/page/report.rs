@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass};
 
-use crate::admin::server::{AdminContext, AdminState};
+use crate::admin::context::{AdminContext, AdminState};
 use crate::admin::status;
 use crate::telemetry::logs::disk;
 use crate::telemetry::logs::summary::ProblemCount;
@@ -83,7 +83,7 @@ async fn send_request(admin: &AdminContext, peer: PeerId) -> anyhow::Result<Page
 
 async fn problems(state: &AdminState, admin: &AdminContext) -> anyhow::Result<Vec<ProblemCount>> {
     let folder = admin.directory.path().join(disk::FOLDER);
-    let (log, node) = (Arc::clone(&state.page.log), admin.me.0);
+    let (log, node) = (Arc::clone(&state.log_problems), admin.me.0);
     let counting = async {
         // While the disk hangs, only one thread waits for it.
         let mut log = log.lock_owned().await;

@@ -1,7 +1,7 @@
 //! Chooses the node that archives the log and makes the backups.
 use std::time::Duration;
 
-use model::backup;
+use model::cluster::backup;
 use model::id::NodeId;
 use transport::network::PeerId;
 

@@ -2,8 +2,8 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use model::backup::BackupTask;
-use model::erasure::{Place, Schedule};
+use model::cluster::backup::BackupTask;
+use model::privacy::erasure::{Place, Schedule};
 use tokio::sync::watch;
 use tokio::time::Instant;
 

@@ -3,9 +3,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
+use model::cluster::timeline;
+use model::engine::level;
 use model::id::NodeId;
 use model::verify::{self, Report};
-use model::{cluster, level, time, timeline};
+use model::{cluster, time};
 use raft::rebootstrap::{self, Replay, ReplayTarget};
 use storage::directory_owner::DirectoryOwner;
 use storage::log::salvage::SalvagedLog;

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use anyhow::Result;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use model::account::user::fold_name;
+use model::cluster::import::{ImportResult, OldNoun, OldRecord, OldUser, OldVideo};
 use model::error::Rejection;
-use model::import::{ImportResult, OldNoun, OldRecord, OldUser, OldVideo};
 use model::text::is_visible;
-use model::user::fold_name;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};

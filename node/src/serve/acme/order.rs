@@ -12,8 +12,8 @@ use instant_acme::{
     Identifier, NewAccount, NewOrder, Order, OrderStatus,
 };
 use jobs::{Job, Progress, Spec};
-use model::acme::{AcmeState, UpdateAcme};
-use model::command::Reply;
+use model::cluster::acme::{AcmeState, UpdateAcme};
+use model::engine::command::Reply;
 use raft::interface::{Consistency, Role};
 use rcgen::{CertificateParams, DistinguishedName, KeyPair};
 use rustls::pki_types::CertificateDer;

@@ -11,11 +11,11 @@ use jobs::name_index::NameIndexer;
 use jobs::purge::Purger;
 use jobs::sweeps::ExpirySweep;
 use model::id::NodeId;
-use model::outbox::Hook;
+use model::moderation::outbox::Hook;
 use raft::leader_placement::LeaderPlacement;
 
 use super::RunningNode;
-use crate::admin::server::AdminContext;
+use crate::admin::context::AdminContext;
 use crate::admin::{community, erasure, media};
 use crate::backup::job::BackupJob;
 use crate::backup::scrub::Scrub;

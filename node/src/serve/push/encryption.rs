@@ -1,5 +1,5 @@
 //! Encrypts a push message for one device (RFC 8291), as a single record of the `aes128gcm` coding (RFC 8188).
-use model::push::Subscription;
+use model::social::push::Subscription;
 use ring::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use ring::agreement::{self, ECDH_P256, EphemeralPrivateKey, UnparsedPublicKey};
 use ring::error::Unspecified;

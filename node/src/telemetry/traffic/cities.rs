@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use maxminddb::{PathElement, Reader, path};
-use model::traffic::Place;
+use model::cluster::traffic::Place;
 
 /// Where packages and tools put city data.
 const FOLDERS: [&str; 3] = [

@@ -3,8 +3,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use metrics::Counter;
+use model::cluster::traffic::{PLACES_MAX, Place, ReportTraffic, Traffic};
 use model::id::NodeId;
-use model::traffic::{PLACES_MAX, Place, ReportTraffic, Traffic};
 use parking_lot::Mutex;
 
 use crate::random;

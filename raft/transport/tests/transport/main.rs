@@ -4,12 +4,12 @@
     clippy::unwrap_used,
     reason = "helpers and handlers outside of test functions may fail the test too"
 )]
-mod error;
+mod failures;
 mod identity;
 mod join;
 mod memory;
 mod messages;
-mod outsiders;
 mod requests;
 mod support;
 mod transfers;
+mod unauthenticated;

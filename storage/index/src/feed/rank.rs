@@ -1,7 +1,7 @@
 //! Ranks videos for a viewer: (taste ÷ best taste + trend weight) × trend.
 use hashbrown::{HashMap, HashSet};
 use model::id::{UserId, VideoId};
-use model::viewing::{Preferences, Signal};
+use model::video::viewing::{Preferences, Signal};
 
 use super::{FeedIndex, growth};
 

@@ -1,8 +1,8 @@
 //! The cluster settings of the feeds. They are read from the state, so all nodes rank alike.
+use model::cluster::setting::{SettingKind, SettingSpec};
+use model::cluster::site;
+use model::engine::view::View;
 use model::error::Fault;
-use model::setting::{SettingKind, SettingSpec};
-use model::site;
-use model::view::View;
 
 const HALF_LIFE: (u64, u64, &str) = (60, 365 * 86_400, "s");
 const PERCENT: (u64, u64, &str) = (0, 50, "%");

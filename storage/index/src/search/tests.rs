@@ -1,13 +1,13 @@
 //! Runs commands, and compares the index that follows them with one that is built afterwards.
 use harness::rng::Rng;
-use model::command::{Command, Operation, Reply, RequestId};
-use model::deletion::{DeleteVideo, ForceDelete};
-use model::favorite::{Like, Unlike};
-use model::memory::Memory;
-use model::profile::EditProfile;
-use model::registration::Register;
+use model::account::profile::EditProfile;
+use model::account::registration::Register;
+use model::account::token::TokenHash;
+use model::engine::command::{Command, Operation, Reply, RequestId};
+use model::engine::memory::Memory;
+use model::privacy::deletion::{DeleteVideo, ForceDelete};
+use model::social::favorite::{Like, Unlike};
 use model::time::Timestamp;
-use model::token::TokenHash;
 use model::video::{BlobRef, EditVideo, Publish};
 
 use super::*;
@@ -26,7 +26,10 @@ impl World {
             index: Search::build(&Memory::default()).unwrap(),
             commands: 0,
         };
-        world.run(None, model::level::raise(model::level::LATEST));
+        world.run(
+            None,
+            model::engine::level::raise(model::engine::level::LATEST),
+        );
         for (number, name) in (0..).zip(names) {
             let register =
                 Register::new((*name).to_owned(), String::new(), TokenHash([number; 32]));
@@ -45,7 +48,7 @@ impl World {
             actor: user.map(|user| TokenHash([user; 32])),
             operation: operation.into(),
         };
-        let outcome = model::apply::apply(&self.state, command).unwrap();
+        let outcome = model::engine::apply::apply(&self.state, command).unwrap();
         assert!(!matches!(outcome.reply, Reply::Rejected(_)), "{outcome:?}");
         self.state.commit(outcome.changes);
         self.index.update(&self.state, &outcome.events).unwrap();
@@ -122,7 +125,7 @@ fn results_follow_likes_edits_and_deletions() {
     world.run(Some(1), Unlike { video: videos[2] });
     check(&world, "猫", "#貓|#猫#貓|猫1|#猫粮;猫|猫王;貓 2|猫粮 1");
     let user = world.index.users(&Query::new("猫王"), None, 1)[0];
-    world.run(Some(1), model::relation::Follow { user });
+    world.run(Some(1), model::social::relation::Follow { user });
     check(&world, "mao", ";猫王|猫;");
 
     let (video, title) = (videos[2], Some("#狗".to_owned()));

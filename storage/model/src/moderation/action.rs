@@ -5,16 +5,16 @@ use serde::{Deserialize, Serialize};
 
 use super::queue::Queue;
 use super::{Subject, Target, below, named};
-use crate::command::Reply;
+use crate::engine::command::Reply;
+use crate::engine::event::Event;
+use crate::engine::key::{self, Newest};
+use crate::engine::read::Read;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
 use crate::error::{Fault, Rejection};
-use crate::event::Event;
 use crate::id::UserId;
-use crate::key::{self, Newest};
-use crate::read::Read;
+use crate::privacy::visibility::{Labels, Role};
 use crate::time::Timestamp;
-use crate::transaction::{RuleResult, Transaction};
-use crate::view::View;
-use crate::visibility::{Labels, Role};
 
 /// What a decision does. Measures about an account apply to the user who is responsible for the subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,18 +5,21 @@ use super::action::{self, Action, AppealStatus, Measure};
 use super::queue::Queue;
 use super::report::{Case, CaseStatus};
 use super::{Subject, Target, first, named, next_id, role};
-use crate::command::Reply;
+use crate::account::{profile, user};
+use crate::engine::command::Reply;
+use crate::engine::event::Event;
+use crate::engine::key::{self, Newest};
+use crate::engine::read::Read;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
-use crate::event::Event;
 use crate::id::{UserId, VideoId};
-use crate::key::{self, Newest};
-use crate::notification::{self, Kind};
-use crate::read::Read;
+use crate::privacy::deletion;
+use crate::privacy::visibility::{self, Audience, Labels, Role, Standing, UserState, VideoState};
+use crate::social::comment;
+use crate::social::notification::{self, Kind};
 use crate::time::Timestamp;
-use crate::transaction::{RuleResult, Transaction};
-use crate::view::View;
-use crate::visibility::{self, Audience, Labels, Role, Standing, UserState, VideoState};
-use crate::{comment, deletion, profile, user, video};
+use crate::video;
 
 /// The most suspensions that one sweep ends.
 const ENDED_MAX: usize = 100;
@@ -132,7 +135,7 @@ impl Decide {
             }
             Subject::Video(video) => {
                 // Otherwise a moderator could hold any restricted video in order to watch it.
-                let is_hidden = |it: &crate::record::Video| {
+                let is_hidden = |it: &crate::engine::record::Video| {
                     let is_restricted = it.access.audience != Audience::Public;
                     !self.is_operator && is_restricted && it.access.state == VideoState::Live
                 };

@@ -2,15 +2,15 @@
 use super::action::{self, ActionItem};
 use super::report::Report;
 use super::{Subject, Target, first, named};
+use crate::account::user::{self, Profile};
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
-use crate::key;
-use crate::read::Read;
+use crate::privacy::visibility::{UserState, VideoState};
 use crate::time::Timestamp;
-use crate::user::{self, Profile};
 use crate::video::{self, VideoItem};
-use crate::view::View;
-use crate::visibility::{UserState, VideoState};
 
 /// The most reports that a [`QueueItem`] contains.
 pub const REPORTS_SHOWN_MAX: usize = 20;

@@ -3,18 +3,18 @@ use serde::{Deserialize, Serialize};
 
 use super::queue::Queue;
 use super::{Subject, Target, below, named, next_id};
-use crate::command::Reply;
-use crate::comment;
+use crate::engine::command::Reply;
+use crate::engine::event::Event;
+use crate::engine::key::{self, Newest};
+use crate::engine::read::Read;
+use crate::engine::transaction::{RuleResult, Transaction, up};
+use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
-use crate::event::Event;
 use crate::id::{MessageId, UserId};
-use crate::key::{self, Newest};
-use crate::message::{self, UserPair};
-use crate::read::Read;
+use crate::privacy::visibility::{self, Context, UserState, VideoRef};
+use crate::social::comment;
+use crate::social::message::{self, UserPair};
 use crate::time::Timestamp;
-use crate::transaction::{RuleResult, Transaction, up};
-use crate::view::View;
-use crate::visibility::{self, Context, UserState, VideoRef};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Category {

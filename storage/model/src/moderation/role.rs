@@ -3,15 +3,17 @@ use serde::{Deserialize, Serialize};
 
 use super::action::Measure;
 use super::{Decide, Subject};
-use crate::command::Reply;
+use crate::account;
+use crate::account::token::{self, TokenHash};
+use crate::account::user;
+use crate::engine::command::Reply;
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::UserId;
-use crate::read::Read;
-use crate::token::{self, TokenHash};
-use crate::transaction::{RuleResult, Transaction};
-use crate::view::View;
-use crate::visibility::{self, Role, UserState};
-use crate::{account, key, user};
+use crate::privacy::visibility::{self, Role, UserState};
 
 /// The lifetime of a service token, in days.
 const SERVICE_TOKEN_DAYS: u32 = 3650;

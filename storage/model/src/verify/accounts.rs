@@ -1,11 +1,11 @@
 //! Checks session origins, recovery data and avatars.
 use super::Audit;
+use crate::account::profile::{AvatarId, avatar_tag};
 use crate::account::{OPEN_CODES_MAX, Recovery};
+use crate::engine::key::{self, Key as _};
+use crate::engine::read::Read;
+use crate::engine::view::View;
 use crate::error::Fault;
-use crate::key::{self, Key as _};
-use crate::profile::{AvatarId, avatar_tag};
-use crate::read::Read;
-use crate::view::View;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list::<key::SessionStart>((), None) {

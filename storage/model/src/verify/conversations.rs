@@ -2,14 +2,14 @@
 //! unread counts.
 use super::Audit;
 use super::cursor::Cursor;
+use crate::engine::key::{self, Key as _, Newest};
+use crate::engine::read::Read;
+use crate::engine::record::{Conversation, Message};
+use crate::engine::slot;
+use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::UserId;
-use crate::key::{self, Key as _, Newest};
-use crate::message::UserPair;
-use crate::read::Read;
-use crate::record::{Conversation, Message};
-use crate::slot;
-use crate::view::View;
+use crate::social::message::UserPair;
 
 pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault> {
     let view = audit.view;

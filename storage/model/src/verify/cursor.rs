@@ -2,10 +2,10 @@
 use std::iter::Peekable;
 
 use super::{Audit, NOTHING};
+use crate::engine::key::{self, Key, KeyPart};
+use crate::engine::read::Read;
+use crate::engine::view::View;
 use crate::error::Fault;
-use crate::key::{self, Key, KeyPart};
-use crate::read::Read;
-use crate::view::View;
 
 type Entries<'v, K> = Box<dyn Iterator<Item = Result<(K, <K as Key>::Value), Fault>> + 'v>;
 

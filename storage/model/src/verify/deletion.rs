@@ -1,13 +1,13 @@
 //! Checks the queue of purges, the index of comments by author, and that finished purges have left nothing.
 use super::Audit;
+use crate::engine::key::{self, Key, KeyPart, Newest};
+use crate::engine::read::Read;
+use crate::engine::record::{User, Video};
+use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
-use crate::key::{self, Key, KeyPart, Newest};
-use crate::purge::{Part, PurgeId};
-use crate::read::Read;
-use crate::record::{User, Video};
-use crate::view::View;
-use crate::visibility::{UserState, VideoState};
+use crate::privacy::purge::{Part, PurgeId};
+use crate::privacy::visibility::{UserState, VideoState};
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {
@@ -64,7 +64,7 @@ pub(super) fn user<V: View>(
         none::<key::CommentBy, V>(audit, user)?;
     }
     if is_queued(Part::Account)? {
-        let barred = crate::deletion::barred_name(&record.name);
+        let barred = crate::privacy::deletion::barred_name(&record.name);
         // The purge blanks the name first.
         if !record.name.is_empty() {
             audit.expect(&key::UserById { user }, &barred, ())?;

@@ -1,11 +1,11 @@
 //! Checks that imported users and videos exist under their new ids.
 use super::Audit;
+use crate::cluster::import::OldNoun;
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
-use crate::import::OldNoun;
-use crate::key;
-use crate::read::Read;
-use crate::view::View;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list::<key::Imported>((), None) {

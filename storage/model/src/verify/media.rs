@@ -1,12 +1,12 @@
 //! Checks media jobs, former files and replaced blobs.
 use super::Audit;
+use crate::engine::key::{self, Key};
+use crate::engine::read::Read;
+use crate::engine::view::View;
 use crate::error::Fault;
-use crate::job::{ATTEMPTS_MAX, Job, Task};
-use crate::key::{self, Key};
-use crate::media::Status;
-use crate::read::Read;
-use crate::view::View;
-use crate::visibility::VideoState;
+use crate::privacy::visibility::VideoState;
+use crate::video::job::{ATTEMPTS_MAX, Job, Task};
+use crate::video::media::Status;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {

@@ -1,15 +1,15 @@
 //! Checks cases, reports, the audit log, appeals and the moderators' queues.
 use super::Audit;
+use crate::engine::key::{self, Key, Newest};
+use crate::engine::read::Read;
+use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::VideoId;
-use crate::key::{self, Key, Newest};
 use crate::moderation::Subject;
 use crate::moderation::action::AppealStatus;
 use crate::moderation::queue::Queue;
 use crate::moderation::report::CaseStatus;
-use crate::read::Read;
-use crate::view::View;
-use crate::visibility::{UserState, VideoState};
+use crate::privacy::visibility::{UserState, VideoState};
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     let last = reports(audit)?.max(actions(audit)?);

@@ -1,11 +1,11 @@
 //! Checks notifications: their number, their keys, and the users and videos that they name.
 use super::Audit;
 use super::cursor::Cursor;
+use crate::engine::key::{self, Key};
+use crate::engine::read::Read;
+use crate::engine::view::View;
 use crate::error::Fault;
-use crate::key::{self, Key};
-use crate::notification::Notification;
-use crate::read::Read;
-use crate::view::View;
+use crate::social::notification::Notification;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     let mut unread = Cursor::new(audit.view, |key: &key::UnreadNotification| key.user);

@@ -1,9 +1,9 @@
 //! Checks blocks, mutes and follow requests, which are stored under both users.
 use super::Audit;
+use crate::engine::key::{self, Key as _};
+use crate::engine::read::Read;
+use crate::engine::view::View;
 use crate::error::Fault;
-use crate::key::{self, Key as _};
-use crate::read::Read;
-use crate::view::View;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list::<key::BarrierOf>((), None) {

@@ -1,10 +1,10 @@
 //! Checks push subscriptions and the push queue.
 use super::Audit;
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::view::View;
 use crate::error::Fault;
-use crate::key;
-use crate::push::{self, SUBSCRIPTIONS_MAX};
-use crate::read::Read;
-use crate::view::View;
+use crate::social::push::{self, SUBSCRIPTIONS_MAX};
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list::<key::PushOf>((), None) {

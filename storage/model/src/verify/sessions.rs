@@ -1,10 +1,10 @@
 //! Checks that tokens and their expiry index entries match, in both directions.
 use super::Audit;
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::record::{Expiring, JoinToken, Token};
+use crate::engine::view::View;
 use crate::error::Fault;
-use crate::key;
-use crate::read::Read;
-use crate::record::{Expiring, JoinToken, Token};
-use crate::view::View;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     sessions(audit)?;

@@ -1,13 +1,13 @@
 //! Checks invitations, stored bytes, daily counts and the queues of webhooks.
 use super::Audit;
 use super::cursor::Cursor;
+use crate::account::quota::counted_size;
+use crate::account::registration::invitation_key;
+use crate::engine::key::{self, Key as _};
+use crate::engine::read::Read;
+use crate::engine::view::View;
 use crate::error::Fault;
-use crate::key::{self, Key as _};
-use crate::outbox::{self, Hook};
-use crate::quota::counted_size;
-use crate::read::Read;
-use crate::registration::invitation_key;
-use crate::view::View;
+use crate::moderation::outbox::{self, Hook};
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list::<key::Invited>((), None) {

@@ -1,10 +1,10 @@
 //! Checks that replies, thread entries and reply counts agree.
 use super::Audit;
+use crate::engine::key::{self, Newest};
+use crate::engine::read::Read;
+use crate::engine::record::Comment;
+use crate::engine::view::View;
 use crate::error::Fault;
-use crate::key::{self, Newest};
-use crate::read::Read;
-use crate::record::Comment;
-use crate::view::View;
 
 /// Checks the thread entry of a reply, and the reply count of a comment that has one.
 pub(super) fn comment<V: View>(

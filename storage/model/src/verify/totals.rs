@@ -1,9 +1,9 @@
 //! Checks the totals: if one were too low, an id would be assigned twice.
 use super::Audit;
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::view::View;
 use crate::error::Fault;
-use crate::key;
-use crate::read::Read;
-use crate::view::View;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list::<key::Member>((), None) {

@@ -1,10 +1,10 @@
 //! Checks the totals of feed requests by hour and location.
 use super::Audit;
+use crate::cluster::traffic::kept_hours;
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::view::View;
 use crate::error::Fault;
-use crate::key;
-use crate::read::Read;
-use crate::traffic::kept_hours;
-use crate::view::View;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     let last = *kept_hours(audit.totals.clock).end();

@@ -1,10 +1,10 @@
 //! Checks resumable uploads and their index by expiry time.
 use super::Audit;
+use crate::engine::key::{self, Key as _};
+use crate::engine::read::Read;
+use crate::engine::view::View;
 use crate::error::Fault;
-use crate::key::{self, Key as _};
-use crate::read::Read;
-use crate::upload::{PIECE_BYTES_MIN, Upload, expiry};
-use crate::view::View;
+use crate::video::upload::{PIECE_BYTES_MIN, Upload, expiry};
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {

@@ -1,15 +1,15 @@
 //! Checks users with their counters, names, sessions and lists, and follows.
 use super::Audit;
 use super::cursor::Cursor;
+use crate::account::user::canonical_name;
+use crate::engine::key::{self, Newest};
+use crate::engine::read::Read;
+use crate::engine::record::{Account, Token, User, UserCounts};
+use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
-use crate::key::{self, Newest};
-use crate::purge::Part;
-use crate::read::Read;
-use crate::record::{Account, Token, User, UserCounts};
-use crate::user::canonical_name;
-use crate::view::View;
-use crate::visibility::{UserState, VideoState};
+use crate::privacy::purge::Part;
+use crate::privacy::visibility::{UserState, VideoState};
 
 /// How many videos of one author are read together.
 const VIDEOS_MAX: usize = 512;

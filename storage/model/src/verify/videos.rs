@@ -1,15 +1,15 @@
 //! Checks videos with their counters, likes, comments, blobs and list entries.
 use super::cursor::Cursor;
 use super::{Audit, DIFFERENCES_MAX, threads};
+use crate::engine::key::{self, Newest};
+use crate::engine::read::Read;
+use crate::engine::record::{Video, VideoCounts};
+use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{SLOT_BITS, VideoId};
-use crate::job::Task;
-use crate::key::{self, Newest};
-use crate::media::Status;
-use crate::read::Read;
-use crate::record::{Video, VideoCounts};
-use crate::view::View;
-use crate::visibility::VideoState;
+use crate::privacy::visibility::VideoState;
+use crate::video::job::Task;
+use crate::video::media::Status;
 
 pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault> {
     let view = audit.view;

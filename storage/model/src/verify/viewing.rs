@@ -1,9 +1,10 @@
 //! Checks the batches of views and the feed preferences. View counts cannot be recounted, because batches expire.
 use super::Audit;
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::view::View;
 use crate::error::Fault;
-use crate::read::Read;
-use crate::view::View;
-use crate::{key, viewing};
+use crate::video::viewing;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     let (progress, mut stored) = (viewing::progress(audit.view)?, 0);

@@ -1,6 +1,6 @@
 //! Samples for the ACME state.
-use model::acme::{AcmeState, UpdateAcme};
-use model::command::Operation;
+use model::cluster::acme::{AcmeState, UpdateAcme};
+use model::engine::command::Operation;
 
 pub(crate) fn record(revision: u64) -> AcmeState {
     AcmeState {

@@ -3,30 +3,30 @@ use std::collections::BTreeSet;
 
 use expect_test::expect;
 use model::account::CodeHash;
-use model::bucket::{Mark, MarkBucket};
+use model::account::profile::SetAvatar;
+use model::account::registration::Register;
+use model::cluster::bucket::{Mark, MarkBucket};
+use model::cluster::import::{Import, OldRecord, OldUser};
 use model::cluster::{AdmitNode, Bootstrap, CreateJoinToken, RenewNode};
-use model::command::Operation;
-use model::comment::{AddComment, AddReply};
-use model::favorite::{Like, Unlike};
+use model::engine::command::Operation;
+use model::engine::idempotency::Idempotent;
+use model::engine::key::{self, Key, TABLE};
+use model::engine::level;
+use model::engine::memory::Memory;
+use model::engine::overlay::Changes;
+use model::engine::read::Read as _;
+use model::engine::record::{Conversation, Record, UserCounts, VideoCounts};
+use model::engine::sweep::RetireBlob;
 use model::id::{NodeId, UserId, VideoId};
-use model::idempotency::Idempotent;
-use model::import::{Import, OldRecord, OldUser};
-use model::job::{AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, Task};
-use model::key::{self, Key, TABLE};
-use model::level;
-use model::media::{Need, RecordCleaning};
-use model::memory::Memory;
-use model::message::SendMessage;
-use model::overlay::Changes;
-use model::profile::SetAvatar;
-use model::read::Read as _;
-use model::record::{Conversation, Record, UserCounts, VideoCounts};
-use model::registration::Register;
-use model::relation::{Follow, Unfollow};
-use model::replaced::HoldBlobs;
-use model::sweep::RetireBlob;
+use model::social::comment::{AddComment, AddReply};
+use model::social::favorite::{Like, Unlike};
+use model::social::message::SendMessage;
+use model::social::relation::{Follow, Unfollow};
 use model::time::Timestamp;
 use model::verify::{self, Report};
+use model::video::job::{AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, Task};
+use model::video::media::{Need, RecordCleaning};
+use model::video::replaced::HoldBlobs;
 
 use crate::samples::{identity, node, renewal, report_traffic, traffic};
 use crate::world::{World, idempotency_key, token};
@@ -60,7 +60,7 @@ fn world() -> World {
     }
     world.run(
         "bob",
-        model::notification::ReadNotifications { up_to: None }.into(),
+        model::social::notification::ReadNotifications { up_to: None }.into(),
     );
     take_back_and_do_again(&mut world, videos[0], users[0]);
     world.run("", Operation::ReportTraffic(report_traffic()));
@@ -146,7 +146,7 @@ fn a_replaced_blob_that_is_in_use_or_retired_is_found() {
 
 /// Adds a thread with two replies, an avatar, and a session and recovery codes for a new user.
 fn add_account_data(world: &mut World, video: VideoId) {
-    let comments = model::comment::of_video(&world.memory, None, video, None, 1);
+    let comments = model::social::comment::of_video(&world.memory, None, video, None, 1);
     let reply_to = comments.unwrap().unwrap()[0].id;
     for name in ["alice", "bob"] {
         let text = "re".to_owned();
@@ -534,11 +534,14 @@ fn only_a_thousand_differences_are_described_but_all_are_counted() {
 }
 
 fn user_named(memory: &Memory, name: &str) -> UserId {
-    model::user::account(memory, name).unwrap().unwrap().id
+    model::account::user::account(memory, name)
+        .unwrap()
+        .unwrap()
+        .id
 }
 
 fn first_video(memory: &Memory) -> VideoId {
-    model::feed::before(memory, None, None, 100)
+    model::video::feed::before(memory, None, None, 100)
         .unwrap()
         .items
         .pop()

@@ -1,27 +1,27 @@
 //! Purges in steps of every size: consistency after each step, racing commands, legal holds, and what remains.
+use model::account::profile::SetAvatar;
 use model::account::{CodeHash, IssueResetCode, ResetPassword};
-use model::apply::apply;
-use model::block::{SetBlock, SetMute};
-use model::command::{Operation, Reply};
-use model::comment::{AddComment, AddReply};
-use model::deletion::{DeleteAccount, DeleteVideo, ForceDelete};
-use model::favorite::{Like, Unlike};
+use model::cluster::import::{Import, OldComment, OldMessage, OldRecord, OldUser};
+use model::engine::apply::apply;
+use model::engine::command::{Operation, Reply};
+use model::engine::idempotency::Idempotent;
+use model::engine::key::{self, Key};
+use model::engine::level;
+use model::engine::overlay::Changes;
+use model::engine::record::Record as _;
 use model::id::{CommentId, NodeId, UserId, VideoId};
-use model::idempotency::Idempotent;
-use model::import::{Import, OldComment, OldMessage, OldRecord, OldUser};
-use model::job::{ClaimJob, JobId, Task};
-use model::key::{self, Key};
-use model::level;
-use model::media::{ChooseCover, Need, RecordCleaning};
-use model::message::SendMessage;
-use model::overlay::Changes;
 use model::privacy::SetPrivacy;
-use model::profile::SetAvatar;
-use model::purge::{self, Part, Pending, Position, Purge, PurgeId};
-use model::record::Record as _;
-use model::relation::{Follow, Unfollow};
+use model::privacy::block::{SetBlock, SetMute};
+use model::privacy::deletion::{DeleteAccount, DeleteVideo, ForceDelete};
+use model::privacy::purge::{self, Part, Pending, Position, Purge, PurgeId};
+use model::social::comment::{AddComment, AddReply};
+use model::social::favorite::{Like, Unlike};
+use model::social::message::SendMessage;
+use model::social::relation::{Follow, Unfollow};
 use model::time::Timestamp;
 use model::video::EditVideo;
+use model::video::job::{ClaimJob, JobId, Task};
+use model::video::media::{ChooseCover, Need, RecordCleaning};
 
 use crate::samples::{blob, properties};
 use crate::world::{World, idempotency_key};
@@ -468,7 +468,7 @@ fn an_import_adds_nothing_for_a_deleted_user() {
             records: vec![user(1, "left"), user(2, "stays"), message(1, 1, 2)],
         },
     );
-    let left = model::user::named(&fixture.world.memory, "left")
+    let left = model::account::user::named(&fixture.world.memory, "left")
         .unwrap()
         .unwrap();
     let imported = key::Imported { noun: 2, old: 1 }.encode();

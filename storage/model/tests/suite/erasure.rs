@@ -1,15 +1,16 @@
 //! The journal that a restore repeats, and stored replies without texts.
-use model::command::{Operation, Reply};
-use model::comment::{AddComment, DeleteComment};
-use model::deletion::{DeleteVideo, ForceDelete};
-use model::erasure::{ErasureProgress, Place, ReportErasure, Schedule};
+use model::engine::command::{Operation, Reply};
+use model::engine::idempotency::Idempotent;
+use model::engine::read::Read as _;
+use model::engine::{key, level};
 use model::id::{NodeId, UserId};
-use model::idempotency::Idempotent;
-use model::journal::{self, Change, JournalEntry};
-use model::read::Read as _;
+use model::privacy::deletion::{DeleteVideo, ForceDelete};
+use model::privacy::erasure::{ErasureProgress, Place, ReportErasure, Schedule};
+use model::privacy::journal::{self, Change, JournalEntry};
+use model::privacy::visibility::{UserState, VideoState};
+use model::social::comment::{AddComment, DeleteComment};
 use model::time::Timestamp;
-use model::visibility::{UserState, VideoState};
-use model::{key, level, verify};
+use model::verify;
 
 use crate::world::{World, idempotency_key};
 

@@ -2,21 +2,23 @@
 use std::fmt::Write as _;
 
 use expect_test::{expect, expect_file};
+use model::account::user::fold_name;
 use model::account::{CodeHash, ExpiringCode, Recovery};
-use model::command::{Command, Operation, Reply};
+use model::cluster::{backup, timeline};
+use model::engine::command::{Command, Operation, Reply};
+use model::engine::idempotency::KeyedReply;
+use model::engine::key::{TABLE, row};
+use model::engine::level;
+use model::engine::record::{self, Record, read_body};
 use model::error::{Fault, Rejection};
 use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
-use model::idempotency::KeyedReply;
-use model::key::{TABLE, row};
-use model::record::{self, Record, read_body};
 use model::time::Timestamp;
-use model::user::fold_name;
-use model::{backup, job, level, media, replaced, timeline};
+use model::video::{job, media, replaced};
 use serde::{Deserialize, Serialize};
 
 use crate::samples;
 use crate::world::World;
-use model::visibility::Access;
+use model::privacy::visibility::Access;
 
 /// Frozen: the logs of running clusters use it. Append variants, change none.
 #[test]
@@ -86,8 +88,8 @@ fn records_are_encoded_as_before() {
         reply: Reply::Done,
     };
     line(&mut out, "KeyedReply", &keyed);
-    let bucket = model::bucket::Bucket {
-        marks: vec![model::bucket::Mark([8; 16])],
+    let bucket = model::cluster::bucket::Bucket {
+        marks: vec![model::cluster::bucket::Mark([8; 16])],
         is_claimed: true,
     };
     line(&mut out, "Bucket", &bucket);
@@ -181,7 +183,7 @@ fn accounts(out: &mut String) {
     line(
         out,
         "AvatarId",
-        &model::profile::AvatarId { user, tag: 300 },
+        &model::account::profile::AvatarId { user, tag: 300 },
     );
     line(
         out,

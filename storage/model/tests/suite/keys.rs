@@ -2,12 +2,12 @@
 use std::fmt::Write as _;
 
 use expect_test::expect_file;
-use model::command::RequestId;
+use model::account::token::TokenHash;
+use model::engine::command::RequestId;
+use model::engine::idempotency::IdempotencyKey;
+use model::engine::key::{self, Key, Newest, TABLE};
 use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
-use model::idempotency::IdempotencyKey;
-use model::key::{self, Key, Newest, TABLE};
 use model::time::Timestamp;
-use model::token::TokenHash;
 use proptest::prelude::*;
 
 /// Compares the printed table with `tests/keys.md`. `UPDATE_EXPECT=1` rewrites that file.
@@ -189,7 +189,7 @@ proptest! {
         round_trip(&key::ReplyTo { video, parent: CommentId(a), reply: CommentId(c) })?;
         round_trip(&key::UnreadFrom { user, peer: UserId(b) })?;
         round_trip(&key::FormerFile { video, tag: c })?;
-        for task in model::job::Task::ALL {
+        for task in model::video::job::Task::ALL {
             round_trip(&key::QueuedJob { task, author: user, video })?;
         }
         round_trip(&key::Imported { noun: a, old: b })?;

@@ -1,14 +1,14 @@
 //! Properties of paging and deduplication. `tests/src/model_runs` tests whole random histories.
-use model::apply::apply_all;
-use model::command::{Command, Operation, Reply};
+use model::engine::apply::apply_all;
+use model::engine::command::{Command, Operation, Reply};
+use model::engine::level;
+use model::engine::sweep::Sweep;
 use model::error::Rejection;
-use model::feed;
 use model::id::VideoId;
-use model::level;
-use model::message::{self, Part};
-use model::sweep::Sweep;
+use model::social::message::{self, Part};
 use model::time::Timestamp;
 use model::video::Publish;
+use model::video::feed;
 use proptest::prelude::*;
 
 use crate::samples::blob;

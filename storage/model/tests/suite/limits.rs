@@ -1,21 +1,21 @@
 //! Limits, and the faults that stop a replica.
-use model::apply::apply;
-use model::command::{Operation, Reply};
-use model::comment::{self, AddComment, AddReply, DeleteComment, REPLIES_MAX};
-use model::conversation::{self, MARK_SCAN_MAX, MarkRead};
+use model::account::token::{self, SESSIONS_PER_USER_MAX};
+use model::account::user::Login;
+use model::cluster::setting::{self, ChangeSettings, SettingEdit};
+use model::engine::apply::apply;
+use model::engine::command::{Operation, Reply};
+use model::engine::key::{self, Key};
+use model::engine::level;
+use model::engine::overlay::Changes;
+use model::engine::read::Read;
+use model::engine::record::{Record, Totals, VideoCounts};
+use model::engine::sweep::{SWEEP_MAX, Sweep};
 use model::error::{Fault, Rejection};
-use model::favorite::{Like, Unlike};
 use model::id::UserId;
-use model::key::{self, Key};
-use model::level;
-use model::message::SendMessage;
-use model::overlay::Changes;
-use model::read::Read;
-use model::record::{Record, Totals, VideoCounts};
-use model::setting::{self, ChangeSettings, SettingEdit};
-use model::sweep::{SWEEP_MAX, Sweep};
-use model::token::{self, SESSIONS_PER_USER_MAX};
-use model::user::Login;
+use model::social::comment::{self, AddComment, AddReply, DeleteComment, REPLIES_MAX};
+use model::social::conversation::{self, MARK_SCAN_MAX, MarkRead};
+use model::social::favorite::{Like, Unlike};
+use model::social::message::SendMessage;
 
 use crate::world::{World, token as token_of};
 
@@ -259,14 +259,14 @@ fn a_corrupt_record_stops_the_replica_and_names_its_kind() {
     world
         .memory
         .commit(Changes::from([(key, Some(vec![1, 200]))]));
-    let Fault(reason) = model::user::profile(&world.memory, None, alice).unwrap_err();
+    let Fault(reason) = model::account::user::profile(&world.memory, None, alice).unwrap_err();
     assert!(reason.starts_with("UserById: "), "{reason}");
 }
 
 /// One author's many uploads delay another author's upload by one job at most.
 #[test]
 fn authors_take_turns_in_the_job_queue() {
-    use model::job::{self, ClaimJob, Task};
+    use model::video::job::{self, ClaimJob, Task};
 
     let mut world = World::at(1000);
     world.run("", level::raise(level::LATEST));

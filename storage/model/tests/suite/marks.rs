@@ -1,13 +1,13 @@
 //! A viewer's likes, follows and followers, read from single keys and from whole lists.
 use std::collections::BTreeMap;
 
-use model::adjacency::{Adjacency, EDGES_MAX, KINDS, list_of};
-use model::command::Operation;
+use model::engine::command::Operation;
 use model::error::Fault;
-use model::favorite::Like;
 use model::id::{UserId, VideoId};
-use model::marks;
-use model::relation::Follow;
+use model::social::adjacency::{Adjacency, EDGES_MAX, KINDS, list_of};
+use model::social::favorite::Like;
+use model::social::marks;
+use model::social::relation::Follow;
 use proptest::prelude::*;
 
 use crate::world::World;

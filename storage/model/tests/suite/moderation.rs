@@ -1,14 +1,15 @@
 //! Samples of moderation's commands and records. Its rules are in `scripts/moderation.txt`.
-use model::command::{Operation, Reply};
-use model::deletion::DeleteVideo;
+use model::engine::command::{Operation, Reply};
+use model::engine::read::Read as _;
+use model::engine::{key, level};
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::moderation::action::Measure;
 use model::moderation::report::Category;
 use model::moderation::{Decide, FileAppeal, FileReport, IssueServiceToken, Subject};
-use model::purge::{self, Part};
-use model::read::Read as _;
-use model::{erasure, key, level};
+use model::privacy::deletion::DeleteVideo;
+use model::privacy::erasure;
+use model::privacy::purge::{self, Part};
 
 use crate::formats::line;
 use crate::world::{World, token};

@@ -1,8 +1,8 @@
 //! Names with invisible characters.
-use model::command::Reply;
+use model::account::registration::Register;
+use model::account::user;
+use model::engine::command::Reply;
 use model::error::Rejection;
-use model::registration::Register;
-use model::user;
 
 use crate::world::{World, token};
 

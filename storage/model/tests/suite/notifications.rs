@@ -1,18 +1,19 @@
 //! Notifications: samples, script syntax, and the bounds that are too high for a script.
-use model::command::Operation;
-use model::comment::AddComment;
-use model::deletion::ForceDelete;
-use model::favorite::Like;
+use model::engine::command::Operation;
+use model::engine::memory::Memory;
+use model::engine::{key, level, record};
 use model::id::{CommentId, MessageId, UserId, VideoId};
-use model::memory::Memory;
-use model::message::{SendMessage, SendVideo};
-use model::notification::{
+use model::privacy::deletion::ForceDelete;
+use model::privacy::visibility::VideoRef;
+use model::social::comment::AddComment;
+use model::social::conversation;
+use model::social::favorite::Like;
+use model::social::message::{SendMessage, SendVideo};
+use model::social::notification::{
     self, Actor, KEPT, Kind, LIKERS_MAX, Notification, ReadNotifications, STORED_MAX,
     SetNotifications, Summary, Topic,
 };
 use model::time::Timestamp;
-use model::visibility::VideoRef;
-use model::{conversation, key, level, record};
 
 use crate::formats::line;
 use crate::scripts::line::Args;
@@ -103,7 +104,10 @@ fn is_notification(key: &[u8]) -> bool {
 fn go_viral(likes: u64, read_every: u64) -> (usize, usize) {
     let ((mut world, ann, video), mut writers) = (start(), 0);
     world.register("friend");
-    world.run("friend", model::relation::Follow { user: ann }.into());
+    world.run(
+        "friend",
+        model::social::relation::Follow { user: ann }.into(),
+    );
     for number in 1..=likes {
         let name = format!("fan{number}");
         world.register(&name);
@@ -143,7 +147,7 @@ fn a_group_counts_the_actors_that_it_no_longer_names() {
     let expected = "1 unread\n1 comment by 15: fan14, viral, second";
     assert_eq!(query(&world.memory, ann), expected);
     for number in 7..15 {
-        let user = model::user::named(&world.memory, &format!("fan{number}"));
+        let user = model::account::user::named(&world.memory, &format!("fan{number}"));
         world.run("", ForceDelete::Account(user.unwrap().unwrap()).into());
     }
     assert_eq!(query(&world.memory, ann), "1 unread\n1 comment by 7: viral");

@@ -2,10 +2,10 @@
 //! reads.
 use std::collections::BTreeMap;
 
+use model::engine::memory::Memory;
+use model::engine::overlay::{Changes, Overlay};
+use model::engine::view::{Pair, View};
 use model::error::Fault;
-use model::memory::Memory;
-use model::overlay::{Changes, Overlay};
-use model::view::{Pair, View};
 use proptest::prelude::*;
 
 /// Keys over three byte values, so that they collide, nest and share prefixes.
@@ -113,5 +113,5 @@ fn a_fault_below_is_not_hidden() {
     assert_eq!(read, Err(Fault("broken".to_owned())));
 
     let command = crate::samples::command(crate::samples::operations().remove(0));
-    assert!(model::apply::apply(&overlay, command).is_err());
+    assert!(model::engine::apply::apply(&overlay, command).is_err());
 }

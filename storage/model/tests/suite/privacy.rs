@@ -1,18 +1,18 @@
 //! Samples, script syntax and stored data of audiences, privacy settings, blocks and follow requests.
-use model::block::{Barrier, SetBlock, SetMute};
-use model::command::Operation;
+use model::engine::command::Operation;
+use model::engine::record;
 use model::error::Rejection;
-use model::favorite::Like;
 use model::id::{UserId, VideoId};
+use model::privacy::block::{Barrier, SetBlock, SetMute};
+use model::privacy::visibility::{
+    Access, Audience, Labels, MessagesFrom, Privacy, Role, Standing, UserState, VideoState,
+};
 use model::privacy::{SetPrivacy, Sharing, WithLink};
-use model::record;
-use model::relation::{AcceptFollower, Follow, RemoveFollower};
+use model::social::favorite::Like;
+use model::social::relation::{AcceptFollower, Follow, RemoveFollower};
 use model::time::Timestamp;
 use model::video::EditVideo;
 use model::video::Publish;
-use model::visibility::{
-    Access, Audience, Labels, MessagesFrom, Privacy, Role, Standing, UserState, VideoState,
-};
 
 use crate::formats::line;
 use crate::samples::{self, blob};

@@ -1,16 +1,16 @@
 //! Web Push: its samples, script syntax, bounds, and the rule for unread messages.
-use model::block::{SetBlock, SetMute};
-use model::command::{Operation, Reply};
-use model::conversation::MarkRead;
+use model::engine::command::{Operation, Reply};
+use model::engine::key::{self, Key as _};
+use model::engine::level;
+use model::engine::record::Record as _;
 use model::id::{MessageId, UserId};
-use model::key::{self, Key as _};
-use model::level;
-use model::message::SendMessage;
-use model::push::{
+use model::privacy::block::{SetBlock, SetMute};
+use model::social::conversation::MarkRead;
+use model::social::message::SendMessage;
+use model::social::push::{
     self, PushBounds, PushEntry, QUEUED_MAX, SETTLED_MAX, SUBSCRIPTIONS_MAX, SettlePushes, Subject,
     SubscribePush, Subscription, Subscriptions, UnsubscribePush,
 };
-use model::record::Record as _;
 
 use crate::formats::line;
 use crate::scripts::line::Args;

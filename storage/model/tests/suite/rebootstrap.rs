@@ -1,9 +1,9 @@
 //! A copy of a cluster's state becomes the state of a new cluster.
+use model::cluster::rebootstrap::{first_node, rebootstrap};
 use model::cluster::{self, Bootstrap, CreateJoinToken, Identity};
-use model::command::{Operation, Reply};
-use model::favorite::Like;
+use model::engine::command::{Operation, Reply};
 use model::id::NodeId;
-use model::rebootstrap::{first_node, rebootstrap};
+use model::social::favorite::Like;
 use model::time::Timestamp;
 
 use crate::samples::{identity, node, start_timeline};
@@ -38,7 +38,7 @@ fn users_stay_and_nodes_go() {
     world.memory.commit(changes);
 
     assert_eq!(cluster::identity(&world.memory).unwrap(), Some(new));
-    let timeline = model::timeline::current(&world.memory).unwrap();
+    let timeline = cluster::timeline::current(&world.memory).unwrap();
     assert_eq!(timeline.ancestors[0].cluster_id, old_id);
     let nodes = cluster::nodes(&world.memory).unwrap();
     let retired: Vec<bool> = nodes.values().map(|node| node.is_retired).collect();

@@ -1,41 +1,43 @@
 //! One command of each operation and one reply of each kind, for the tests of formats.
+use model::account::profile::{EditProfile, SetAvatar};
+use model::account::token::{EndSession, SessionId, TokenHash};
+use model::account::user::{Login, Logout};
 use model::account::{
     ChangePassword, CodeHash, IssueResetCode, ResetPassword, SetEmail, SetRecoveryCodes,
     VerifyEmail,
 };
-use model::backup::{
+use model::cluster::backup::{
     BackupEvent, BackupFailure, BackupTask, CompletedBackup, ReportBackup, RestorePoint,
 };
-use model::bucket::{Mark, MarkBucket};
+use model::cluster::bucket::{Mark, MarkBucket};
+use model::cluster::import::{
+    Import, ImportResult, OldComment, OldMessage, OldRecord, OldUser, OldVideo,
+};
+use model::cluster::setting::{ChangeSettings, SettingEdit};
+use model::cluster::timeline::{Cause, StartTimeline, TimelineId};
+use model::cluster::traffic::{Place, ReportTraffic, Traffic};
 use model::cluster::{
     AdmitNode, Bootstrap, CreateJoinToken, Identity, NodeInfo, RenewNode, Renewal, RetireNode,
     WithdrawJoinToken,
 };
-use model::command::{Command, Operation, Reply, RequestId};
-use model::comment::{AddComment, AddReply, DeleteComment, PostedComment};
-use model::compat::ClaimBucket;
-use model::conversation::MarkRead;
+use model::engine::command::{Command, Operation, Reply, RequestId};
+use model::engine::compat::ClaimBucket;
+use model::engine::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
+use model::engine::level::RaiseLevel;
+use model::engine::sweep::{RetireBlob, Sweep};
 use model::error::Rejection;
-use model::favorite::{Like, Unlike};
 use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
-use model::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
-use model::import::{Import, ImportResult, OldComment, OldMessage, OldRecord, OldUser, OldVideo};
-use model::job::{
+use model::social::comment::{AddComment, AddReply, DeleteComment, PostedComment};
+use model::social::conversation::MarkRead;
+use model::social::favorite::{Like, Unlike};
+use model::social::message::SendMessage;
+use model::social::relation::{Follow, Unfollow};
+use model::time::{AdvanceClock, Timestamp};
+use model::video::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
-use model::level::RaiseLevel;
-use model::media::{ChooseCover, Need, Properties, RecordCleaning, Rendition};
-use model::message::SendMessage;
-use model::profile::{EditProfile, SetAvatar};
-use model::relation::{Follow, Unfollow};
-use model::replaced::HoldBlobs;
-use model::setting::{ChangeSettings, SettingEdit};
-use model::sweep::{RetireBlob, Sweep};
-use model::time::{AdvanceClock, Timestamp};
-use model::timeline::{Cause, StartTimeline, TimelineId};
-use model::token::{EndSession, SessionId, TokenHash};
-use model::traffic::{Place, ReportTraffic, Traffic};
-use model::user::{Login, Logout};
+use model::video::media::{ChooseCover, Need, Properties, RecordCleaning, Rendition};
+use model::video::replaced::HoldBlobs;
 use model::video::{BlobRef, Publish};
 
 /// Returns an operation's name in scripts, for example `add_comment`.
@@ -292,7 +294,7 @@ fn social_operations() -> Vec<Operation> {
             text: text("r"),
         }
         .into(),
-        model::compat::EditTitle {
+        model::engine::compat::EditTitle {
             video,
             title: Some(text("t")),
         }

@@ -15,10 +15,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 
-use model::apply::Outcome;
+use model::engine::apply::Outcome;
+use model::engine::key;
 use model::error::Rejection;
-use model::key;
-use model::visibility::{Access, Standing};
+use model::privacy::visibility::{Access, Standing};
 
 use crate::samples;
 

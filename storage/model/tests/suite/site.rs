@@ -1,23 +1,24 @@
 //! Registration, quotas and webhooks: their samples, script syntax and bounds.
 use model::account::CodeHash;
-use model::command::{Operation, Reply};
-use model::compat::CountVideos;
-use model::error::Rejection;
-use model::id::UserId;
-use model::outbox::{
-    self, ACKED_MAX, AckEvents, Hook, QUEUED_MAX, QueuedEvent, SetWebhook, Subject, Target, Webhook,
-};
-use model::quota::{Daily, DailyUse};
-use model::record::Record as _;
-use model::registration::Register;
-use model::registration::{
+use model::account::quota::{Daily, DailyUse};
+use model::account::registration::Register;
+use model::account::registration::{
     CreateInvitation, FIRST_ADMIN, INVITATIONS_MAX, IndexNames, Invitation, NameForms,
     WithdrawInvitation,
 };
-use model::setting::{ChangeSettings, SettingEdit};
+use model::cluster::setting::{ChangeSettings, SettingEdit};
+use model::engine::command::{Operation, Reply};
+use model::engine::compat::CountVideos;
+use model::engine::key::{self, Key as _};
+use model::engine::level;
+use model::engine::record::Record as _;
+use model::error::Rejection;
+use model::id::UserId;
+use model::moderation::outbox::{
+    self, ACKED_MAX, AckEvents, Hook, QUEUED_MAX, QueuedEvent, SetWebhook, Subject, Target, Webhook,
+};
+use model::privacy::visibility::Role;
 use model::time::Timestamp;
-use model::visibility::Role;
-use model::{key, key::Key as _, level};
 
 use crate::formats::line;
 use crate::scripts::line::Args;

@@ -1,10 +1,10 @@
 //! Properties of log time and request time, for any behaviour of the clocks.
-use model::apply::apply;
-use model::command::{Operation, Reply};
+use model::engine::apply::apply;
+use model::engine::command::{Operation, Reply};
+use model::engine::level;
 use model::error::Rejection;
-use model::favorite::Like;
 use model::id::VideoId;
-use model::level;
+use model::social::favorite::Like;
 use model::time::{AdvanceClock, LEAP_MS_MAX, Timestamp, log_time, request_time};
 use proptest::prelude::*;
 

@@ -1,10 +1,10 @@
 //! Samples, script syntax and the limit of resumable uploads.
-use model::command::{Operation, Reply};
+use model::engine::command::{Operation, Reply};
+use model::engine::level;
 use model::error::Rejection;
 use model::id::VideoId;
-use model::level;
 use model::time::Timestamp;
-use model::upload::{
+use model::video::upload::{
     AppendUpload, CreateUpload, EndUpload, Piece, PublishUpload, UPLOADS_MAX, Upload,
 };
 

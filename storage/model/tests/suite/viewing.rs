@@ -1,9 +1,10 @@
 //! Samples, script syntax and stored data of views and feed preferences.
-use model::command::Operation;
+use model::engine::command::Operation;
+use model::engine::level;
 use model::id::{UserId, VideoId};
+use model::privacy::journal;
 use model::time::Timestamp;
-use model::viewing::{self, CountViews, Group, RecordViews, Signal, TuneFeed};
-use model::{journal, level};
+use model::video::viewing::{self, CountViews, Group, RecordViews, Signal, TuneFeed};
 
 use crate::formats::line;
 use crate::scripts::line::Args;

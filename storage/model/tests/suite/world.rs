@@ -1,16 +1,16 @@
 //! A state machine in memory for all other test modules. The test sets its clock.
-use model::apply::{Outcome, apply};
-use model::command::{Command, Operation, Reply, RequestId};
+use model::account::registration::Register;
+use model::account::token::TokenHash;
+use model::cluster::setting::{self, ChangeSettings};
+use model::engine::apply::{Outcome, apply};
+use model::engine::command::{Command, Operation, Reply, RequestId};
+use model::engine::idempotency::IdempotencyKey;
+use model::engine::key::{self, Key as _};
+use model::engine::level;
+use model::engine::memory::Memory;
+use model::engine::record::Record as _;
 use model::id::{UserId, VideoId};
-use model::idempotency::IdempotencyKey;
-use model::key::{self, Key as _};
-use model::level;
-use model::memory::Memory;
-use model::record::Record as _;
-use model::registration::Register;
-use model::setting::{self, ChangeSettings};
 use model::time::{Timestamp, request_time};
-use model::token::TokenHash;
 use model::verify::{self, Report};
 use model::video::Publish;
 

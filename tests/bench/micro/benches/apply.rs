@@ -3,11 +3,11 @@
 use divan::Bencher;
 use divan::counter::ItemsCount;
 use micro::world::World;
-use model::command::Operation;
-use model::comment::AddComment;
-use model::favorite::Like;
-use model::message::SendMessage;
-use model::relation::Follow;
+use model::engine::command::Operation;
+use model::social::comment::AddComment;
+use model::social::favorite::Like;
+use model::social::message::SendMessage;
+use model::social::relation::Follow;
 
 use crate::stage::{Stage, USERS, VIDEOS};
 

@@ -2,8 +2,8 @@
 use std::sync::Once;
 
 use divan::Bencher;
-use model::feed::{self, Head};
 use model::id::UserId;
+use model::video::feed::{self, Head};
 use ratchet::{Kind, Scale, Served};
 
 use crate::stage::Stage;

@@ -1,9 +1,9 @@
 //! Encodes and decodes keys and records.
 use divan::{Bencher, black_box};
 use micro::world::token;
+use model::engine::key::{Favorite, FavoriteBy, Key as _, Newest, Session};
+use model::engine::record::{Record as _, Video};
 use model::id::{UserId, VideoId};
-use model::key::{Favorite, FavoriteBy, Key as _, Newest, Session};
-use model::record::{Record as _, Video};
 use model::time::Timestamp;
 use model::video::BlobRef;
 

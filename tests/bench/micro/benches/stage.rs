@@ -3,7 +3,7 @@ use std::cell::{Cell, RefCell};
 
 use micro::store::Store;
 use micro::world::{World, publish, register, token};
-use model::command::{Command, Operation};
+use model::engine::command::{Command, Operation};
 use storage::state::options::Options;
 use tempfile::TempDir;
 

@@ -2,9 +2,9 @@
 use anyhow::{Context as _, Result};
 use harness::rng::{Rng, mix};
 use index::Index as _;
-use model::command::Operation;
-use model::favorite::Like;
-use model::viewing::{self, CountViews, Group, RecordViews, Signal};
+use model::engine::command::Operation;
+use model::social::favorite::Like;
+use model::video::viewing::{self, CountViews, Group, RecordViews, Signal};
 use serde_json::{Value, json};
 use storage::state::SharedView;
 
@@ -19,7 +19,10 @@ use crate::zipf::skewed;
 /// As [`Filler::push`].
 pub fn fill(filler: &mut Filler, videos: usize) -> Result<Value> {
     let (mut rng, users) = (Rng::new(1), videos.div_ceil(10));
-    filler.push(None, model::level::raise(model::level::LATEST))?;
+    filler.push(
+        None,
+        model::engine::level::raise(model::engine::level::LATEST),
+    )?;
     filler.world(users, 0)?;
     for number in 0..videos {
         let mut operation = publish(number);

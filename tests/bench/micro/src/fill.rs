@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use harness::rng::Rng;
 use indicatif::{ProgressBar, ProgressStyle};
-use model::command::{Command, Operation};
-use model::comment::AddComment;
-use model::favorite::Like;
-use model::message::SendMessage;
-use model::relation::Follow;
-use model::token::TokenHash;
+use model::account::token::TokenHash;
+use model::engine::command::{Command, Operation};
+use model::social::comment::AddComment;
+use model::social::favorite::Like;
+use model::social::message::SendMessage;
+use model::social::relation::Follow;
 use serde::Serialize;
 use storage::state::StateStore as _;
 

@@ -4,15 +4,15 @@ use std::path::Path;
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
-use model::apply::apply_all;
-use model::command::{Command, Operation, Reply, RequestId};
-use model::key::{Key as _, Watermarks};
-use model::overlay::Changes;
-use model::read::Read as _;
-use model::record::Record as _;
-use model::sweep::Sweep;
+use model::account::token::TokenHash;
+use model::engine::apply::apply_all;
+use model::engine::command::{Command, Operation, Reply, RequestId};
+use model::engine::key::{Key as _, Watermarks};
+use model::engine::overlay::Changes;
+use model::engine::read::Read as _;
+use model::engine::record::Record as _;
+use model::engine::sweep::Sweep;
 use model::time::{Timestamp, log_time};
-use model::token::TokenHash;
 use storage::directory_owner::DirectoryOwner;
 use storage::state::options::Options;
 use storage::state::rocks::RocksState;
@@ -55,7 +55,10 @@ impl Store {
     pub fn create(dir: &Path, options: Options) -> Result<Self> {
         let state = RocksState::create(dir, &owner(), options)?;
         let mut store = Self::with(state, Bytes::from_static(MARKER))?;
-        store.apply_one(None, model::level::raise(model::level::LATEST))?;
+        store.apply_one(
+            None,
+            model::engine::level::raise(model::engine::level::LATEST),
+        )?;
         Ok(store)
     }
 
@@ -206,8 +209,8 @@ mod tests {
     fn a_filling_may_begin_hours_before_the_last_command_of_the_node() {
         let dir = tempfile::tempdir().unwrap();
         let state = RocksState::create(dir.path(), &owner(), Options::default()).unwrap();
-        let totals = model::record::Totals {
-            level: model::level::LATEST,
+        let totals = model::engine::record::Totals {
+            level: model::engine::level::LATEST,
             clock: BEGIN,
             stamped: BEGIN,
             request_time: BEGIN,
@@ -240,7 +243,7 @@ mod tests {
         let roster = Roster::of(&plan, &world);
         assert_eq!((roster.users.len(), roster.videos.len()), (50, 250));
         assert!(roster.users.iter().all(|user| user.likes_from < 250));
-        let found = model::token::user(&reading.view, crate::world::token(0)).unwrap();
+        let found = model::account::token::user(&reading.view, crate::world::token(0)).unwrap();
         assert_eq!(found.map(|user| user.0), Some(roster.users[0].id));
         // A state can be filled only once.
         assert!(Store::adopt(state, now, plan.objects()).is_err());

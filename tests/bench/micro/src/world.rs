@@ -3,12 +3,12 @@
 //! No data is stored outside the state. Ids are read back from it, and all other data follows from
 //! the numbers. So a state that was built once can be measured again.
 use anyhow::Result;
-use model::command::Operation;
+use model::account::registration::Register;
+use model::account::token::TokenHash;
+use model::engine::command::Operation;
+use model::engine::key;
+use model::engine::read::Read as _;
 use model::id::{UserId, VideoId};
-use model::key;
-use model::read::Read as _;
-use model::registration::Register;
-use model::token::TokenHash;
 use model::video::{BlobRef, Publish};
 use sha2::{Digest as _, Sha256};
 use storage::state::SharedView;

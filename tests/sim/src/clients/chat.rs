@@ -3,9 +3,9 @@ use std::time::Duration;
 
 use checkers::history::Action;
 use http::{HeaderValue, Method};
-use model::conversation::MarkRead;
 use model::id::UserId;
-use model::notification::ReadNotifications;
+use model::social::conversation::MarkRead;
+use model::social::notification::ReadNotifications;
 use raft::interface::Proposal;
 use serde_json::Value;
 

@@ -2,11 +2,11 @@
 use std::time::Duration;
 
 use harness::rng::Rng;
+use model::account::token::TokenHash;
 use model::cluster::{AdmitNode, CreateJoinToken, NodeInfo, RetireNode};
-use model::command::{Operation, Reply};
+use model::engine::command::{Operation, Reply};
 use model::id::NodeId;
 use model::time::Timestamp;
-use model::token::TokenHash;
 use raft::interface::Proposal;
 use tokio::time::sleep;
 

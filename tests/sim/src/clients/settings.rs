@@ -2,8 +2,8 @@
 //! nodes used different values, their states would diverge and violate an invariant.
 use std::time::Duration;
 
-use model::command::{Operation, Reply};
-use model::setting::{self, ChangeSettings, SettingEdit};
+use model::cluster::setting::{self, ChangeSettings, SettingEdit};
+use model::engine::command::{Operation, Reply};
 use raft::interface::{Consistency, Written};
 
 use super::Client;

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use checkers::history::Action;
 use http::Method;
-use model::command::Reply as Replied;
+use model::engine::command::Reply as Replied;
 use model::error::Rejection;
 use raft::interface::{Error, Proposal, Written};
 use serde_json::Value;

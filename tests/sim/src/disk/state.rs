@@ -2,9 +2,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use model::engine::overlay::Changes;
+use model::engine::view::View;
 use model::error::Fault;
-use model::overlay::Changes;
-use model::view::View;
 use parking_lot::Mutex;
 use storage::state::memory::MemoryState;
 use storage::state::{MarkedView, SnapshotInfo, SnapshotSink, StateStore};

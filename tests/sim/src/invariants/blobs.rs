@@ -1,9 +1,9 @@
 //! Invariant: the bucket contains every video and every piece of an upload that any node's state references.
-use model::key::{self, Key};
-use model::read::Read as _;
-use model::record::Record;
+use model::engine::key::{self, Key};
+use model::engine::read::Read as _;
+use model::engine::record::Record;
+use model::engine::view::View;
 use model::time::log_time;
-use model::view::View;
 use storage::state::SharedView;
 
 use crate::host::CLUSTER;
@@ -11,7 +11,8 @@ use crate::host::CLUSTER;
 pub(super) fn check(node: u64, view: &SharedView, stored: &[String]) -> Result<(), String> {
     for pair in view.scan(&key::VideoById::prefix(()), &[]) {
         let (_, value) = pair.map_err(|fault| fault.to_string())?;
-        let video = model::record::Video::decode(&value).map_err(|fault| fault.to_string())?;
+        let video =
+            model::engine::record::Video::decode(&value).map_err(|fault| fault.to_string())?;
         for blob in video.blobs().map(|blob| &blob.key) {
             if !stored.contains(blob) {
                 return Err(format!(

@@ -1,10 +1,10 @@
 //! A video gets its renditions from one attempt only, however often its job is claimed.
 use std::collections::BTreeMap;
 
-use model::key::{self, Key};
-use model::media::Rendition;
-use model::overlay::Changes;
-use model::record::{Record, Video};
+use model::engine::key::{self, Key};
+use model::engine::overlay::Changes;
+use model::engine::record::{Record, Video};
+use model::video::media::Rendition;
 
 #[derive(Default)]
 pub(super) struct Jobs {
@@ -49,9 +49,9 @@ impl Jobs {
 #[cfg(test)]
 mod tests {
     use model::id::{UserId, VideoId};
-    use model::media::{Media, Need, Properties, Status};
     use model::time::Timestamp;
     use model::video::BlobRef;
+    use model::video::media::{Media, Need, Properties, Status};
 
     use super::*;
 

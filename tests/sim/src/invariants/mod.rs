@@ -16,7 +16,7 @@ mod votes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::overlay::Changes;
+use model::engine::overlay::Changes;
 use parking_lot::{Mutex, MutexGuard};
 use storage::state::SharedView;
 

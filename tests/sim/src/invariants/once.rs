@@ -2,8 +2,8 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use model::key::{Key, Request};
-use model::overlay::Changes;
+use model::engine::key::{Key, Request};
+use model::engine::overlay::Changes;
 
 #[derive(Default)]
 pub(super) struct Once {
@@ -32,7 +32,7 @@ impl Once {
                     if to < first || last < from {
                         return Err(format!(
                             "{} was applied within {first}..={last}, and on node {node} within {from}..={to}",
-                            model::key::describe(key)
+                            model::engine::key::describe(key)
                         ));
                     }
                     place.insert((first.max(from), last.min(to)));
@@ -45,7 +45,7 @@ impl Once {
 
 #[cfg(test)]
 mod tests {
-    use model::command::RequestId;
+    use model::engine::command::RequestId;
     use model::time::Timestamp;
 
     use super::*;

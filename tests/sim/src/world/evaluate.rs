@@ -6,8 +6,8 @@ use checkers::history::{self, Action, Event, Kind};
 use checkers::verdict::Verdict as Checked;
 use checkers::{counter, graph, ordered_log, register, set_full, unique, visibility};
 use harness::rng::Rng;
-use model::level::{self, LATEST};
-use model::purge;
+use model::engine::level::{self, LATEST};
+use model::privacy::purge;
 use raft::interface::Role;
 use storage::state::StateStore;
 

@@ -1,11 +1,11 @@
 //! The oracle's rules for sessions, profiles, passwords and account recovery.
+use model::account::token::{SessionId, TokenHash};
 use model::account::{CodeHash, IssueResetCode, ResetPassword, SetEmail};
-use model::command::{Operation, Reply};
+use model::engine::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::UserId;
-use model::token::{SessionId, TokenHash};
+use model::privacy::visibility::UserState;
 use model::video::BlobRef;
-use model::visibility::UserState;
 
 use super::{DAY_MS, Expected, HOUR_MS, Oracle, User};
 

@@ -1,9 +1,9 @@
 //! The oracle's rules for first, join tokens, nodes and settings.
-use model::command::{Operation, Reply};
+use model::account::token::TokenHash;
+use model::cluster::setting::ChangeSettings;
+use model::engine::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::NodeId;
-use model::setting::ChangeSettings;
-use model::token::TokenHash;
 
 use super::{DAY_MS, Expected, Oracle, ValidJoinToken};
 

@@ -2,12 +2,12 @@
 //! smaller steps have the same result.
 use std::collections::BTreeSet;
 
-use model::command::{Operation, Reply};
-use model::deletion::ForceDelete;
+use model::engine::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
-use model::purge::{Part, PurgeId};
-use model::visibility::{UserState, VideoState};
+use model::privacy::deletion::ForceDelete;
+use model::privacy::purge::{Part, PurgeId};
+use model::privacy::visibility::{UserState, VideoState};
 
 use super::{Expected, Oracle};
 

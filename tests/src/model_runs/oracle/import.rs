@@ -1,10 +1,10 @@
 //! The rules for the records that the steps import: one user, and new videos of that user.
-use model::command::Reply;
+use model::cluster::import::{Import, ImportResult, OldRecord};
+use model::engine::command::Reply;
 use model::error::Rejection;
-use model::import::{Import, ImportResult, OldRecord};
+use model::privacy::visibility::UserState;
 use model::time::Timestamp;
 use model::video::Publish;
-use model::visibility::UserState;
 
 use super::Oracle;
 

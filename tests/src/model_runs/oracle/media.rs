@@ -1,13 +1,13 @@
 //! The oracle's rules for renditions, jobs and replaced blobs.
 use std::collections::BTreeMap;
 
-use model::command::{Operation, Reply};
+use model::engine::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::{NodeId, UserId, VideoId};
-use model::job::{ClaimJob, JobId, JobResult, Task};
-use model::media::{Media, Need, Properties, RecordCleaning, Status};
+use model::privacy::visibility::VideoState;
 use model::time::Timestamp;
-use model::visibility::VideoState;
+use model::video::job::{ClaimJob, JobId, JobResult, Task};
+use model::video::media::{Media, Need, Properties, RecordCleaning, Status};
 
 use super::{Expected, MINUTE_MS, Oracle, Video};
 

@@ -1,13 +1,13 @@
 //! The oracle's rules for roles, reports, decisions, appeals and review.
-use model::command::{Operation, Reply};
+use model::account::user::fold_name;
+use model::engine::command::{Operation, Reply};
+use model::engine::slot;
 use model::error::Rejection::{self, ActionNotApplicable, RoleRequired};
 use model::id::UserId;
 use model::moderation::action::Measure as M;
 use model::moderation::{Decide, FileHash, FileReport, IssueServiceToken, Subject};
-use model::slot;
+use model::privacy::visibility::{Audience, Labels, Role, Standing, UserState, VideoState};
 use model::time::Timestamp;
-use model::user::fold_name;
-use model::visibility::{Audience, Labels, Role, Standing, UserState, VideoState};
 
 use super::accounts::Account;
 use super::{DAY_MS, Expected, Oracle, User, numbered};

@@ -1,10 +1,10 @@
 //! The oracle's rules for audiences, privacy settings, blocks and follow requests.
-use model::command::{Command, Operation, Reply};
+use model::engine::command::{Command, Operation, Reply};
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::moderation::Subject;
+use model::privacy::visibility::{Access, Audience, Labels, Role, Standing, UserState, VideoState};
 use model::privacy::{SetPrivacy, Sharing};
-use model::visibility::{Access, Audience, Labels, Role, Standing, UserState, VideoState};
 
 use super::{Expected, Oracle, Video, set};
 

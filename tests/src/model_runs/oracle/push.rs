@@ -1,5 +1,5 @@
 //! The oracle's rules for Web Push. The queue affects no reply; the recount checks it.
-use model::command::{Operation, Reply};
+use model::engine::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::UserId;
 

@@ -2,15 +2,15 @@
 use std::collections::BTreeSet;
 
 use model::account::CodeHash;
-use model::command::{Command, Operation, Reply};
+use model::account::quota::Daily;
+use model::account::registration::Invitation;
+use model::account::registration::Register;
+use model::account::user::fold_name;
+use model::engine::command::{Command, Operation, Reply};
 use model::error::Rejection;
 use model::id::UserId;
-use model::quota::Daily;
-use model::registration::Invitation;
-use model::registration::Register;
+use model::privacy::visibility::{UserState, VideoState};
 use model::time::Timestamp;
-use model::user::fold_name;
-use model::visibility::{UserState, VideoState};
 
 use super::{DAY_MS, Expected, Oracle};
 

@@ -1,15 +1,15 @@
 //! The oracle's rules for videos, likes, comments, follows and messages.
-use model::command::Reply;
-use model::comment::{AddReply, DeleteComment, PostedComment};
-use model::conversation::MarkRead;
+use model::account::quota::Daily;
+use model::engine::command::Reply;
+use model::engine::slot;
 use model::error::Rejection;
 use model::id::{CommentId, MessageId, UserId, VideoId};
-use model::message::SendMessage;
-use model::quota::Daily;
-use model::slot;
+use model::privacy::visibility::{Access, MessagesFrom, VideoState};
+use model::social::comment::{AddReply, DeleteComment, PostedComment};
+use model::social::conversation::MarkRead;
+use model::social::message::SendMessage;
 use model::time::Timestamp;
 use model::video::{EditVideo, Publish};
-use model::visibility::{Access, MessagesFrom, VideoState};
 
 use super::{Comment, Expected, Message, Oracle, Video, numbered};
 

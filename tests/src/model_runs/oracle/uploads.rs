@@ -1,8 +1,8 @@
 //! The oracle's rules for resumable uploads. Their pieces are small, so each one replaces the one before.
-use model::command::{Command, Operation, Reply};
+use model::engine::command::{Command, Operation, Reply};
 use model::error::Rejection;
 use model::id::UserId;
-use model::upload::{AppendUpload, CreateUpload};
+use model::video::upload::{AppendUpload, CreateUpload};
 
 use super::{Expected, Oracle};
 

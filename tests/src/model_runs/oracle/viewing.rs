@@ -1,10 +1,10 @@
 //! The oracle's rules for views, and the choice of such commands. No history lasts long enough for a batch to expire.
 use harness::rng::Rng;
-use model::command::{Command, Operation, Reply};
+use model::engine::command::{Command, Operation, Reply};
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::time::Timestamp;
-use model::viewing::{CountViews, Group, RecordViews, Signal, TuneFeed};
+use model::video::viewing::{CountViews, Group, RecordViews, Signal, TuneFeed};
 
 use super::{Expected, Oracle};
 

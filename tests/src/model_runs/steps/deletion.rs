@@ -1,9 +1,9 @@
 //! Chooses deletions and purges.
 use harness::rng::Rng;
-use model::command::Operation;
-use model::deletion::{DeleteAccount, DeleteVideo, ForceDelete};
+use model::engine::command::Operation;
 use model::id::UserId;
-use model::purge::{PURGE_MAX, Purge, PurgeId};
+use model::privacy::deletion::{DeleteAccount, DeleteVideo, ForceDelete};
+use model::privacy::purge::{PURGE_MAX, Purge, PurgeId};
 
 use super::{Oracle, user, video};
 

@@ -1,19 +1,19 @@
 //! Chooses commands about renditions, jobs and replaced blobs.
 use harness::rng::Rng;
-use model::acme::{AcmeState, UpdateAcme};
-use model::command::Operation;
-use model::erasure::{Place, ReportErasure};
+use model::cluster::acme::{AcmeState, UpdateAcme};
+use model::cluster::import::{Import, OldRecord, OldUser, OldVideo};
+use model::engine::command::Operation;
+use model::engine::sweep::RetireBlob;
 use model::id::{NodeId, UserId};
-use model::import::{Import, OldRecord, OldUser, OldVideo};
-use model::job::{
-    AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
-};
-use model::media::{ChooseCover, Need, Properties, RecordCleaning, Rendition};
-use model::replaced::HoldBlobs;
-use model::sweep::RetireBlob;
+use model::privacy::erasure::{Place, ReportErasure};
 use model::time::Timestamp;
 use model::video::BlobRef;
 use model::video::Publish;
+use model::video::job::{
+    AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
+};
+use model::video::media::{ChooseCover, Need, Properties, RecordCleaning, Rendition};
+use model::video::replaced::HoldBlobs;
 
 use super::{MINUTE_MS, Oracle, Steps, video};
 

@@ -1,10 +1,10 @@
 //! Chooses reports, decisions and appeals.
 use harness::rng::Rng;
-use model::command::Operation;
+use model::engine::command::Operation;
 use model::moderation::action::Measure as M;
 use model::moderation::report::Category;
 use model::moderation::{Decide, FileAppeal, FileReport, IssueServiceToken, Subject};
-use model::visibility::{Labels, Role};
+use model::privacy::visibility::{Labels, Role};
 
 use super::{MINUTE_MS, Oracle, Steps, change_setting, comment, user, video};
 

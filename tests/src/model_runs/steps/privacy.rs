@@ -1,15 +1,15 @@
 //! Chooses commands about audiences, privacy settings, blocks and follow requests.
 use harness::rng::Rng;
-use model::block::{SetBlock, SetMute};
-use model::command::Operation;
-use model::comment::AddComment;
-use model::favorite::Like;
+use model::engine::command::Operation;
 use model::id::UserId;
+use model::privacy::block::{SetBlock, SetMute};
+use model::privacy::visibility::{Audience, Labels, MessagesFrom};
 use model::privacy::{SetPrivacy, Sharing, WithLink};
-use model::relation::{AcceptFollower, RemoveFollower};
+use model::social::comment::AddComment;
+use model::social::favorite::Like;
+use model::social::relation::{AcceptFollower, RemoveFollower};
 use model::video::EditVideo;
 use model::video::Publish;
-use model::visibility::{Audience, Labels, MessagesFrom};
 
 use super::{Oracle, Steps, user, video};
 

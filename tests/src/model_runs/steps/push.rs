@@ -1,8 +1,8 @@
 //! Chooses commands about Web Push.
 use harness::rng::Rng;
-use model::command::Operation;
+use model::engine::command::Operation;
 use model::id::UserId;
-use model::push::{SettlePushes, SubscribePush, Subscription, UnsubscribePush};
+use model::social::push::{SettlePushes, SubscribePush, Subscription, UnsubscribePush};
 
 pub(super) fn operation(rng: &mut Rng, me: UserId) -> Operation {
     let endpoint = rng.below(3).to_string();

@@ -1,12 +1,12 @@
 //! Chooses commands about registration, quotas and webhooks.
 use harness::rng::Rng;
 use model::account::CodeHash;
-use model::command::Operation;
-use model::comment::AddComment;
-use model::compat::CountVideos;
-use model::outbox::{AckEvents, Hook, SetWebhook, Target};
-use model::registration::Register;
-use model::registration::{CreateInvitation, IndexNames, NameForms, WithdrawInvitation};
+use model::account::registration::Register;
+use model::account::registration::{CreateInvitation, IndexNames, NameForms, WithdrawInvitation};
+use model::engine::command::Operation;
+use model::engine::compat::CountVideos;
+use model::moderation::outbox::{AckEvents, Hook, SetWebhook, Target};
+use model::social::comment::AddComment;
 
 use super::{DAY_MS, Oracle, Steps, change_setting, user, video};
 

@@ -1,8 +1,8 @@
 //! Chooses commands about resumable uploads. Ids and sizes are so few that they often match.
 use harness::rng::Rng;
-use model::command::Operation;
+use model::engine::command::Operation;
 use model::id::UserId;
-use model::upload::{AppendUpload, CreateUpload, EndUpload, Piece, PublishUpload};
+use model::video::upload::{AppendUpload, CreateUpload, EndUpload, Piece, PublishUpload};
 
 use super::{MINUTE_MS, Oracle, Steps};
 

@@ -1,8 +1,8 @@
 //! The script syntax of deletions and purges.
-use model::command::Operation;
-use model::deletion::{DeleteAccount, DeleteVideo, ForceDelete};
+use model::engine::command::Operation;
 use model::id::{UserId, VideoId};
-use model::purge::{Part, Purge, PurgeId};
+use model::privacy::deletion::{DeleteAccount, DeleteVideo, ForceDelete};
+use model::privacy::purge::{Part, Purge, PurgeId};
 
 use super::line::Args;
 

@@ -1,13 +1,13 @@
 //! The script syntax of the commands about renditions, jobs and replaced blobs.
-use model::command::Operation;
+use model::engine::command::Operation;
 use model::id::{NodeId, UserId, VideoId};
-use model::job::{
-    AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
-};
-use model::media::{ChooseCover, Need, RecordCleaning};
-use model::replaced::HoldBlobs;
 use model::time::Timestamp;
 use model::video::Publish;
+use model::video::job::{
+    AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
+};
+use model::video::media::{ChooseCover, Need, RecordCleaning};
+use model::video::replaced::HoldBlobs;
 
 use super::line::Args;
 use crate::samples::{blob, properties, rendition};

@@ -1,10 +1,10 @@
 //! The script syntax of moderation. A subject is `user=`, `video=`, with `comment=` or `message=`.
-use model::command::Operation;
+use model::engine::command::Operation;
 use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::moderation::action::Measure as M;
 use model::moderation::report::Category;
 use model::moderation::{Decide, FileAppeal, FileReport, IssueServiceToken, Subject};
-use model::visibility::{Labels, Role};
+use model::privacy::visibility::{Labels, Role};
 
 use super::line::Args;
 use crate::world::token;

@@ -2,35 +2,35 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use model::account::profile::{EditProfile, SetAvatar};
+use model::account::registration::NameForms;
+use model::account::registration::Register;
+use model::account::token::{self, EndSession, SessionId};
+use model::account::user::{self, Login, Logout, Profile};
 use model::account::{
     ChangePassword, CodeHash, IssueResetCode, ResetPassword, SetEmail, SetRecoveryCodes,
     VerifyEmail,
 };
-use model::bucket::{self, Mark, MarkBucket};
+use model::cluster::bucket::{self, Mark, MarkBucket};
+use model::cluster::import::{Import, OldComment, OldMessage, OldRecord, OldUser, OldVideo};
+use model::cluster::setting::{ChangeSettings, SettingEdit};
+use model::cluster::traffic::{self, Place, ReportTraffic, Traffic};
 use model::cluster::{
     self, AdmitNode, Bootstrap, CreateJoinToken, RenewNode, RetireNode, WithdrawJoinToken,
 };
-use model::command::{Command, Operation, Reply};
-use model::comment::{self, AddComment, AddReply, DeleteComment};
-use model::compat::ClaimBucket;
-use model::conversation::MarkRead;
-use model::favorite::{self, Like, Unlike};
-use model::feed;
+use model::engine::command::{Command, Operation, Reply};
+use model::engine::compat::ClaimBucket;
+use model::engine::idempotency::{Fingerprinted, Idempotent};
+use model::engine::level::RaiseLevel;
+use model::engine::sweep::{RetireBlob, Sweep};
 use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
-use model::idempotency::{Fingerprinted, Idempotent};
-use model::import::{Import, OldComment, OldMessage, OldRecord, OldUser, OldVideo};
-use model::level::RaiseLevel;
-use model::message::{self, Part, SendMessage};
-use model::profile::{EditProfile, SetAvatar};
-use model::registration::NameForms;
-use model::registration::Register;
-use model::relation::{self, Follow, Unfollow};
-use model::setting::{ChangeSettings, SettingEdit};
-use model::sweep::{RetireBlob, Sweep};
+use model::social::comment::{self, AddComment, AddReply, DeleteComment};
+use model::social::conversation::MarkRead;
+use model::social::favorite::{self, Like, Unlike};
+use model::social::message::{self, Part, SendMessage};
+use model::social::relation::{self, Follow, Unfollow};
 use model::time::{AdvanceClock, Timestamp};
-use model::token::{self, EndSession, SessionId};
-use model::traffic::{self, Place, ReportTraffic, Traffic};
-use model::user::{self, Login, Logout, Profile};
+use model::video::feed;
 use model::video::{self, VideoItem};
 
 use super::line::{Args, Line};
@@ -56,7 +56,7 @@ impl Player {
     pub(crate) fn at_latest_level() -> Self {
         let mut player = Self::default();
         let raise = Operation::RaiseLevel(RaiseLevel {
-            to: model::level::LATEST,
+            to: model::engine::level::LATEST,
         });
         let mut command = World::default().command(None, raise);
         command.request.0 = [0xff; 16];
@@ -347,7 +347,7 @@ impl Player {
                 text: args.word(2).to_owned(),
             }
             .into(),
-            "edit_title" => model::compat::EditTitle {
+            "edit_title" => model::engine::compat::EditTitle {
                 video,
                 title: args.option("title").map(str::to_owned),
             }
@@ -403,7 +403,7 @@ impl Player {
             "change_settings" => Operation::ChangeSettings(change_settings(args)),
             "raise_level" => Operation::RaiseLevel(RaiseLevel {
                 to: match args.word(0) {
-                    "latest" => model::level::LATEST,
+                    "latest" => model::engine::level::LATEST,
                     number => number.parse().expect("a level"),
                 },
             }),

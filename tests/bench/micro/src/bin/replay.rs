@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, Result, ensure};
 use index::Index as _;
 use index::feed::{FeedIndex, SETTINGS, VideoSet, Viewer};
+use model::engine::key::{self, Key as _};
+use model::engine::memory::Memory;
+use model::engine::record::{Record as _, Setting, Totals};
 use model::id::{UserId, VideoId};
-use model::key::{self, Key as _};
-use model::memory::Memory;
-use model::record::{Record as _, Setting, Totals};
 use model::time::Timestamp;
-use model::viewing::{self, Group, Preferences, Signal};
+use model::video::viewing::{self, Group, Preferences, Signal};
 
 const PAGE: usize = 20;
 const TEST_DAYS: u64 = 7;
@@ -76,11 +76,11 @@ fn main() -> Result<()> {
 /// Returns a state with the cluster settings that the arguments give as `NAME=VALUE`.
 fn settings() -> Result<Memory> {
     let (mut state, mut totals) = (Memory::default(), Totals::default());
-    totals.level = model::level::LATEST;
+    totals.level = model::engine::level::LATEST;
     state.commit([(key::Watermarks {}.encode(), Some(totals.encode()))].into());
     for argument in std::env::args().skip(1) {
         let (name, value) = argument.split_once('=').context("write NAME=VALUE")?;
-        let mut specs = SETTINGS.iter().chain(&model::setting::APPLIED);
+        let mut specs = SETTINGS.iter().chain(&model::cluster::setting::APPLIED);
         let value = specs
             .find(|it| it.name == name)
             .and_then(|it| it.kind.check(value));

@@ -1,0 +1,237 @@
+//! Quotas per user: stored bytes, and actions per UTC day of log time. The limits are in [`crate::cluster::site`].
+//!
+//! Stored bytes are always counted. Actions are counted only while their quota is set, so a site without
+//! quotas writes nothing for them. Imports are exempt from all quotas.
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::setting::SettingSpec;
+use crate::cluster::site;
+use crate::engine::event::Event;
+use crate::engine::read::Read;
+use crate::engine::transaction::Transaction;
+use crate::engine::view::View;
+use crate::engine::{key, record, slot};
+use crate::error::{Error, Fault, Rejection};
+use crate::id::{UserId, VideoId};
+use crate::privacy::visibility::VideoState;
+use crate::time::Timestamp;
+use crate::video::upload;
+use crate::{text, video};
+
+const DAY_MS: u64 = 24 * 60 * 60 * 1000;
+/// How many different comment texts of a user are remembered.
+const TEXTS_MAX: usize = 64;
+
+/// An action with a daily quota. The order of variants is a stored format: append only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Daily {
+    Uploads,
+    Comments,
+    Conversations,
+}
+
+/// What a user did on one day.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DailyUse {
+    /// Days since the Unix epoch.
+    pub day: u64,
+    /// Indexed by [`Daily`].
+    pub counts: [u64; 3],
+    /// Short hashes of the latest comment texts with their counts, least recently used first.
+    pub texts: Vec<(u64, u64)>,
+}
+
+impl Daily {
+    pub(crate) fn noun(self) -> &'static str {
+        match self {
+            Self::Uploads => "uploads",
+            Self::Comments => "comments",
+            Self::Conversations => "new conversations",
+        }
+    }
+
+    fn setting(self) -> SettingSpec {
+        match self {
+            Self::Uploads => site::UPLOADS,
+            Self::Comments => site::COMMENTS,
+            Self::Conversations => site::CONVERSATIONS,
+        }
+    }
+}
+
+/// Returns the total size of the files that `user` has uploaded and not deleted.
+pub fn stored_bytes(view: &impl View, user: UserId) -> Result<u64, Fault> {
+    Ok(view.read(&key::StoredBy { user })?.unwrap_or_default())
+}
+
+/// Returns what `user` did on the day of `now`.
+pub fn today(view: &impl View, user: UserId, now: Timestamp) -> Result<DailyUse, Fault> {
+    let day = now.0 / DAY_MS;
+    let stored = view.read(&key::UsedToday { user })?;
+    Ok(stored.filter(|it| it.day == day).unwrap_or(DailyUse {
+        day,
+        ..DailyUse::default()
+    }))
+}
+
+/// Checks that `user` may upload a file of this size at log time `now`.
+///
+/// # Errors
+/// A rejection that names the quota, if not.
+pub fn check_upload(
+    view: &impl View,
+    user: UserId,
+    bytes: u64,
+    now: Timestamp,
+) -> Result<(), Error> {
+    check_storage(view, user, bytes, now)?;
+    use_once(view, user, Daily::Uploads, now).map(drop)
+}
+
+/// Checks that `bytes` more fit beside the videos and the unfinished uploads of `user`.
+pub(crate) fn check_storage(
+    view: &impl View,
+    user: UserId,
+    bytes: u64,
+    now: Timestamp,
+) -> Result<(), Error> {
+    if let Some(limit) = site::limit(view, &site::STORED_BYTES)? {
+        let used =
+            stored_bytes(view, user)?.saturating_add(upload::reserved_bytes(view, user, now)?);
+        if used.saturating_add(bytes) > limit {
+            return Err(Rejection::StorageQuota { limit, used }.into());
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn spend_upload(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    bytes: u64,
+) -> Result<(), Error> {
+    if !tx.is_import() {
+        check_upload(&tx.db, user, bytes, tx.now)?;
+    }
+    spend(tx, user, Daily::Uploads)
+}
+
+/// Counts a comment. Texts that differ only in ASCII case, spaces or invisible characters are identical.
+pub(crate) fn spend_comment(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    comment: &str,
+) -> Result<(), Error> {
+    spend(tx, user, Daily::Comments)?;
+    if !tx.is_import()
+        && let Some(limit) = site::limit(&tx.db, &site::IDENTICAL_COMMENTS)?
+    {
+        let plain: String = text::visible_part(comment).split_whitespace().collect();
+        let hash = slot::fnv1a(plain.to_ascii_lowercase().as_bytes()) & 0xffff_ffff;
+        let mut used = today(&tx.db, user, tx.now)?;
+        let index = used.texts.iter().position(|(other, _)| *other == hash);
+        let count = index.map_or(0, |index| used.texts.remove(index).1);
+        if count >= limit {
+            let retry_ms = until_tomorrow(tx.now);
+            return Err(Rejection::RepeatedComment { limit, retry_ms }.into());
+        }
+        if used.texts.len() == TEXTS_MAX {
+            used.texts.remove(0);
+        }
+        used.texts.push((hash, count + 1));
+        tx.db.put(&key::UsedToday { user }, &used);
+    }
+    Ok(())
+}
+
+/// Counts one action, or rejects it if the quota is used up.
+pub(crate) fn spend(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    quota: Daily,
+) -> Result<(), Error> {
+    if !tx.is_import()
+        && let Some(used) = use_once(&tx.db, user, quota, tx.now)?
+    {
+        tx.db.put(&key::UsedToday { user }, &used);
+    }
+    Ok(())
+}
+
+/// Updates the stored bytes of the videos that the running command has published, changed or deleted.
+pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    for index in 0..tx.events.len() {
+        if let Event::VideoPublished { video, .. }
+        | Event::VideoEdited { video }
+        | Event::VideoAccessChanged { video, .. } = tx.events[index]
+            && let Some(record) = video::record(&tx.db, video)?
+        {
+            count(tx, video, &record)?;
+        }
+    }
+    Ok(())
+}
+
+/// Removes what is stored about a deleted user. The stored bytes end with the user's videos.
+pub(crate) fn forget_user(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+    if tx.db.has(&key::UsedToday { user })? {
+        tx.db.delete(&key::UsedToday { user });
+    }
+    Ok(())
+}
+
+/// Returns the bytes that count against the author's quota; `None` for a deleted video.
+pub(crate) fn counted_size(video: &record::Video) -> Option<u64> {
+    (video.access.state != VideoState::Deleted).then_some(video.video.bytes)
+}
+
+/// Makes the author's sum include the video's current size. Idempotent.
+fn count(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &record::Video,
+) -> Result<(), Fault> {
+    let user = record.author;
+    let key = key::SizeOf { user, video };
+    let (old, new) = (tx.db.read(&key)?, counted_size(record));
+    match new {
+        _ if new == old => return Ok(()),
+        Some(size) => tx.db.put(&key, &size),
+        None => tx.db.delete(&key),
+    }
+    let rest = stored_bytes(&tx.db, user)?.checked_sub(old.unwrap_or(0));
+    let wrong =
+        || Fault("a sum of stored bytes would become negative: run `yin verify`".to_owned());
+    match rest.ok_or_else(wrong)?.saturating_add(new.unwrap_or(0)) {
+        0 => tx.db.delete(&key::StoredBy { user }),
+        bytes => tx.db.put(&key::StoredBy { user }, &bytes),
+    }
+    Ok(())
+}
+
+/// Returns the user's record after one more action; `None` if the quota is not set.
+fn use_once(
+    view: &impl View,
+    user: UserId,
+    quota: Daily,
+    now: Timestamp,
+) -> Result<Option<DailyUse>, Error> {
+    let Some(limit) = site::limit(view, &quota.setting())? else {
+        return Ok(None);
+    };
+    let mut used = today(view, user, now)?;
+    if used.counts[quota as usize] >= limit {
+        let retry_ms = until_tomorrow(now);
+        return Err(Error::Rejected(Rejection::DailyQuota {
+            quota,
+            limit,
+            retry_ms,
+        }));
+    }
+    used.counts[quota as usize] += 1;
+    Ok(Some(used))
+}
+
+fn until_tomorrow(now: Timestamp) -> u64 {
+    DAY_MS - now.0 % DAY_MS
+}

@@ -1,0 +1,276 @@
+//! Who may create an account: the registration mode, invitations, and look-alike names.
+//!
+//! Unicode's table of confusable characters changes with each release, so no rule reads it. The entry node
+//! derives hashes from a name, its *forms*, and the state stores the forms that are taken. They are never
+//! released, so the look-alikes of a deleted account's name stay unavailable.
+use serde::{Deserialize, Serialize};
+
+use crate::account::token::TokenHash;
+use crate::account::user::{self, Login};
+use crate::account::{self, CodeHash, Recovery};
+use crate::cluster::site;
+use crate::engine::command::Reply;
+use crate::engine::key::{self, Key as _};
+use crate::engine::read::Read;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
+use crate::error::{Error, Fault, Rejection};
+use crate::id::{SLOT_BITS, UserId};
+use crate::moderation::action::Measure;
+use crate::moderation::{Decide, Subject};
+use crate::privacy::visibility::Role;
+use crate::time::Timestamp;
+
+/// Maximum number of valid invitations. It bounds the work of creating and listing them.
+pub const INVITATIONS_MAX: usize = 1_000;
+/// An invitation with this note makes its user an admin, if that is the site's first user. Until there is a user,
+/// only an operator can create invitations.
+pub const FIRST_ADMIN: &str = "first admin";
+
+/// A right to register. It is removed with its last use, or by the next [`CreateInvitation`] after it expires.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Invitation {
+    pub code: CodeHash,
+    /// The time of creation in milliseconds, increased if necessary to be unique.
+    pub id: u64,
+    pub uses_left: u64,
+    pub expires: Timestamp,
+    pub note: String,
+}
+
+/// Creates an account with its first session. The name is already trimmed and checked for length.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Register {
+    pub name: String,
+    /// A PHC string (argon2id), which the entry node made.
+    pub password_hash: String,
+    pub token: TokenHash,
+    pub user_agent: String,
+    pub recovery_codes: Vec<CodeHash>,
+    /// Ignored unless registration is by invitation.
+    pub invitation: Option<CodeHash>,
+    pub forms: NameForms,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NameForms {
+    /// The forms that the name takes.
+    pub own: Vec<u64>,
+    /// The name is rejected if one of these is taken.
+    pub conflicting: Vec<u64>,
+}
+
+/// Records the forms of the names that [`unindexed_names`] returned, up to that of `last`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IndexNames {
+    pub last: UserId,
+    pub forms: Vec<u64>,
+}
+
+/// A moderator or an operator creates an invitation. `uses` is at least 1.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CreateInvitation {
+    pub code: CodeHash,
+    pub uses: u64,
+    pub lifetime_ms: u64,
+    pub note: String,
+    /// Set only by the admin socket.
+    pub is_operator: bool,
+}
+
+/// A moderator withdraws an invitation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WithdrawInvitation {
+    pub id: u64,
+}
+
+/// Checks that registration is possible at log time `now`. Returns the invitation that it would use.
+///
+/// # Errors
+/// A rejection if registration is closed, or needs an invitation and `code` is not a valid one.
+pub fn check_admission(
+    view: &impl View,
+    code: Option<CodeHash>,
+    now: Timestamp,
+) -> Result<Option<Invitation>, Error> {
+    match site::value(view, &site::REGISTRATION)?.as_deref() {
+        Some("closed") => Err(Rejection::RegistrationClosed.into()),
+        Some("invite") => {
+            let found = invitation(view, code.ok_or(Rejection::InvitationRequired)?)?;
+            let valid = found.filter(|it| it.expires > now);
+            Ok(Some(valid.ok_or(Rejection::InvitationNotFound)?))
+        }
+        _ => Ok(None),
+    }
+}
+
+/// Returns whether an account was ever created.
+pub fn has_users(view: &impl View) -> Result<bool, Fault> {
+    Ok(view.read(&key::Watermarks {})?.unwrap_or_default().users > 0)
+}
+
+/// Checks that no name that looks like this one was registered.
+///
+/// # Errors
+/// [`Rejection::NameConfusable`] if one was.
+pub fn check_name(view: &impl View, name: &NameForms) -> Result<(), Error> {
+    for &form in &name.conflicting {
+        if view.has(&key::NameForm { form })? {
+            return Err(Rejection::NameConfusable.into());
+        }
+    }
+    Ok(())
+}
+
+/// Returns the invitation with this code, which may have expired.
+pub fn invitation(view: &impl View, code: CodeHash) -> Result<Option<Invitation>, Fault> {
+    let found = view.read(&invitation_key(code))?;
+    Ok(found.filter(|it| it.code == code))
+}
+
+/// Returns the invitations that expire after `now`, newest first.
+pub fn invitations(view: &impl View, now: Timestamp) -> Result<Vec<Invitation>, Fault> {
+    let listed = view.list::<key::Invited>((), None);
+    let all = listed.map(|entry| entry.map(|(_, it)| it));
+    let mut all = all.collect::<Result<Vec<_>, _>>()?;
+    all.retain(|it| it.expires > now);
+    all.sort_by_key(|it| std::cmp::Reverse(it.id));
+    Ok(all)
+}
+
+/// Returns up to `limit` users whose forms may be missing, oldest first: those who were imported.
+/// The name of a deleted user is empty.
+pub fn unindexed_names(view: &impl View, limit: usize) -> Result<Vec<(UserId, String)>, Fault> {
+    let from = key::UserById::prefix((indexed(view)? + 1) << SLOT_BITS);
+    let listed = view.list_from::<key::UserById>((), from).take(limit);
+    let names = listed.map(|entry| entry.map(|(key, user)| (key.user, user.name)));
+    names.collect()
+}
+
+impl Register {
+    /// Returns a registration without an invitation, recovery codes or a check for look-alike names.
+    #[must_use]
+    pub fn new(name: String, password_hash: String, token: TokenHash) -> Self {
+        Self {
+            name,
+            password_hash,
+            token,
+            user_agent: String::new(),
+            recovery_codes: Vec::new(),
+            invitation: None,
+            forms: NameForms::default(),
+        }
+    }
+
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let invitation = check_admission(&tx.db, self.invitation, tx.now)?;
+        // A name that is taken gets the more specific rejection.
+        if user::named(&tx.db, &self.name)?.is_none() {
+            check_name(&tx.db, &self.forms)?;
+        }
+        let is_index_complete = indexed(&tx.db)? == tx.totals.users;
+        let is_first_admin =
+            tx.totals.users == 0 && invitation.as_ref().is_some_and(|it| it.note == FIRST_ADMIN);
+
+        let user = user::create(tx, self.name, self.password_hash.clone(), tx.stamp)?;
+        let login = Login {
+            user,
+            verified_hash: self.password_hash,
+            rehashed: None,
+            token: self.token,
+            user_agent: self.user_agent,
+        };
+        login.apply(tx)?;
+        let recovery = Recovery {
+            codes: self.recovery_codes,
+            ..Recovery::default()
+        };
+        account::store(tx, user, &recovery)?;
+        if is_first_admin {
+            let promote = Decide {
+                subject: Some(Subject::User(user)),
+                appeal: None,
+                measure: Measure::SetRole(Role::Admin),
+                reason: "the first account of this site".to_owned(),
+                is_operator: true,
+            };
+            promote.apply(tx)?;
+        }
+        if let Some(mut invitation) = invitation {
+            let key = invitation_key(invitation.code);
+            invitation.uses_left -= 1;
+            match invitation.uses_left {
+                0 => tx.db.delete(&key),
+                _ => tx.db.put(&key, &invitation),
+            }
+        }
+        for form in self.forms.own {
+            tx.db.put(&key::NameForm { form }, &());
+        }
+        if is_index_complete {
+            tx.db.put(&key::NamesIndexed {}, &tx.totals.users);
+        }
+        Ok(Reply::Registered { user })
+    }
+}
+
+impl IndexNames {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        for form in self.forms {
+            tx.db.put(&key::NameForm { form }, &());
+        }
+        let last = (self.last.0 >> SLOT_BITS).min(tx.totals.users);
+        tx.db
+            .put(&key::NamesIndexed {}, &indexed(&tx.db)?.max(last));
+        Ok(Reply::Done)
+    }
+}
+
+impl CreateInvitation {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        if !self.is_operator {
+            tx.actor_with(Role::Moderator)?;
+        }
+        let stored = invitations(&tx.db, Timestamp(0))?;
+        let id = stored.first().map_or(0, |it| it.id + 1).max(tx.now.0);
+        let (valid, expired): (Vec<_>, Vec<_>) = stored.iter().partition(|it| it.expires > tx.now);
+        if valid.len() >= INVITATIONS_MAX {
+            return Err(Rejection::TooManyInvitations.into());
+        }
+
+        for invitation in expired {
+            tx.db.delete(&invitation_key(invitation.code));
+        }
+        let invitation = Invitation {
+            code: self.code,
+            id,
+            uses_left: self.uses.max(1),
+            expires: Timestamp(tx.now.0.saturating_add(self.lifetime_ms)),
+            note: self.note,
+        };
+        tx.db.put(&invitation_key(self.code), &invitation);
+        Ok(Reply::Done)
+    }
+}
+
+impl WithdrawInvitation {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        tx.actor_with(Role::Moderator)?;
+        let mut valid = invitations(&tx.db, tx.now)?.into_iter();
+        let found = valid.find(|it| it.id == self.id);
+        let code = found.ok_or(Rejection::InvitationNotFound)?.code;
+
+        tx.db.delete(&invitation_key(code));
+        Ok(Reply::Done)
+    }
+}
+
+pub(crate) fn invitation_key(code: CodeHash) -> key::Invited {
+    let bytes = code.0.iter().take(8);
+    let tag = bytes.fold(0, |tag, byte| tag << 8 | u64::from(*byte));
+    key::Invited { tag }
+}
+
+fn indexed(view: &impl View) -> Result<u64, Fault> {
+    Ok(view.read(&key::NamesIndexed {})?.unwrap_or_default())
+}

@@ -1,0 +1,195 @@
+//! Session tokens: opaque to the client, stored as a hash, valid on every node, revocable.
+use serde::{Deserialize, Serialize};
+
+use crate::account;
+use crate::engine::command::Reply;
+use crate::engine::key;
+use crate::engine::read::{MultiGet, Read};
+use crate::engine::record::{Expiring, SessionOrigin, Token};
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
+use crate::error::{Error, Fault, Rejection};
+use crate::id::UserId;
+use crate::time::Timestamp;
+
+/// How many sessions a user may have. One more ends the session that expires first, so that a
+/// client that logs in for every request cannot fill the disk.
+pub const SESSIONS_PER_USER_MAX: u32 = 1000;
+
+const DAY_MS: u64 = 24 * 60 * 60 * 1000;
+
+/// SHA-256 of a token's secret bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct TokenHash(pub [u8; 32]);
+
+/// The public id of a session: the first 8 bytes of its [`TokenHash`], big-endian.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SessionId(pub u64);
+
+impl From<TokenHash> for SessionId {
+    fn from(TokenHash(hash): TokenHash) -> Self {
+        let mut first = [0; 8];
+        first.copy_from_slice(&hash[..8]);
+        Self(u64::from_be_bytes(first))
+    }
+}
+
+/// Ends one of the actor's sessions.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EndSession {
+    pub session: SessionId,
+}
+
+/// A session as its user sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SessionItem {
+    pub id: SessionId,
+    pub expires: Timestamp,
+    /// `None` if no login created the session.
+    pub origin: Option<SessionOrigin>,
+}
+
+/// Returns up to `limit` unexpired sessions of `user` in descending order of expiry time and id, starting
+/// below `before`. Reads at most [`SESSIONS_PER_USER_MAX`] keys.
+pub fn sessions(
+    view: &impl View,
+    user: UserId,
+    before: Option<(Timestamp, SessionId)>,
+    limit: usize,
+) -> Result<Vec<SessionItem>, Fault> {
+    let now = crate::time::log_time(view)?;
+    let all = view.list::<key::SessionOf>(user, None);
+    let all = all.collect::<Result<Vec<_>, _>>()?;
+    let page = all.into_iter().rev().filter(|(key, ())| {
+        key.expires > now && before.is_none_or(|before| (key.expires, key.token.into()) < before)
+    });
+    page.take(limit)
+        .map(|(key::SessionOf { expires, token, .. }, ())| {
+            Ok(SessionItem {
+                id: token.into(),
+                expires,
+                origin: view.read(&key::SessionStart { token })?,
+            })
+        })
+        .collect()
+}
+
+impl EndSession {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (_, user) = tx.token()?;
+        let sessions = end_sessions(tx, user, |token| self.session == token.into())?;
+        if sessions.is_empty() {
+            return Err(Rejection::SessionNotFound.into());
+        }
+        Ok(Reply::SessionsEnded { sessions })
+    }
+}
+
+/// Ends the sessions of `user` that `is_ended` selects, and returns their ids.
+pub(crate) fn end_sessions(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    is_ended: impl Fn(TokenHash) -> bool,
+) -> Result<Vec<SessionId>, Fault> {
+    let mut account = account::of(&tx.db, user)?;
+    let all = tx.db.list::<key::SessionOf>(user, None);
+    let all = all.collect::<Result<Vec<_>, _>>()?;
+    let mut ended = Vec::new();
+    for (key::SessionOf { expires, token, .. }, ()) in all {
+        if is_ended(token) {
+            remove(tx, token, &Token { user, expires })?;
+            account.tokens = account.tokens.saturating_sub(1);
+            ended.push(token.into());
+        }
+    }
+    tx.db.put(&key::AccountOf { user }, &account);
+    Ok(ended)
+}
+
+/// Returns the user of a token that `view` knows and that has not expired by log time.
+pub fn user(view: &impl View, token: TokenHash) -> Result<Option<UserId>, Fault> {
+    let mut reads = MultiGet::default();
+    let session = reads.add([key::Session { token }]);
+    let totals = reads.add([key::Watermarks {}]);
+    let mut fetched = reads.fetch(view)?;
+    let session = fetched.take(session)?.pop().flatten();
+    let clock = fetched
+        .take(totals)?
+        .pop()
+        .flatten()
+        .unwrap_or_default()
+        .clock;
+    Ok(session
+        .filter(|session| session.expires > clock)
+        .map(|session| session.user))
+}
+
+/// Rejects a token that exists already: its secret was not random.
+pub(crate) fn check_unused(tx: &Transaction<'_, impl View>, token: TokenHash) -> Result<(), Error> {
+    if tx.db.has(&key::Session { token })? || tx.db.has(&key::Joining { token })? {
+        return Err(Rejection::InvalidToken.into());
+    }
+    Ok(())
+}
+
+/// Adds a session to `user`. `count` is the number of sessions before; returns the new number.
+pub(crate) fn grant(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    token: TokenHash,
+    count: u32,
+    lifetime_days: u32,
+) -> Result<u32, Fault> {
+    let mut count = count;
+    if count >= SESSIONS_PER_USER_MAX {
+        let first = tx
+            .db
+            .list::<key::SessionOf>(user, None)
+            .next()
+            .transpose()?;
+        if let Some((session, ())) = first {
+            remove(
+                tx,
+                session.token,
+                &Token {
+                    user,
+                    expires: session.expires,
+                },
+            )?;
+            count -= 1;
+        }
+    }
+    let expires = Timestamp(tx.now.0.saturating_add(u64::from(lifetime_days) * DAY_MS));
+    tx.db.put(&key::Session { token }, &Token { user, expires });
+    tx.db.put(
+        &key::SessionOf {
+            user,
+            expires,
+            token,
+        },
+        &(),
+    );
+    tx.db
+        .put(&key::Expiry { expires, token }, &Expiring::Session);
+    Ok(count + 1)
+}
+
+/// Removes one session and its push subscriptions. The caller counts it.
+pub(crate) fn remove(
+    tx: &mut Transaction<'_, impl View>,
+    token: TokenHash,
+    session: &Token,
+) -> Result<(), Fault> {
+    let Token { user, expires } = *session;
+    tx.db.delete(&key::Session { token });
+    tx.db.delete(&key::SessionOf {
+        user,
+        expires,
+        token,
+    });
+    tx.db.delete(&key::Expiry { expires, token });
+    if tx.db.read_once(&key::SessionStart { token })?.is_some() {
+        tx.db.delete(&key::SessionStart { token });
+    }
+    crate::social::push::remove(tx, user, |session, _| session == token)
+}

@@ -1,0 +1,321 @@
+//! Accounts and profiles.
+use caseless::default_case_fold_str;
+use serde::{Deserialize, Serialize};
+use unicode_normalization::UnicodeNormalization;
+
+use crate::account::token::{self, TokenHash};
+use crate::cluster;
+use crate::engine::command::Reply;
+use crate::engine::event::Event;
+use crate::engine::key;
+use crate::engine::read::{MultiGet, Read};
+use crate::engine::record;
+use crate::engine::slot;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
+use crate::error::{Error, Fault, Rejection};
+use crate::id::UserId;
+use crate::page::Page;
+use crate::privacy::block::Barrier;
+use crate::privacy::deletion;
+use crate::privacy::visibility::{self, Standing, Viewpoint};
+use crate::social::marks;
+use crate::text;
+use crate::time::Timestamp;
+
+/// Adds a token for `user`. The entry node has checked the password against `verified_hash`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Login {
+    pub user: UserId,
+    /// The hash that the password was checked against. The command is rejected if it is no longer
+    /// the stored one.
+    pub verified_hash: String,
+    /// A hash with the current parameters, which replaces the stored one.
+    pub rehashed: Option<String>,
+    pub token: TokenHash,
+    /// The client's `User-Agent` header, truncated by the entry node; may be empty.
+    pub user_agent: String,
+}
+
+/// Revokes the actor's token, or all of the actor's tokens.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Logout {
+    pub everywhere: bool,
+}
+
+/// A user as one viewer sees them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Profile {
+    pub id: UserId,
+    pub name: String,
+    /// Empty if unset.
+    pub display_name: String,
+    pub bio: String,
+    /// The [`crate::account::profile::AvatarId::tag`] of the uploaded avatar.
+    pub avatar: Option<u64>,
+    pub follow_count: u64,
+    pub follower_count: u64,
+    /// Whether the viewer follows this user. False for the viewer's own profile and for anonymous
+    /// viewers.
+    pub is_follow: bool,
+    pub total_favorited: u64,
+    pub work_count: u64,
+    pub favorite_count: u64,
+    pub standing: Standing,
+    /// From the viewer's side.
+    pub barrier: Barrier,
+    /// Whether the viewer's follow request awaits this user's approval.
+    pub is_requested: bool,
+}
+
+impl Profile {
+    /// Returns how `viewer`, for whom this profile was read, is related to its user.
+    #[must_use]
+    pub fn viewpoint(&self, viewer: Option<UserId>) -> Viewpoint {
+        Viewpoint {
+            is_self: viewer == Some(self.id),
+            follows: self.is_follow,
+            barrier: self.barrier,
+            ..Viewpoint::default()
+        }
+    }
+
+    /// Returns whether lists show this user to `viewer`, for whom this profile was read.
+    #[must_use]
+    pub fn is_listed(&self, viewer: Option<UserId>) -> bool {
+        self.viewpoint(viewer).lists_user(&self.standing)
+    }
+}
+
+/// What a login needs to know.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LoginAccount {
+    pub id: UserId,
+    pub password_hash: String,
+}
+
+/// Returns a form in which names that differ only in case or width are equal: NFKC, case folded,
+/// NFKC again.
+///
+/// Names are stored under this form, so it must never change. A test checks that a newer Unicode
+/// table changes nothing.
+#[must_use]
+pub fn fold_name(name: &str) -> String {
+    let composed: String = name.nfkc().collect();
+    default_case_fold_str(&composed).nfkc().collect()
+}
+
+/// Returns the form under which names are unique: [`fold_name`] of the visible characters, with one space for each
+/// run of white space. It must never change either.
+#[must_use]
+pub fn canonical_name(name: &str) -> String {
+    let folded = fold_name(&text::visible_part(name));
+    folded.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the profile of `user` as `viewer` sees it; `None` if it is missing or hidden.
+pub fn profile(
+    view: &impl View,
+    viewer: Option<UserId>,
+    user: UserId,
+) -> Result<Option<Profile>, Fault> {
+    let Some(profile) = profiles(view, viewer, &[user])?.pop().flatten() else {
+        return Ok(None);
+    };
+    let is_seen = profile.is_listed(viewer) || visibility::user(view, viewer, user)?.is_some();
+    Ok(is_seen.then_some(profile))
+}
+
+/// Returns the profiles of `users` for `viewer`, in the same order, including hidden ones.
+pub fn profiles(
+    view: &impl View,
+    viewer: Option<UserId>,
+    users: &[UserId],
+) -> Result<Vec<Option<Profile>>, Fault> {
+    let mut reads = MultiGet::default();
+    let records = reads.add(users.iter().map(|&user| key::UserById { user }));
+    let counts = reads.add(users.iter().map(|&user| key::UserCount { user }));
+    let mut fetched = reads.fetch(view)?;
+    let records = fetched.take(records)?;
+    let counts = fetched.take(counts)?;
+    let (follows, barriers) = match viewer {
+        Some(viewer) => (
+            marks::follows(view, viewer, users)?,
+            marks::barriers(view, viewer, users)?,
+        ),
+        None => Default::default(),
+    };
+    let mut profiles = Vec::with_capacity(users.len());
+    for (index, ((&id, record), counts)) in users.iter().zip(records).zip(counts).enumerate() {
+        let counts = counts.unwrap_or_default();
+        let is_private = record
+            .as_ref()
+            .is_some_and(|it| it.standing.privacy.is_private);
+        let is_requested = match viewer.filter(|_| is_private) {
+            Some(follower) => view.has(&key::Requested {
+                follower,
+                followee: id,
+            })?,
+            None => false,
+        };
+        profiles.push(record.map(|record| Profile {
+            id,
+            name: record.name,
+            display_name: record.display_name,
+            bio: record.bio,
+            avatar: record.avatar,
+            follow_count: counts.follow_count,
+            follower_count: counts.follower_count,
+            is_follow: follows.get(index) == Some(&true),
+            total_favorited: counts.total_favorited,
+            work_count: counts.work_count,
+            favorite_count: counts.favorite_count,
+            standing: record.standing,
+            barrier: barriers.get(index).copied().unwrap_or_default(),
+            is_requested,
+        }));
+    }
+    Ok(profiles)
+}
+
+/// Like [`profiles`], for users that other records name: a missing one is a fault.
+pub(crate) fn named_profiles(
+    view: &impl View,
+    viewer: Option<UserId>,
+    users: &[UserId],
+) -> Result<Vec<Profile>, Fault> {
+    let profiles = profiles(view, viewer, users)?;
+    let named = users.iter().zip(profiles).map(|(user, profile)| {
+        profile.ok_or_else(|| Fault(format!("user {user} is referenced but not stored")))
+    });
+    named.collect()
+}
+
+/// Like [`named_profiles`], without those that lists hide from `viewer`.
+pub(crate) fn listed_profiles(
+    view: &impl View,
+    viewer: Option<UserId>,
+    users: &[UserId],
+) -> Result<Vec<Profile>, Fault> {
+    let mut profiles = named_profiles(view, viewer, users)?;
+    profiles.retain(|profile| profile.is_listed(viewer));
+    Ok(profiles)
+}
+
+/// Reads one of the lists of `user`. Returns `None` if the user is missing or hidden, and an empty page unless
+/// `is_open`, a method of [`Viewpoint`], holds.
+pub(crate) fn list_of<T>(
+    view: &impl View,
+    viewer: Option<UserId>,
+    user: UserId,
+    is_open: fn(Viewpoint, &Standing) -> bool,
+    read: impl FnOnce() -> Result<Page<T>, Fault>,
+) -> Result<Option<Page<T>>, Fault> {
+    match visibility::user_and_viewpoint(view, viewer, user)? {
+        Some((record, from)) if is_open(from, &record.standing) => read().map(Some),
+        found => Ok(found.map(|_| Page::default())),
+    }
+}
+
+/// Stores the standing of an existing user.
+pub(crate) fn set_standing(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    new: Standing,
+) -> Result<(), Error> {
+    let key = key::UserById { user };
+    let mut record = tx.db.read(&key)?.ok_or(Rejection::UserNotFound)?;
+    let old = std::mem::replace(&mut record.standing, new);
+    if old != new {
+        tx.db.put(&key, &record);
+        tx.emit(Event::StandingChanged { user, old, new });
+    }
+    Ok(())
+}
+
+/// Returns the account with this name, in any spelling that looks alike.
+pub fn account(view: &impl View, name: &str) -> Result<Option<LoginAccount>, Fault> {
+    let Some(id) = named(view, name)? else {
+        return Ok(None);
+    };
+    let account = view.read(&key::AccountOf { user: id })?.ok_or_else(|| {
+        Fault(format!(
+            "user {id} is in the name index but has no account record"
+        ))
+    })?;
+    Ok(Some(LoginAccount {
+        id,
+        password_hash: account.password_hash,
+    }))
+}
+
+/// Returns the user with this name, in any spelling that looks alike.
+pub fn named(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
+    let folded = canonical_name(name);
+    view.read(&key::UserByName { folded })
+}
+
+/// Adds an account without a session.
+pub(crate) fn create(
+    tx: &mut Transaction<'_, impl View>,
+    name: String,
+    password_hash: String,
+    registered: Timestamp,
+) -> Result<UserId, Error> {
+    if named(&tx.db, &name)?.is_some() || tx.db.has(&deletion::barred_name(&name))? {
+        return Err(Rejection::NameTaken.into());
+    }
+
+    let folded = canonical_name(&name);
+    let slot = slot::of_name(&folded);
+    let user = UserId(tx.next_id(|totals| &mut totals.users, slot)?);
+    tx.db.put(&key::UserByName { folded }, &user);
+    tx.db.put(
+        &key::UserById { user },
+        &record::User::new(name, registered),
+    );
+    let account = record::Account {
+        password_hash,
+        tokens: 0,
+    };
+    tx.db.put(&key::AccountOf { user }, &account);
+    tx.emit(Event::UserRegistered { user });
+    Ok(user)
+}
+
+impl Login {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = self.user;
+        let key = key::AccountOf { user };
+        let account = tx.db.read(&key)?.ok_or(Rejection::UserNotFound)?;
+        if account.password_hash != self.verified_hash {
+            return Err(Rejection::PasswordChanged.into());
+        }
+        token::check_unused(tx, self.token)?;
+        let lifetime_days = cluster::token_lifetime_days(&tx.db)?;
+
+        let tokens = token::grant(tx, user, self.token, account.tokens, lifetime_days)?;
+        let password_hash = self.rehashed.unwrap_or(account.password_hash);
+        tx.db.put(
+            &key,
+            &record::Account {
+                password_hash,
+                tokens,
+            },
+        );
+        let origin = record::SessionOrigin {
+            created: tx.stamp,
+            user_agent: self.user_agent,
+        };
+        tx.db.put(&key::SessionStart { token: self.token }, &origin);
+        Ok(Reply::LoggedIn { user })
+    }
+}
+
+impl Logout {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (token, user) = tx.token()?;
+        token::end_sessions(tx, user, |other| self.everywhere || other == token)?;
+        Ok(Reply::Done)
+    }
+}

@@ -1,0 +1,172 @@
+//! The state of the cluster's backups.
+//!
+//! The node that writes to the backup location reports each result through the log. Every node
+//! therefore reports the same latest restore point, even after that node is gone.
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::engine::command::Reply;
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
+use crate::error::Fault;
+use crate::id::NodeId;
+use crate::time::Timestamp;
+
+/// Records results of backup tasks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportBackup {
+    pub events: Vec<BackupEvent>,
+}
+
+/// One result. The order of variants is the log's format: append only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BackupEvent {
+    /// A backup with this random id begins. A copy of the cluster that was taken earlier does not know the id,
+    /// and so recognizes the backup as foreign.
+    Started { id: u64 },
+    /// A backup was written and read back.
+    Completed {
+        backup: CompletedBackup,
+        is_scheduled: bool,
+    },
+    /// The configured location was examined.
+    Archived(RestorePoint),
+    /// A test restore succeeded.
+    Drilled,
+    /// A task failed, or with `None` succeeded.
+    Outcome {
+        task: BackupTask,
+        failure: Option<BackupFailure>,
+    },
+}
+
+/// A task that can fail. The order of variants is a stored format: append only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum BackupTask {
+    Backup,
+    Archive,
+    Drill,
+    Prune,
+    /// Exclusive use of the location by this cluster.
+    Ownership,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupFailure {
+    pub location: String,
+    pub node: NodeId,
+    /// For operators.
+    pub reason: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CompletedBackup {
+    pub location: String,
+    pub name: String,
+    /// The last log entry in it, and the cluster's time then.
+    pub index: u64,
+    pub written: Timestamp,
+    pub has_blobs: bool,
+}
+
+/// The latest moment that can be restored from a location.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestorePoint {
+    pub location: String,
+    /// The node that writes there. A directory may exist on that node only.
+    pub node: NodeId,
+    /// The last restorable log entry, and the cluster's time then.
+    pub index: u64,
+    pub written: Timestamp,
+}
+
+/// When something was reported, by both of the cluster's clocks; see [`crate::time`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportTime {
+    pub stamp: Timestamp,
+    pub request_time: Timestamp,
+}
+
+/// What the log knows about backups.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupStatus {
+    /// The latest backup, in any location.
+    pub latest: Option<CompletedBackup>,
+    pub restorable: Option<RestorePoint>,
+    /// When `restorable` was last confirmed.
+    pub confirmed: Option<ReportTime>,
+    /// When the latest scheduled backup was completed.
+    pub scheduled: Option<ReportTime>,
+    /// When a test restore last succeeded.
+    pub drilled: Option<ReportTime>,
+    /// The tasks whose latest attempt failed.
+    pub failures: BTreeMap<BackupTask, BackupFailure>,
+}
+
+/// Returns what the log knows about backups.
+pub fn status(view: &impl View) -> Result<BackupStatus, Fault> {
+    Ok(view.read(&key::Backups {})?.unwrap_or_default())
+}
+
+/// Returns the setting `backup.to`, or else the location of the latest backup.
+pub fn location(view: &impl View) -> Result<Option<String>, Fault> {
+    let configured = crate::cluster::setting::stored(view)?
+        .remove("backup.to")
+        .map(|it| it.value);
+    Ok(configured
+        .filter(|it| !it.is_empty())
+        .or(status(view)?.latest.map(|it| it.location)))
+}
+
+/// Returns whether the backup with this id was started in the history of `view`.
+pub fn is_own(view: &impl View, id: u64) -> Result<bool, Fault> {
+    view.has(&key::OwnBackup { id })
+}
+
+impl ReportTime {
+    /// Returns the milliseconds that have passed as of `view`. The stamps count downtime, and request time
+    /// advances even after the clocks were set back, so the larger difference is used.
+    pub fn elapsed_ms(self, view: &impl View) -> Result<u64, Fault> {
+        let now = view.read(&key::Watermarks {})?.unwrap_or_default();
+        let by_stamps = now.stamped.0.saturating_sub(self.stamp.0);
+        Ok(by_stamps.max(now.request_time.0.saturating_sub(self.request_time.0)))
+    }
+}
+
+impl ReportBackup {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let mut status = status(&tx.db)?;
+        let now = Some(ReportTime {
+            stamp: tx.stamp,
+            request_time: tx.request_time,
+        });
+
+        for event in self.events {
+            match event {
+                BackupEvent::Started { id } => tx.db.put(&key::OwnBackup { id }, &()),
+                BackupEvent::Completed {
+                    backup,
+                    is_scheduled,
+                } => {
+                    status.latest = Some(backup);
+                    if is_scheduled {
+                        status.scheduled = now;
+                    }
+                }
+                BackupEvent::Archived(point) => {
+                    (status.restorable, status.confirmed) = (Some(point), now);
+                }
+                BackupEvent::Drilled => status.drilled = now,
+                BackupEvent::Outcome { task, failure } => match failure {
+                    Some(failure) => drop(status.failures.insert(task, failure)),
+                    None => drop(status.failures.remove(&task)),
+                },
+            }
+        }
+        tx.db.put(&key::Backups {}, &status);
+        Ok(Reply::Done)
+    }
+}

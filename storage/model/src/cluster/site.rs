@@ -1,0 +1,128 @@
+//! The cluster settings of a community: registration, names, quotas and the site's own texts.
+//!
+//! They are read from the state. A change is validated only by the proposing node, and an invalid stored value
+//! counts as the default. Commands read some of them: changing a range or a default needs a feature level.
+use crate::cluster::setting::{SettingKind, SettingSpec};
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::view::View;
+use crate::error::Fault;
+
+pub const REGISTRATION: SettingSpec = SettingSpec {
+    name: "registration",
+    kind: SettingKind::Word(&["open", "invite", "closed"]),
+    unit: "",
+    default: Some("open"),
+    purpose: "Who may create an account: anybody, holders of an invitation, or nobody.",
+};
+pub const CONFUSABLE_NAMES: SettingSpec = SettingSpec {
+    name: "names.confusable",
+    kind: SettingKind::Word(&["non_ascii", "all"]),
+    unit: "",
+    default: Some("non_ascii"),
+    purpose: "Which look-alike user names are rejected. `non_ascii` allows two ASCII names such as user1 and userl.",
+};
+pub const RESERVED_NAMES: SettingSpec = SettingSpec {
+    default: Some("admin, administrator, moderator, official, root, staff, support, system"),
+    ..text(
+        "names.reserved",
+        4 << 10,
+        "Names that cannot be registered, nor can their look-alikes. Separated by commas.",
+    )
+};
+pub const STORED_BYTES: SettingSpec = quota(
+    "quota.stored_bytes",
+    "bytes",
+    "Maximum total size of one user's uploaded videos. 0 disables the quota.",
+);
+pub const UPLOADS: SettingSpec = quota(
+    "quota.uploads_per_day",
+    "uploads",
+    "Maximum number of uploads per user and UTC day. 0 disables the quota.",
+);
+pub const COMMENTS: SettingSpec = quota(
+    "quota.comments_per_day",
+    "comments",
+    "Maximum number of comments and replies per user and UTC day. 0 disables the quota.",
+);
+pub const IDENTICAL_COMMENTS: SettingSpec = quota(
+    "quota.identical_comments_per_day",
+    "comments",
+    "How often a user may post the same comment per UTC day; further ones are spam. 0 disables the check.",
+);
+pub const CONVERSATIONS: SettingSpec = quota(
+    "quota.conversations_per_day",
+    "conversations",
+    "Maximum number of conversations that a user starts per UTC day. 0 disables the quota.",
+);
+pub const NAME: SettingSpec = SettingSpec {
+    default: Some("yin"),
+    ..text("site.name", 100, "The name of the site.")
+};
+pub const CONTACT: SettingSpec = text(
+    "site.contact",
+    1_000,
+    "How users and authorities reach the operator, for example an email address.",
+);
+pub const RULES: SettingSpec = text(
+    "site.rules",
+    32 << 10,
+    "The rules of the site, as plain text of several lines.",
+);
+pub const PRIVACY: SettingSpec = text(
+    "site.privacy",
+    32 << 10,
+    "The privacy policy of the site, as plain text of several lines.",
+);
+
+pub static SETTINGS: [SettingSpec; 12] = [
+    REGISTRATION,
+    CONFUSABLE_NAMES,
+    RESERVED_NAMES,
+    STORED_BYTES,
+    UPLOADS,
+    COMMENTS,
+    IDENTICAL_COMMENTS,
+    CONVERSATIONS,
+    NAME,
+    CONTACT,
+    RULES,
+    PRIVACY,
+];
+
+/// Returns the value of one of [`SETTINGS`]; `None` if it is unset and has no default.
+pub fn value(view: &impl View, spec: &SettingSpec) -> Result<Option<String>, Fault> {
+    let name = spec.name.to_owned();
+    let stored = view.read(&key::Configured { name })?;
+    let valid = stored.and_then(|setting| spec.kind.check(&setting.value));
+    Ok(valid.or_else(|| spec.default.map(str::to_owned)))
+}
+
+/// Returns the limit that one of the `quota.` settings sets; `None` if there is none.
+pub fn limit(view: &impl View, spec: &SettingSpec) -> Result<Option<u64>, Fault> {
+    let limit = value(view, spec)?.and_then(|value| value.parse().ok());
+    Ok(limit.filter(|limit| *limit > 0))
+}
+
+const fn quota(name: &'static str, unit: &'static str, purpose: &'static str) -> SettingSpec {
+    SettingSpec {
+        name,
+        kind: SettingKind::Number {
+            min: 0,
+            max: 1_000_000_000_000_000,
+        },
+        unit,
+        default: Some("0"),
+        purpose,
+    }
+}
+
+const fn text(name: &'static str, bytes_max: usize, purpose: &'static str) -> SettingSpec {
+    SettingSpec {
+        name,
+        kind: SettingKind::Text { bytes_max },
+        unit: "",
+        default: None,
+        purpose,
+    }
+}

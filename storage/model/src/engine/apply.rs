@@ -1,0 +1,140 @@
+//! Applies commands: one command goes in; changes, a reply and events come out.
+//!
+//! Every command takes the same steps:
+//! 1. A repeat of a request gets the remembered reply.
+//! 2. A request that is too old to be deduplicated is rejected.
+//! 3. The operation's rule makes all its checks, and only then its writes. The changes of
+//!    a rejected command are dropped.
+//! 4. The reply is remembered.
+//!
+//! [`mod@crate::engine::idempotency`] recognises repeats that come as new requests.
+use crate::account::quota;
+use crate::engine::command::{Command, Operation, Reply};
+use crate::engine::event::Event;
+use crate::engine::overlay::{Changes, Overlay};
+use crate::engine::read::Read;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
+use crate::engine::{key, level};
+use crate::error::{Error, Fault, Rejection};
+use crate::moderation::outbox;
+use crate::time::Timestamp;
+
+/// How long a reply is remembered after its request was issued, by request time, in milliseconds.
+/// No client or entry node retries for longer.
+pub const REPEAT_HORIZON_MS: u64 = 60 * 60 * 1000;
+
+/// The result of one command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outcome {
+    pub changes: Changes,
+    pub reply: Reply,
+    pub events: Vec<Event>,
+}
+
+/// The result of several commands, applied one after the other.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Batch {
+    pub changes: Changes,
+    /// One for each command, in the same order.
+    pub replies: Vec<Reply>,
+    pub events: Vec<Event>,
+}
+
+/// Applies `command` to `view`.
+///
+/// A pure function: the same view and command give the same outcome on every replica, for ever. A
+/// rejected command stores only its own reply.
+///
+/// # Errors
+/// [`Fault`] when the state cannot be read; the replica must stop.
+pub fn apply(view: &impl View, command: Command) -> Result<Outcome, Fault> {
+    let mut events = Vec::new();
+    let (db, reply) = apply_on(Overlay::new(view), command, &mut events)?;
+    Ok(Outcome {
+        changes: db.into_changes(),
+        reply,
+        events,
+    })
+}
+
+/// Applies `commands` one after the other, as one batch.
+///
+/// # Errors
+/// [`Fault`] when the state cannot be read. Then the whole batch is discarded.
+pub fn apply_all(
+    view: &impl View,
+    commands: impl IntoIterator<Item = Command>,
+) -> Result<Batch, Fault> {
+    let mut db = Overlay::new(view);
+    let mut batch = Batch::default();
+    for command in commands {
+        let reply;
+        (db, reply) = apply_on(db, command, &mut batch.events)?;
+        batch.replies.push(reply);
+    }
+    batch.changes = db.into_changes();
+    Ok(batch)
+}
+
+/// Adds the changes of `command` to `db`, and its events to `events`.
+fn apply_on<'a, V: View>(
+    db: Overlay<'a, V>,
+    command: Command,
+    events: &mut Vec<Event>,
+) -> Result<(Overlay<'a, V>, Reply), Fault> {
+    let Command {
+        request,
+        issued,
+        stamp,
+        actor,
+        operation,
+    } = command;
+    let memory = key::Request { issued, request };
+    // Repeats are rare, so the engine need not cache this read.
+    if let Some(reply) = db.read_once(&memory)? {
+        return Ok((db, reply.with_text_of(operation).into_client_reply()));
+    }
+    let totals = db.read(&key::Watermarks {})?.unwrap_or_default();
+    if is_forgotten(issued, totals.request_time) {
+        // Not remembered: request time never decreases, so every repeat is rejected here again.
+        return Ok((db, Reply::Rejected(Rejection::RequestExpired)));
+    }
+    level::check(totals.level)?;
+    let mut transaction = Transaction::new(db, totals, stamp, actor);
+    let (mut db, mut reply) = match run(&mut transaction, issued, operation) {
+        Ok(reply) => (transaction.commit(events), reply),
+        Err(Error::Rejected(no)) => (transaction.roll_back(), Reply::Rejected(no)),
+        Err(Error::Fault(fault)) => return Err(fault),
+    };
+    let text = reply.take_text();
+    db.put(&memory, &reply);
+    reply.put_text(text);
+    Ok((db, reply.into_client_reply()))
+}
+
+/// Returns whether a request issued at `issued` is forgotten at the request time `now`.
+pub(crate) fn is_forgotten(issued: Timestamp, now: Timestamp) -> bool {
+    issued.0.saturating_add(REPEAT_HORIZON_MS) < now.0
+}
+
+fn run(tx: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operation) -> RuleResult {
+    let needed = operation.level();
+    if tx.totals.level < needed {
+        return Err(Rejection::LevelTooLow { needed }.into());
+    }
+    let now = tx.request_time;
+    // A request from far in the future would be remembered for ever, so it is rejected too.
+    if is_forgotten(issued, now) || is_forgotten(now, issued) {
+        return Err(Rejection::RequestExpired.into());
+    }
+    let reply = operation.dispatch(tx)?;
+    crate::privacy::journal::record(tx)?;
+    quota::follow_events(tx)?;
+    // An import would overflow the queues.
+    if !matches!(reply, Reply::Imported { .. }) {
+        outbox::follow_events(tx)?;
+        crate::social::push::follow_events(tx)?;
+    }
+    Ok(reply)
+}

@@ -1,0 +1,123 @@
+//! Events: facts about what a command did, for consumers outside the state machine.
+//!
+//! Events are neither stored nor sent between nodes, so changing them needs no feature level. A
+//! command that is rejected, repeated or has no effect emits none.
+use crate::id::{CommentId, MessageId, UserId, VideoId};
+use crate::moderation::Target;
+use crate::privacy::visibility::{Access, Standing};
+
+/// Every replica gets the same events in the same order, because it applies the same log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Event {
+    UserRegistered {
+        user: UserId,
+    },
+    ProfileEdited {
+        user: UserId,
+    },
+    VideoEdited {
+        video: VideoId,
+    },
+    MessagesRead {
+        user: UserId,
+        peer: UserId,
+    },
+    VideoPublished {
+        video: VideoId,
+        author: UserId,
+    },
+    Liked {
+        user: UserId,
+        video: VideoId,
+    },
+    Unliked {
+        user: UserId,
+        video: VideoId,
+    },
+    Followed {
+        follower: UserId,
+        followee: UserId,
+    },
+    Unfollowed {
+        follower: UserId,
+        followee: UserId,
+    },
+    CommentAdded {
+        video: VideoId,
+        comment: CommentId,
+    },
+    CommentDeleted {
+        video: VideoId,
+        comment: CommentId,
+    },
+    MessagePosted {
+        message: MessageId,
+        from: UserId,
+        to: UserId,
+    },
+    BlobRetired {
+        key: String,
+    },
+    NodeAdmitted,
+    NodeRetired,
+    NodeRenewed,
+    SettingsChanged,
+
+    // Privacy.
+    VideoAccessChanged {
+        video: VideoId,
+        old: Access,
+        new: Access,
+    },
+    StandingChanged {
+        user: UserId,
+        old: Standing,
+        new: Standing,
+    },
+    BarrierChanged {
+        user: UserId,
+        other: UserId,
+    },
+    FollowRequested {
+        follower: UserId,
+        followee: UserId,
+    },
+    // Moderation.
+    ReportFiled {
+        report: u64,
+        target: Target,
+    },
+    AppealFiled {
+        action: u64,
+        target: Target,
+    },
+    /// An entry was appended to the audit log. `kind` is the name of its measure.
+    Decided {
+        action: u64,
+        kind: &'static str,
+        target: Target,
+    },
+    LegalHoldChanged {
+        user: UserId,
+    },
+    // Views and feeds.
+    /// Batches of views were stored, counted or deleted.
+    ViewsChanged,
+    HistoryCleared {
+        user: UserId,
+    },
+    // Notifications.
+    /// The notification `id` was created, or its unread group has a further actor.
+    Notified {
+        user: UserId,
+        id: u64,
+        is_new: bool,
+    },
+    /// The user has read notifications, or changed their settings.
+    NotificationsChanged {
+        user: UserId,
+    },
+    // Web Push.
+
+    // Resumable uploads.
+}

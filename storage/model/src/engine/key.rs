@@ -1,0 +1,441 @@
+//! The table of all keys: what is stored, under which bytes, in which order.
+//!
+//! A key is a tag byte and its parts in big-endian form, so the bytes sort like the parts.
+//! [`Newest`] inverts a part, so that a forward scan returns the newest entry first. Keys that
+//! belong to an object begin with its 8-byte id, so a 9-byte prefix filter serves nearly every
+//! scan.
+//!
+//! Tags are permanent: never renumber a tag, never reuse one, never change the parts of its key.
+mod part;
+
+use smallvec::SmallVec;
+
+use self::part::part_from_text;
+use crate::account::Recovery;
+use crate::account::profile::AvatarId;
+use crate::account::quota::DailyUse;
+use crate::account::registration::Invitation;
+use crate::account::token::TokenHash;
+use crate::cluster::acme::AcmeState;
+use crate::cluster::backup::BackupStatus;
+use crate::cluster::bucket::Bucket;
+use crate::cluster::timeline::Timeline;
+use crate::cluster::traffic::Traffic;
+use crate::cluster::{Identity, Node, Renewal};
+use crate::engine::command::{Reply, RequestId};
+use crate::engine::idempotency::{IdempotencyKey, KeyedReply};
+use crate::engine::record::{
+    Account, Comment, Conversation, Expiring, JoinToken, Message, Record, SessionOrigin, Setting,
+    SettingChange, Token, Totals, Unread, User, UserCounts, Video, VideoCounts,
+};
+use crate::error::Fault;
+use crate::id::{CommentId, MessageId, NodeId, UserId, VideoId};
+use crate::moderation::action::{Action, Appeal};
+use crate::moderation::outbox::{QueuedEvent, Webhook};
+use crate::moderation::report::{Case, Report};
+use crate::moderation::{FileHash, Progress};
+use crate::privacy::block::Barrier;
+use crate::privacy::erasure::ErasureProgress;
+use crate::privacy::journal::JournalEntry;
+use crate::privacy::purge::{Part, Pending};
+use crate::social::notification::{Notification, Summary};
+use crate::social::push::{PushBounds, PushEntry, Subscriptions};
+use crate::time::Timestamp;
+use crate::video::BlobRef;
+use crate::video::job::{Job, Task, Transcoders};
+use crate::video::replaced::Holds;
+use crate::video::upload::Upload;
+
+/// The stored form of a key. Up to 48 bytes need no allocation, which is enough for all keys of a like.
+pub type KeyBytes = SmallVec<[u8; 48]>;
+
+/// A typed key. Its bytes sort like its parts, and it names the type of its value.
+pub trait Key: Sized {
+    /// The first byte of every key of this kind.
+    const TAG: u8;
+    /// The name that error messages and test transcripts show.
+    const NAME: &'static str;
+    type Value: Record;
+
+    /// Appends the parts, without the tag.
+    fn write_parts(&self, out: &mut KeyBytes);
+    /// Reads the parts from the front of `rest`.
+    fn read_parts(rest: &mut &[u8]) -> Option<Self>;
+
+    /// Returns the stored form. A short key stays on the stack.
+    fn bytes(&self) -> KeyBytes {
+        let mut out = KeyBytes::new();
+        out.push(Self::TAG);
+        self.write_parts(&mut out);
+        out
+    }
+
+    /// Returns the stored form in a vector.
+    fn encode(&self) -> Vec<u8> {
+        self.bytes().to_vec()
+    }
+
+    /// Reads what [`Key::encode`] wrote.
+    ///
+    /// # Errors
+    /// [`Fault`] when the bytes are not such a key.
+    fn decode(bytes: &[u8]) -> Result<Self, Fault> {
+        let parsed = match bytes.split_first() {
+            Some((tag, mut rest)) if *tag == Self::TAG => {
+                Self::read_parts(&mut rest).filter(|_| rest.is_empty())
+            }
+            _ => None,
+        };
+        parsed.ok_or_else(|| {
+            Fault(format!(
+                "these bytes are not a {} key: {bytes:02x?}",
+                Self::NAME
+            ))
+        })
+    }
+
+    /// Returns the common first bytes of all keys of this kind that begin with `parts`. Pass `()`
+    /// for all keys of the kind, a tuple for several parts.
+    fn prefix(parts: impl KeyPart) -> Vec<u8> {
+        let mut out = KeyBytes::new();
+        out.push(Self::TAG);
+        parts.write(&mut out);
+        out.to_vec()
+    }
+}
+
+/// A part of a key. All parts have a fixed width except text, which must be the last part.
+pub trait KeyPart: Sized {
+    fn write(&self, out: &mut KeyBytes);
+    fn read(rest: &mut &[u8]) -> Option<Self>;
+}
+
+/// Inverts the order of a part, so that the newest comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Newest<T>(pub T);
+
+/// One line of the key table, as text.
+#[derive(Clone, Copy, Debug)]
+pub struct Row {
+    pub tag: u8,
+    pub name: &'static str,
+    /// Name and type of each part.
+    pub parts: &'static [(&'static str, &'static str)],
+    pub value: &'static str,
+    pub purpose: &'static str,
+    /// Returns the key as text if the bytes are a key of this kind.
+    pub describe: fn(&[u8]) -> Option<String>,
+    /// Returns the value of such a key as text.
+    pub describe_value: fn(&[u8]) -> Option<String>,
+}
+
+impl Row {
+    /// Returns the common first bytes of all keys of this kind that begin with `parts`. These are texts:
+    /// decimal numbers, hashes as hexadecimal digits, and names as they are.
+    ///
+    /// # Errors
+    /// If `parts` do not fit this kind; the message lists the expected parts.
+    pub fn prefix(&self, parts: &[String]) -> Result<Vec<u8>, String> {
+        let mut out = vec![self.tag];
+        let known = self.parts.iter().map(|(_, kind)| *kind);
+        for (part, kind) in parts
+            .iter()
+            .zip(known.map(Some).chain(std::iter::repeat(None)))
+        {
+            let bytes = kind.and_then(|kind| part_from_text(kind, part));
+            out.extend(bytes.ok_or_else(|| format!("{part:?} does not fit: {}", self.usage()))?);
+        }
+        Ok(out)
+    }
+
+    /// Returns the name of the kind and of its parts, for example `Favorite VIDEO USER`.
+    #[must_use]
+    pub fn usage(&self) -> String {
+        let parts = self.parts.iter().map(|(name, _)| name.to_uppercase());
+        let words: Vec<String> = std::iter::once(self.name.to_owned()).chain(parts).collect();
+        words.join(" ")
+    }
+}
+
+/// Returns the row of the kind that `key` belongs to.
+#[must_use]
+pub fn row(key: &[u8]) -> Option<&'static Row> {
+    let tag = key.first()?;
+    TABLE.iter().find(|row| row.tag == *tag)
+}
+
+/// Returns a key as text, for transcripts and error messages:
+/// `Favorite { video: 1025, user: 2049 }`.
+#[must_use]
+pub fn describe(key: &[u8]) -> String {
+    row(key)
+        .and_then(|row| (row.describe)(key))
+        .unwrap_or_else(|| format!("unknown key {key:02x?}"))
+}
+
+/// Declares the whole key space in one table.
+macro_rules! keys {
+    ($(
+        #[doc = $doc:literal]
+        $tag:literal $name:ident { $($part:ident: $type:ty),* } => $value:ty;
+    )*) => {
+        $(
+            #[doc = $doc]
+            #[derive(Clone, Debug, PartialEq, Eq)]
+            pub struct $name { $(pub $part: $type),* }
+
+            impl Key for $name {
+                const TAG: u8 = $tag;
+                const NAME: &'static str = stringify!($name);
+                type Value = $value;
+
+                fn write_parts(&self, _out: &mut KeyBytes) {
+                    $( self.$part.write(_out); )*
+                }
+
+                fn read_parts(_rest: &mut &[u8]) -> Option<Self> {
+                    Some(Self { $( $part: <$type>::read(_rest)? ),* })
+                }
+            }
+        )*
+
+        /// Every kind of key, in the order of tags.
+        pub const TABLE: &[Row] = &[$(
+            Row {
+                tag: $tag,
+                name: stringify!($name),
+                parts: &[$((stringify!($part), stringify!($type))),*],
+                value: stringify!($value),
+                purpose: $doc,
+                describe: |bytes| $name::decode(bytes).ok().map(|key| format!("{key:?}")),
+                describe_value: |bytes| {
+                    <$value as Record>::decode(bytes).ok().map(|value| format!("{value:?}"))
+                },
+            }
+        ),*];
+    };
+}
+
+keys! {
+    /// Log clock, id counters and watermarks: all that every command moves, in one record.
+    0x01 Watermarks {} => Totals;
+    /// What makes this cluster this one.
+    0x02 ClusterIdentity {} => Identity;
+    /// A node that was admitted, for ever.
+    0x03 Member { node: NodeId } => Node;
+    /// A right to join, by the hash of its secret.
+    0x04 Joining { token: TokenHash } => JoinToken;
+    /// A replicated setting that was ever changed.
+    0x05 Configured { name: String } => Setting;
+    /// History of settings, latest first.
+    0x06 ConfiguredAt { revision: Newest<u64> } => SettingChange;
+    /// What is known of the bucket that holds the videos.
+    0x07 BucketKnown {} => Bucket;
+    /// The reply to a request, kept for repeats; swept in the order of issue.
+    0x08 Request { issued: Timestamp, request: RequestId } => Reply;
+    /// A node's newest certificate; absent: its first.
+    0x09 Renewed { node: NodeId } => Renewal;
+    /// The timeline and its ancestors; absent: the first one.
+    0x0a CurrentTimeline {} => Timeline;
+    /// The latest backup, the restorable moment, and failures.
+    0x0b Backups {} => BackupStatus;
+    /// A backup that was started in this history, by its random id.
+    0x0c OwnBackup { id: u64 } => ();
+    /// The oldest backup in each location, which keeps replaced blobs in the bucket.
+    0x0d BlobHolds {} => Holds;
+    /// The nodes that work on media jobs.
+    0x0e Transcoding {} => Transcoders;
+
+    /// A user's public record.
+    0x10 UserById { user: UserId } => User;
+    /// A user's counters, packed: absent means all zero.
+    0x11 UserCount { user: UserId } => UserCounts;
+    /// Whose name this is, in its folded form.
+    0x12 UserByName { folded: String } => UserId;
+    /// Login data, stored separately so that profile reads never load a password hash.
+    0x13 AccountOf { user: UserId } => Account;
+    /// A session token, by its hash.
+    0x14 Session { token: TokenHash } => Token;
+    /// A user's session tokens, first to expire first.
+    0x15 SessionOf { user: UserId, expires: Timestamp, token: TokenHash } => ();
+    /// What expires when, for the sweep.
+    0x16 Expiry { expires: Timestamp, token: TokenHash } => Expiring;
+    /// The reply to a write with a client's own key; swept together with its `Request`.
+    0x17 UsedKey { user: UserId, key: IdempotencyKey } => KeyedReply;
+    /// When and by which client a session was created.
+    0x18 SessionStart { token: TokenHash } => SessionOrigin;
+    /// A user's recovery codes, reset codes and email address; absent: none.
+    0x19 RecoveryOf { user: UserId } => Recovery;
+    /// A user's avatar.
+    0x1a AvatarOf { user: UserId, tag: u64 } => BlobRef;
+    /// A blob that is an avatar.
+    0x1b UsedAvatar { key: String } => AvatarId;
+    /// The account of an outside classifier, whose actions are automated.
+    0x1f ServiceAccount { user: UserId } => ();
+
+    /// A video's record.
+    0x20 VideoById { video: VideoId } => Video;
+    /// A video's counters, packed: absent means all zero.
+    0x21 VideoCount { video: VideoId } => VideoCounts;
+    /// What an author published, newest first.
+    0x22 PublishedBy { author: UserId, video: Newest<VideoId> } => ();
+    /// The global feed, newest first; publish times are unique.
+    0x23 Feed { published: Newest<Timestamp> } => VideoId;
+    /// A blob that a video names: no second video may.
+    0x24 UsedBlob { key: String } => VideoId;
+    /// A blob that no video may ever name.
+    0x25 RetiredBlob { key: String } => Timestamp;
+    /// A blob that only backups may still reference, and when it was replaced.
+    0x26 ReplacedBlob { key: String } => Timestamp;
+    /// A replaced file or cover of a video, so that its URL can redirect.
+    0x27 FormerFile { video: VideoId, tag: u64 } => ();
+    /// An unfinished media job.
+    0x28 QueuedJob { task: Task, author: UserId, video: VideoId } => Job;
+    /// How often a video has left the feed or returned to it; absent: never.
+    0x29 FeedRevision {} => u64;
+
+    /// `user` likes `video`; the value is the edge's sequence.
+    0x30 Favorite { video: VideoId, user: UserId } => u64;
+    /// What a user likes, latest first.
+    0x31 FavoriteBy { user: UserId, sequence: Newest<u64> } => VideoId;
+    /// The list position of a removed like, so that pagination can continue from it.
+    0x32 FavoriteEnded { video: VideoId, user: UserId } => u64;
+    /// A comment under a video, newest first.
+    0x38 CommentOn { video: VideoId, comment: Newest<CommentId> } => Comment;
+    /// The replies to a top-level comment, oldest first; each is also a `CommentOn`.
+    0x39 ReplyTo { video: VideoId, parent: CommentId, reply: CommentId } => ();
+
+    /// `follower` follows `followee`; the value is the edge's sequence.
+    0x40 Follows { follower: UserId, followee: UserId } => u64;
+    /// The users that a user follows, latest first.
+    0x41 Following { user: UserId, sequence: Newest<u64> } => UserId;
+    /// A user's followers, latest first.
+    0x42 Follower { user: UserId, sequence: Newest<u64> } => UserId;
+    /// A user's friends, latest first; the sequence is that of the later of both edges.
+    0x43 Friend { user: UserId, sequence: Newest<u64> } => UserId;
+    /// The list position of an ended follow, so that pagination can continue from it.
+    0x44 FollowEnded { follower: UserId, followee: UserId } => u64;
+    /// A request to follow a private account, and its time.
+    0x45 FollowRequest { followee: UserId, follower: UserId } => Timestamp;
+    /// The same request under the user who made it.
+    0x46 Requested { follower: UserId, followee: UserId } => Timestamp;
+    /// The blocks and mutes between two users; also stored under `other`.
+    0x47 BarrierOf { user: UserId, other: UserId } => Barrier;
+
+    /// The summary of a conversation; `low` is the smaller id of the two.
+    0x50 ConversationOf { low: UserId, high: UserId } => Conversation;
+    /// The messages of a conversation, counted from 1 without gaps.
+    0x51 MessageIn { low: UserId, high: UserId, number: u64 } => Message;
+    /// A user's conversations by their last message, latest first.
+    0x52 Inbox { user: UserId, last: Newest<MessageId> } => UserId;
+    /// The messages from `peer` that `user` has not read; absent: none.
+    0x53 UnreadFrom { user: UserId, peer: UserId } => Unread;
+
+    /// Feeds that clients got from a node in an hour, by place; swept after 30 days.
+    0x60 FeedTraffic { hour: u64, node: NodeId, part: u64 } => Traffic;
+
+    /// The id of an object that had the id `old` in another system; `noun` as in [`crate::cluster::import`].
+    0x61 Imported { noun: u64, old: u64 } => u64;
+
+    // Deletion.
+    /// An unfinished purge.
+    0x70 QueuedPurge { part: Part, owner: UserId, video: VideoId } => Pending;
+    /// A user's comments and replies, oldest first.
+    0x71 CommentBy { author: UserId, comment: CommentId } => VideoId;
+    /// The name of a deleted account: the first 8 bytes of the SHA-256 of its folded form.
+    0x72 BarredName { hash: u64 } => ();
+
+    // Erasure.
+    /// Up to when deleted data has left the files of each node, the backups and the bucket.
+    0x78 Erasure {} => ErasureProgress;
+    /// The deletions and moderation decisions that a restore repeats, latest first.
+    0x79 Journal { number: Newest<u64> } => JournalEntry;
+
+    // Moderation.
+    /// An account whose data must not be purged, and since when.
+    0x80 LegalHold { user: UserId } => Timestamp;
+    /// The latest id of a report or an action, and how far copied texts have expired.
+    0x81 Moderated {} => Progress;
+    /// The reports about one subject, until a decision.
+    0x82 CaseById { case: u64 } => Case;
+    /// The open case of a subject; `kind` is 0 for a user, 1 video, 2 comment, 3 message.
+    0x83 OpenCase { object: u64, kind: u64 } => u64;
+    /// The reported text of `user`, until the erasure deadline.
+    0x84 CopiedText { user: UserId, case: u64 } => String;
+    /// A report.
+    0x85 ReportById { report: u64 } => Report;
+    /// The reports of a case, oldest first.
+    0x86 ReportIn { case: u64, report: u64 } => ();
+    /// A user's report in each case, latest case first.
+    0x87 ReportBy { user: UserId, case: Newest<u64> } => u64;
+    /// The audit log, latest first.
+    0x88 ActionById { action: Newest<u64> } => Action;
+    /// The actions about a user, latest first.
+    0x89 ActionOn { user: UserId, action: Newest<u64> } => ();
+    /// Those of them that the user is told about.
+    0x8a Notice { user: UserId, action: Newest<u64> } => ();
+    /// The appeal against an action.
+    0x8b AppealOf { action: u64 } => Appeal;
+    /// The suspension of a user, or the hold or takedown of a video; parts as in `OpenCase`.
+    0x8c InForce { object: u64, kind: u64 } => u64;
+    /// Timed suspensions, first to end first.
+    0x8d SuspensionEnd { expires: Timestamp, user: UserId } => ();
+    /// What awaits a moderator: open cases (queue 0), held videos (1) and open appeals (2).
+    0x8e Waiting { queue: u64, id: u64 } => ();
+    /// A file that cannot be uploaded, because this video was taken down.
+    0x8f BarredFile { sha256: FileHash, video: VideoId } => ();
+
+    // Registration, quotas and webhooks.
+    /// An invitation, by the first 8 bytes of its code's hash.
+    0x90 Invited { tag: u64 } => Invitation;
+    /// A hash that look-alikes of a registered name share.
+    0x91 NameForm { form: u64 } => ();
+    /// The number of users, in the order of ids, whose names have their `NameForm` keys.
+    0x92 NamesIndexed {} => u64;
+    /// The counted size of a video that is not deleted.
+    0x93 SizeOf { user: UserId, video: VideoId } => u64;
+    /// The total size of a user's uploaded files; absent: zero.
+    0x94 StoredBy { user: UserId } => u64;
+    /// A cursor that only release 0.9.0 reads.
+    0x95 VideosCounted {} => VideoId;
+    /// What a user did on the last day with an action that has a quota.
+    0x96 UsedToday { user: UserId } => DailyUse;
+    /// The target and the queue bounds of a webhook.
+    0x97 WebhookOf { hook: u64 } => Webhook;
+    /// An undelivered event of a webhook, oldest first.
+    0x98 Outbox { hook: u64, number: u64 } => QueuedEvent;
+
+    // Views and feeds.
+    /// Which batches of views are stored and counted; absent: there never was one.
+    0xa0 ViewProgress {} => crate::video::viewing::Progress;
+    /// The views that one node gathered in about a second, oldest first.
+    0xa1 ViewBatch { id: Timestamp } => crate::video::viewing::Batch;
+    /// A user's feed preferences; absent: the defaults.
+    0xa2 FeedOf { user: UserId } => crate::video::viewing::Preferences;
+
+    // Notifications.
+    /// The number of a user's notifications, and the kinds that are turned off; absent: none.
+    0xb0 NotificationSummary { user: UserId } => Summary;
+    /// An unread notification, by its topic.
+    0xb1 UnreadNotification { user: UserId, kind: u64, video: VideoId, detail: u64 } => Notification;
+    /// A notification that was marked as read, latest first.
+    0xb2 ReadNotification { user: UserId, id: Newest<u64> } => Notification;
+
+    // Web Push.
+    /// A user's push subscriptions; absent: none.
+    0xb8 PushOf { user: UserId } => Subscriptions;
+    /// The bounds of the push queue.
+    0xb9 PushQueue {} => PushBounds;
+    /// A message or notification that is pushed if it stays unread, oldest first.
+    0xba QueuedPush { number: u64 } => PushEntry;
+
+    // Resumable uploads.
+    /// A resumable upload, by its random id.
+    0xc0 UploadOf { user: UserId, upload: u64 } => Upload;
+    /// All uploads, first to expire first.
+    0xc1 UploadExpiry { expires: Timestamp, user: UserId, upload: u64 } => ();
+
+    // Automatic HTTPS.
+    /// The HTTPS certificate, and the sealed keys of it and of the ACME account.
+    0xd4 Acme {} => AcmeState;
+}

@@ -1,0 +1,442 @@
+//! The values of the key table: one version byte, then postcard.
+//!
+//! A record whose format changes gets the next version and a [`Record::migrate`] that still reads
+//! the older ones. So no upgrade has to rewrite the store. `tests/suite/formats.rs` freezes the
+//! bytes.
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
+
+use crate::account::Recovery;
+use crate::account::profile::AvatarId;
+use crate::account::quota::DailyUse;
+use crate::account::registration::Invitation;
+use crate::cluster::backup::BackupStatus;
+use crate::cluster::bucket::Bucket;
+use crate::cluster::timeline::Timeline;
+use crate::cluster::traffic::Traffic;
+use crate::cluster::{Identity, Node, Renewal};
+use crate::engine::command::Reply;
+use crate::engine::idempotency::KeyedReply;
+use crate::error::Fault;
+use crate::id::{CommentId, MessageId, UserId, VideoId};
+use crate::moderation::Progress;
+use crate::moderation::action::{Action, Appeal};
+use crate::moderation::outbox::{QueuedEvent, Webhook};
+use crate::moderation::report::{Case, Report};
+use crate::privacy::block::Barrier;
+use crate::privacy::erasure::ErasureProgress;
+use crate::privacy::journal::JournalEntry;
+use crate::privacy::visibility::{Access, Standing, VideoRef};
+use crate::social::push::{PushBounds, PushEntry, Subscriptions};
+use crate::time::Timestamp;
+use crate::video::BlobRef;
+use crate::video::job::{Job, Transcoders};
+use crate::video::media::Media;
+use crate::video::replaced::Holds;
+
+/// A value as it is stored.
+pub trait Record: Serialize + DeserializeOwned {
+    /// The version that this build writes.
+    const VERSION: u8 = 1;
+
+    /// Reads a record of an older version. By default there is none.
+    ///
+    /// # Errors
+    /// [`Fault`] if this build does not know the version, for example after a downgrade.
+    fn migrate(version: u8, _body: &[u8]) -> Result<Self, Fault> {
+        Err(unknown_version(version, Self::VERSION))
+    }
+
+    /// Returns the stored form.
+    fn encode(&self) -> Vec<u8> {
+        encode_as(Self::VERSION, self)
+    }
+
+    /// Reads the stored form of any version.
+    ///
+    /// # Errors
+    /// [`Fault`] when the bytes are not such a record.
+    fn decode(bytes: &[u8]) -> Result<Self, Fault> {
+        let (version, body) = bytes
+            .split_first()
+            .ok_or_else(|| Fault("a record is empty: it has no version byte".to_owned()))?;
+        if *version != Self::VERSION {
+            return Self::migrate(*version, body);
+        }
+        read_body(body)
+    }
+}
+
+fn encode_as(version: u8, record: &impl Serialize) -> Vec<u8> {
+    // Small records, such as counters, then need only one allocation.
+    let mut bytes = Vec::with_capacity(64);
+    bytes.push(version);
+    postcard::to_extend(record, bytes)
+        .expect("our records are plain data, which postcard always encodes")
+}
+
+fn unknown_version(found: u8, known: u8) -> Fault {
+    Fault(format!(
+        "a record has version {found}, but this build supports at most {known}: was it downgraded?"
+    ))
+}
+
+/// Reads a postcard body and checks that no bytes are left.
+///
+/// # Errors
+/// [`Fault`] when the body is truncated, too long or malformed.
+pub fn read_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, Fault> {
+    match postcard::take_from_bytes(body) {
+        Ok((value, [])) => Ok(value),
+        Ok((_, rest)) => Err(Fault(format!("a record has {} trailing bytes", rest.len()))),
+        Err(error) => Err(Fault(format!("a record is corrupt: {error}"))),
+    }
+}
+
+/// Declares which types are records.
+macro_rules! records {
+    ($($type:ty),* $(,)?) => { $( impl Record for $type {} )* };
+}
+
+records! {
+    (), u64, UserId, VideoId, Timestamp, Reply, Identity, Node,
+    Account, Bucket, Conversation, Expiring, JoinToken, KeyedReply, Renewal, Setting,
+    BackupStatus, Timeline, Token, Traffic, UserCounts,
+    AvatarId, BlobRef, Recovery, SessionOrigin, Unread, Holds, Job, Transcoders,
+    Barrier,
+
+    // Automatic HTTPS.
+    crate::cluster::acme::AcmeState,
+
+    // Views and feeds.
+    crate::video::viewing::Batch, crate::video::viewing::Preferences, crate::video::viewing::Progress,
+
+    // Web Push.
+    PushBounds, PushEntry, Subscriptions,
+
+    // Deletion.
+    crate::privacy::purge::Pending,
+
+    // Notifications.
+    crate::social::notification::Notification, crate::social::notification::Summary,
+    // Resumable uploads.
+    crate::video::upload::Upload,
+
+    // Erasure.
+    ErasureProgress, JournalEntry,
+
+    // Moderation.
+    Action, Appeal, Case, Progress, Report, String,
+
+    // Registration, quotas and webhooks.
+    Invitation, DailyUse, Webhook, QueuedEvent,
+}
+
+/// Declares a record whose version 2 appended fields to version 1. Each new field must be of a type
+/// whose default is one zero byte in postcard. While all have their defaults, version 1 is written, so
+/// the stored bytes change only once a command of the new feature level sets one.
+macro_rules! extended_record {
+    ($type:ty: $($field:ident),+) => {
+        impl Record for $type {
+            const VERSION: u8 = 2;
+
+            fn encode(&self) -> Vec<u8> {
+                let are_defaults = [$(is_default(&self.$field)),+];
+                if are_defaults.contains(&false) {
+                    return encode_as(Self::VERSION, self);
+                }
+                let mut bytes = encode_as(1, self);
+                bytes.truncate(bytes.len() - are_defaults.len());
+                bytes
+            }
+
+            fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
+                if version != 1 {
+                    return Err(unknown_version(version, Self::VERSION));
+                }
+                // Version 1 stays common, so short records are converted without an allocation.
+                let mut padded = SmallVec::<[u8; 256]>::from_slice(body);
+                padded.resize(body.len() + [$(stringify!($field)),+].len(), 0);
+                read_body(&padded)
+            }
+        }
+    };
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+extended_record!(Message: video);
+extended_record!(Comment: reply_to, reply_count);
+extended_record!(SettingChange: author, reason);
+extended_record!(VideoCounts: view_count);
+
+/// The counters and times that nearly every command changes. They share one record, so updating
+/// them takes one write.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Totals {
+    /// Log time: the latest stamp of a command that was not rejected.
+    pub clock: Timestamp,
+    /// How many ids of each noun were assigned.
+    pub users: u64,
+    pub videos: u64,
+    pub comments: u64,
+    pub messages: u64,
+    pub nodes: u64,
+    /// Counts follows, likes and notifications, and so orders them in all lists.
+    pub sequence: u64,
+    /// Counts changes of settings.
+    pub revision: u64,
+    /// Publish time of the newest video.
+    pub newest: Timestamp,
+    /// All remembered requests that were issued before this are deleted.
+    pub requests_swept: Timestamp,
+    /// All tokens that expired before this are deleted.
+    pub expiries_swept: Timestamp,
+    /// The feature level; see [`crate::engine::level`]. This field and the next two came with version 2.
+    pub level: u32,
+    /// The stamp of the last command that was not rejected. Unlike `clock` it may decrease.
+    pub stamped: Timestamp,
+    /// The time by which remembered requests expire; see [`crate::time`].
+    pub request_time: Timestamp,
+}
+
+/// Release 0.9.0 writes version 1 for the first entries of a log, until the level is set. It lacks the last three
+/// fields.
+impl Record for Totals {
+    const VERSION: u8 = 2;
+
+    fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
+        if version != 1 {
+            return Err(unknown_version(version, Self::VERSION));
+        }
+        let body = [body, &[0; 3]].concat();
+        let totals: Self = read_body(&body)?;
+        Ok(Self {
+            stamped: totals.clock,
+            request_time: totals.clock,
+            ..totals
+        })
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct User {
+    pub name: String,
+    pub registered: Timestamp,
+    /// Empty if unset. This field and the following ones came with version 2.
+    pub display_name: String,
+    pub bio: String,
+    /// The [`AvatarId::tag`] of the uploaded avatar.
+    pub avatar: Option<u64>,
+    /// This field came with version 3.
+    pub standing: Standing,
+}
+
+/// The oldest version that has all fields with other values than their defaults is written.
+impl Record for User {
+    const VERSION: u8 = 3;
+
+    fn encode(&self) -> Vec<u8> {
+        let first = (&self.name, self.registered);
+        let second = (&self.display_name, &self.bio, self.avatar);
+        if !is_default(&self.standing) {
+            encode_as(Self::VERSION, self)
+        } else if second != (&String::new(), &String::new(), None) {
+            encode_as(2, &(first, second))
+        } else {
+            encode_as(1, &first)
+        }
+    }
+
+    fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
+        let ((name, registered), (display_name, bio, avatar)) = match version {
+            1 => (read_body(body)?, Default::default()),
+            2 => read_body(body)?,
+            _ => return Err(unknown_version(version, Self::VERSION)),
+        };
+        Ok(Self {
+            display_name,
+            bio,
+            avatar,
+            ..Self::new(name, registered)
+        })
+    }
+}
+
+impl User {
+    /// Returns the record of a user with an empty profile.
+    #[must_use]
+    pub fn new(name: String, registered: Timestamp) -> Self {
+        Self {
+            name,
+            registered,
+            display_name: String::new(),
+            bio: String::new(),
+            avatar: None,
+            standing: Standing::default(),
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SessionOrigin {
+    pub created: Timestamp,
+    /// The client's `User-Agent` header, truncated by the entry node; may be empty.
+    pub user_agent: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unread {
+    /// Messages with a smaller number are read.
+    pub first: u64,
+    /// The number of messages from the peer, from `first` on. Never zero.
+    pub count: u64,
+}
+
+/// Each is the size of a set that is stored as well.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UserCounts {
+    pub follow_count: u64,
+    pub follower_count: u64,
+    /// Likes that this user's videos received.
+    pub total_favorited: u64,
+    /// Videos that are live and public.
+    pub work_count: u64,
+    /// Videos that this user likes.
+    pub favorite_count: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Account {
+    /// PHC string.
+    pub password_hash: String,
+    /// How many session tokens the user has.
+    pub tokens: u32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Token {
+    pub user: UserId,
+    pub expires: Timestamp,
+}
+
+/// Which kind of token expires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Expiring {
+    Session,
+    Joining,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Video {
+    pub author: UserId,
+    pub title: String,
+    pub video: BlobRef,
+    pub cover: BlobRef,
+    pub published: Timestamp,
+    /// `None` until the file has been cleaned. This field came with version 2.
+    pub media: Option<Media>,
+    /// This field came with version 3.
+    pub access: Access,
+}
+
+/// The oldest version that has all fields with other values than their defaults is written.
+impl Record for Video {
+    const VERSION: u8 = 3;
+
+    fn encode(&self) -> Vec<u8> {
+        let files = (&self.video, &self.cover);
+        let first = (self.author, &self.title, files, self.published);
+        if !is_default(&self.access) {
+            encode_as(Self::VERSION, self)
+        } else if self.media.is_some() {
+            encode_as(2, &(first, &self.media))
+        } else {
+            encode_as(1, &first)
+        }
+    }
+
+    fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
+        let ((author, title, video, cover, published), media) = match version {
+            1 => (read_body(body)?, None),
+            2 => read_body(body)?,
+            _ => return Err(unknown_version(version, Self::VERSION)),
+        };
+        Ok(Self {
+            author,
+            title,
+            video,
+            cover,
+            published,
+            media,
+            access: Access::default(),
+        })
+    }
+}
+
+/// The first two are the sizes of sets that are stored as well.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VideoCounts {
+    pub favorite_count: u64,
+    pub comment_count: u64,
+    /// This field came with version 2.
+    pub view_count: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Comment {
+    pub author: UserId,
+    pub text: String,
+    pub created: Timestamp,
+    /// The top-level comment, if this is a reply. This field and the next one came with version 2.
+    pub reply_to: Option<CommentId>,
+    pub reply_count: u64,
+}
+
+/// The summary of a conversation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Conversation {
+    /// The number of the last message, and so the count of messages.
+    pub messages: u64,
+    pub last: MessageId,
+    pub last_created: Timestamp,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Message {
+    pub id: MessageId,
+    pub from: UserId,
+    pub text: String,
+    pub created: Timestamp,
+    /// A shared video. This field came with version 2.
+    pub video: Option<VideoRef>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JoinToken {
+    pub expires: Timestamp,
+    /// How many more nodes may join.
+    pub uses: u32,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Setting {
+    pub value: String,
+    pub revision: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SettingChange {
+    pub name: String,
+    /// `None`: the setting had its default.
+    pub old: Option<String>,
+    /// Empty: the setting was reset to its default.
+    pub new: String,
+    pub changed: Timestamp,
+    /// The operator. This field and the next one came with version 2.
+    pub author: String,
+    pub reason: String,
+}

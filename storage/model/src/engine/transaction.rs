@@ -1,0 +1,217 @@
+//! The context of the command being applied: its reads, its pending changes and its actor.
+use crate::account::token::TokenHash;
+use crate::engine::command::Reply;
+use crate::engine::event::Event;
+use crate::engine::key;
+use crate::engine::level;
+use crate::engine::overlay::Overlay;
+use crate::engine::read::Read;
+use crate::engine::record::{self, Totals, UserCounts, VideoCounts};
+use crate::engine::slot;
+use crate::engine::view::View;
+use crate::error::{Error, Fault, Rejection};
+use crate::id::{UserId, VideoId};
+use crate::privacy::visibility::{self, Context, Standing, UserState, VideoRef, Viewpoint};
+use crate::time::{Timestamp, next_request_time};
+
+/// The result of a rule.
+pub(crate) type RuleResult = Result<Reply, Error>;
+
+/// One running command.
+pub(crate) struct Transaction<'a, V> {
+    pub(crate) db: Overlay<'a, V>,
+    pub(crate) totals: Totals,
+    /// The leader's clock when it proposed the command. New objects get this time.
+    pub(crate) stamp: Timestamp,
+    /// Log time, which never decreases. Tokens expire by it.
+    pub(crate) now: Timestamp,
+    /// The time by which remembered requests expire.
+    pub(crate) request_time: Timestamp,
+    pub(crate) events: Vec<Event>,
+    /// The secret of the link by which the actor came; see [`crate::privacy::WithLink`].
+    pub(crate) link: Option<u64>,
+    actor: Option<TokenHash>,
+    /// Set while an import acts for a user, without a token.
+    acting: Option<UserId>,
+}
+
+impl<'a, V: View> Transaction<'a, V> {
+    /// Begins a command on `db`, which has the changes of the earlier commands of its batch.
+    pub(crate) fn new(
+        mut db: Overlay<'a, V>,
+        totals: Totals,
+        stamp: Timestamp,
+        actor: Option<TokenHash>,
+    ) -> Self {
+        let now = stamp.max(totals.clock);
+        let request_time = if totals.level == level::UNSET {
+            now
+        } else {
+            next_request_time(&totals, stamp)
+        };
+        db.set_savepoint();
+        Self {
+            db,
+            totals,
+            stamp,
+            now,
+            request_time,
+            events: Vec::new(),
+            link: None,
+            actor,
+            acting: None,
+        }
+    }
+
+    /// Returns the command's token and its user, if valid.
+    pub(crate) fn token(&self) -> Result<(TokenHash, UserId), Error> {
+        let token = self.actor.ok_or(Rejection::InvalidToken)?;
+        let session = self.db.read(&key::Session { token })?;
+        match session {
+            Some(session) if session.expires > self.now => Ok((token, session.user)),
+            _ => Err(Rejection::InvalidToken.into()),
+        }
+    }
+
+    /// Returns the user that sent the command.
+    pub(crate) fn actor(&self) -> Result<UserId, Error> {
+        match self.acting {
+            Some(user) => Ok(user),
+            None => self.token().map(|(_, user)| user),
+        }
+    }
+
+    /// Like [`Self::actor`], for commands that others would notice: rejects a suspended user.
+    pub(crate) fn active_actor(&self) -> Result<UserId, Error> {
+        let user = self.actor()?;
+        match visibility::standing(&self.db, user)?.state {
+            UserState::Active => Ok(user),
+            UserState::Suspended => Err(Rejection::Suspended.into()),
+            // Only an import can act for a user without a session.
+            UserState::Deleted => Err(Rejection::UserNotFound.into()),
+        }
+    }
+
+    /// Returns the record of a video if `actor` may see it in `context`.
+    pub(crate) fn visible_video(
+        &self,
+        actor: UserId,
+        id: VideoId,
+        context: Context,
+    ) -> Result<record::Video, Error> {
+        let link = self.link;
+        let found = visibility::video(&self.db, Some(actor), VideoRef { id, link }, context)?;
+        Ok(found.ok_or(Rejection::VideoNotFound)?)
+    }
+
+    /// Returns the standing of a user whom `actor` may follow or message, and how the two are related.
+    pub(crate) fn reachable_user(
+        &self,
+        actor: UserId,
+        user: UserId,
+    ) -> Result<(Standing, Viewpoint), Error> {
+        let record = self.db.read(&key::UserById { user })?;
+        let standing = record.ok_or(Rejection::UserNotFound)?.standing;
+        let from = Viewpoint::read(&self.db, Some(actor), user)?;
+        if !from.sees_user(&standing) {
+            return Err(Rejection::UserNotFound.into());
+        }
+        if from.barrier.blocks {
+            return Err(Rejection::Blocked.into());
+        }
+        Ok((standing, from))
+    }
+
+    /// Makes the next rules see `user` as the sender, and `time` as the leader's clock.
+    pub(crate) fn act_as(&mut self, user: UserId, time: Timestamp) {
+        self.acting = Some(user);
+        self.stamp = time;
+    }
+
+    /// Returns whether the running rule applies an imported record.
+    pub(crate) fn is_import(&self) -> bool {
+        self.acting.is_some()
+    }
+
+    /// Allocates the next id of one kind of object.
+    pub(crate) fn next_id(
+        &mut self,
+        noun: impl FnOnce(&mut Totals) -> &mut u64,
+        slot: u64,
+    ) -> Result<u64, Fault> {
+        let count = noun(&mut self.totals);
+        *count += 1;
+        slot::id(*count, slot)
+    }
+
+    /// Returns the number of a new follow or like, which orders it in all lists.
+    pub(crate) fn next_sequence(&mut self) -> u64 {
+        self.totals.sequence += 1;
+        self.totals.sequence
+    }
+
+    /// Changes the counters of a user.
+    pub(crate) fn count_user(
+        &mut self,
+        user: UserId,
+        change: impl FnOnce(&mut UserCounts) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        let key = key::UserCount { user };
+        let mut counts = self.db.read(&key)?.unwrap_or_default();
+        change(&mut counts)?;
+        self.db.put(&key, &counts);
+        Ok(())
+    }
+
+    /// Changes the counters of a video.
+    pub(crate) fn count_video(
+        &mut self,
+        video: VideoId,
+        change: impl FnOnce(&mut VideoCounts) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        let key = key::VideoCount { video };
+        let mut counts = self.db.read(&key)?.unwrap_or_default();
+        change(&mut counts)?;
+        self.db.put(&key, &counts);
+        Ok(())
+    }
+
+    /// Adds an event. It is discarded if the command is rejected.
+    pub(crate) fn emit(&mut self, event: Event) {
+        self.events.push(event);
+    }
+
+    /// Ends a command that is done: keeps its changes, and appends its events to `events`.
+    pub(crate) fn commit(mut self, events: &mut Vec<Event>) -> Overlay<'a, V> {
+        self.totals.clock = self.now;
+        self.totals.stamped = self.stamp;
+        self.totals.request_time = self.request_time;
+        self.db.put(&key::Watermarks {}, &self.totals);
+        events.append(&mut self.events);
+        self.db
+    }
+
+    /// Ends a command that is rejected: drops its changes and events.
+    pub(crate) fn roll_back(mut self) -> Overlay<'a, V> {
+        self.db.roll_back();
+        self.db
+    }
+}
+
+pub(crate) fn up(count: &mut u64) -> Result<(), Fault> {
+    *count = count
+        .checked_add(1)
+        .ok_or_else(|| Fault("a counter overflowed".to_owned()))?;
+    Ok(())
+}
+
+/// Decrements the counter of a set.
+///
+/// # Errors
+/// [`Fault`] when the counter was zero: it did not match its set.
+pub(crate) fn down(count: &mut u64) -> Result<(), Fault> {
+    *count = count
+        .checked_sub(1)
+        .ok_or_else(|| Fault("a counter would become negative: run `yin verify`".to_owned()))?;
+    Ok(())
+}

@@ -1,0 +1,160 @@
+//! Blocks and mutes.
+//!
+//! A block hides two users from each other, and ends their follows and follow requests. Their earlier likes,
+//! comments and messages stay. A mute only removes a user from the viewer's feeds and notifications.
+//!
+//! Both are stored under both users, so a page needs one packed list ([`crate::social::adjacency`]) of its viewer.
+use serde::{Deserialize, Serialize};
+
+use crate::account::user::{self, Profile};
+use crate::engine::command::Reply;
+use crate::engine::event::Event;
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
+use crate::error::{Error, Fault, Rejection};
+use crate::id::UserId;
+use crate::page::Page;
+use crate::privacy::visibility::UserState;
+use crate::social::relation;
+
+/// The blocks and mutes between a user and another, from the first one's side. The default is not stored.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Barrier {
+    pub blocks: bool,
+    pub mutes: bool,
+    pub is_blocked: bool,
+    pub is_muted: bool,
+}
+
+/// The actor blocks or unblocks `user`. This works even if `user` is suspended or has blocked the actor.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetBlock {
+    pub user: UserId,
+    pub is_on: bool,
+}
+
+/// The actor mutes or unmutes `user`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetMute {
+    pub user: UserId,
+    pub is_on: bool,
+}
+
+impl Barrier {
+    /// Returns whether either user blocks the other.
+    #[must_use]
+    pub fn separates(self) -> bool {
+        self.blocks || self.is_blocked
+    }
+
+    /// Returns the same barrier from the other user's side.
+    pub(crate) fn reversed(self) -> Self {
+        Self {
+            blocks: self.is_blocked,
+            mutes: self.is_muted,
+            is_blocked: self.blocks,
+            is_muted: self.mutes,
+        }
+    }
+}
+
+/// Returns the users with ids above `after` for whose barrier with `user` `is_wanted` holds, by id.
+pub fn list(
+    view: &impl View,
+    user: UserId,
+    is_wanted: fn(Barrier) -> bool,
+    after: Option<u64>,
+    limit: usize,
+) -> Result<Page<Profile>, Fault> {
+    let after = after.map(|other| barrier_key(user, UserId(other)));
+    let entries = view.list(user, after.as_ref());
+    let entries = entries.map(|entry| entry.map(|(key, it)| (key.other.0, (key.other, it))));
+    Page::collect(entries, limit, |batch| {
+        let wanted = batch.iter().filter(|(_, barrier)| is_wanted(*barrier));
+        let others: Vec<_> = wanted.map(|(other, _)| *other).collect();
+        let mut profiles = user::named_profiles(view, Some(user), &others)?;
+        profiles.retain(|it| it.standing.state != UserState::Deleted);
+        // Anybody can be blocked by id, so this list must not reveal more than a name.
+        for it in &mut profiles {
+            if !it.viewpoint(Some(user)).sees_user(&it.standing) {
+                (it.display_name, it.bio, it.avatar, it.standing) = Default::default();
+                (it.follow_count, it.follower_count, it.work_count) = (0, 0, 0);
+                (it.total_favorited, it.favorite_count) = (0, 0);
+            }
+        }
+        Ok(profiles)
+    })
+}
+
+pub(crate) fn between(view: &impl View, user: UserId, other: UserId) -> Result<Barrier, Fault> {
+    Ok(view.read(&barrier_key(user, other))?.unwrap_or_default())
+}
+
+/// Stores both sides of a barrier. The default removes them.
+pub(crate) fn store(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    other: UserId,
+    barrier: Barrier,
+) {
+    for (key, side) in [
+        (barrier_key(user, other), barrier),
+        (barrier_key(other, user), barrier.reversed()),
+    ] {
+        if side == Barrier::default() {
+            tx.db.delete(&key);
+        } else {
+            tx.db.put(&key, &side);
+        }
+    }
+    tx.emit(Event::BarrierChanged { user, other });
+}
+
+fn barrier_key(user: UserId, other: UserId) -> key::BarrierOf {
+    key::BarrierOf { user, other }
+}
+
+/// Changes the barrier between the actor and `other`, and returns the actor.
+fn change(
+    tx: &mut Transaction<'_, impl View>,
+    other: UserId,
+    change: impl FnOnce(&mut Barrier),
+) -> Result<UserId, Error> {
+    let user = tx.actor()?;
+    if user == other {
+        return Err(Rejection::CannotBlockSelf.into());
+    }
+    let record = tx.db.read(&key::UserById { user: other })?;
+    if record.is_none_or(|it| it.standing.state == UserState::Deleted) {
+        return Err(Rejection::UserNotFound.into());
+    }
+    let old = between(&tx.db, user, other)?;
+    let mut new = old;
+    change(&mut new);
+    if new != old {
+        store(tx, user, other, new);
+    }
+    Ok(user)
+}
+
+impl SetBlock {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = change(tx, self.user, |barrier| barrier.blocks = self.is_on)?;
+        if self.is_on {
+            for (follower, followee) in [(user, self.user), (self.user, user)] {
+                relation::end_follow(tx, follower, followee)?;
+                relation::end_request(tx, follower, followee)?;
+            }
+        }
+        Ok(Reply::Done)
+    }
+}
+
+impl SetMute {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        change(tx, self.user, |barrier| barrier.mutes = self.is_on)?;
+        Ok(Reply::Done)
+    }
+}

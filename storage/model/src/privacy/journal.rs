@@ -1,0 +1,189 @@
+//! The journal of deletions, takedowns, suspensions and legal holds, of their reversals, and of cleared histories.
+//!
+//! It is copied to the backup location, and a restore repeats the entries after its target. It contains ids
+//! only, and is kept permanently. Commands need not call this module: entries derive from their events.
+use std::ops::RangeInclusive;
+
+use serde::{Deserialize, Serialize};
+
+use crate::account::{quota, user};
+use crate::engine::event::Event;
+use crate::engine::key::{self, Newest};
+use crate::engine::overlay::{Changes, Overlay};
+use crate::engine::read::Read;
+use crate::engine::transaction::Transaction;
+use crate::engine::view::View;
+use crate::error::{Error, Fault};
+use crate::id::{CommentId, UserId, VideoId};
+use crate::privacy::deletion;
+use crate::privacy::visibility::{Access, Standing, UserState, VideoState};
+use crate::social::comment;
+use crate::time::Timestamp;
+use crate::{moderation, video};
+
+/// One entry. Its JSON form is the format of the journal's files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JournalEntry {
+    /// Counts from 1, without gaps.
+    pub number: u64,
+    /// Log time.
+    pub time: Timestamp,
+    pub change: Change,
+}
+
+/// The order of variants is a stored format: append only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Change {
+    Video { video: VideoId, state: VideoState },
+    User { user: UserId, state: UserState },
+    CommentDeleted { video: VideoId, comment: CommentId },
+    LegalHold { user: UserId, is_held: bool },
+    HistoryCleared { user: UserId },
+}
+
+/// Returns the number of entries.
+pub fn length(view: &impl View) -> Result<u64, Fault> {
+    let latest = view.list::<key::Journal>((), None).next().transpose()?;
+    Ok(latest.map_or(0, |(_, entry)| entry.number))
+}
+
+/// Returns the entries with these numbers, in order.
+///
+/// # Errors
+/// [`Fault`] if one is missing, or the state cannot be read.
+pub fn entries(view: &impl View, numbers: RangeInclusive<u64>) -> Result<Vec<JournalEntry>, Fault> {
+    let found = view.read_many(numbers.map(key_of))?.into_iter();
+    let found: Option<_> = found.collect();
+    found.ok_or_else(|| Fault("an entry of the journal is missing".to_owned()))
+}
+
+/// Returns whether `entry` belongs to the history of `view`.
+pub fn contains(view: &impl View, entry: &JournalEntry) -> Result<bool, Fault> {
+    Ok(view.read(&key_of(entry.number))?.as_ref() == Some(entry))
+}
+
+/// Returns the changes that apply `entries` to a restored state. Objects that it lacks are skipped. This is not
+/// a log command: it runs before the first node of the new cluster starts.
+pub fn repeat(view: &impl View, entries: &[JournalEntry]) -> Result<Changes, Fault> {
+    let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
+    let stamp = totals.stamped;
+    let mut tx = Transaction::new(Overlay::new(view), totals, stamp, None);
+    let repeated = entries.iter().try_for_each(|entry| {
+        entry.change.apply(&mut tx)?;
+        record(&mut tx)?;
+        quota::follow_events(&mut tx)?;
+        tx.events.clear();
+        Ok(())
+    });
+    match repeated {
+        Ok(()) => Ok(tx.commit(&mut Vec::new()).into_changes()),
+        Err(Error::Fault(fault)) => Err(fault),
+        Err(Error::Rejected(reason)) => {
+            Err(Fault(format!("the journal cannot be applied: {reason}")))
+        }
+    }
+}
+
+/// Appends the entries for the events of the running command.
+pub(crate) fn record(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    let mut changes = Vec::new();
+    for event in &tx.events {
+        changes.extend(Change::of(&tx.db, event)?);
+    }
+    if changes.is_empty() {
+        return Ok(());
+    }
+    for (change, number) in changes.into_iter().zip(length(&tx.db)? + 1..) {
+        let entry = JournalEntry {
+            number,
+            time: tx.now,
+            change,
+        };
+        tx.db.put(&key_of(number), &entry);
+    }
+    Ok(())
+}
+
+fn key_of(number: u64) -> key::Journal {
+    let number = Newest(number);
+    key::Journal { number }
+}
+
+impl Change {
+    fn of(view: &impl View, event: &Event) -> Result<Option<Self>, Fault> {
+        Ok(match *event {
+            Event::VideoAccessChanged { video, old, new } if old.state != new.state => {
+                let state = new.state;
+                let is_review = |it| matches!(it, VideoState::Live | VideoState::Held);
+                (!is_review(old.state) || !is_review(state)).then_some(Self::Video { video, state })
+            }
+            Event::StandingChanged { user, old, new } if old.state != new.state => {
+                let state = new.state;
+                Some(Self::User { user, state })
+            }
+            // The entry of a deleted video covers its comments.
+            Event::CommentDeleted { video, comment } => video::record(view, video)?
+                .filter(|it| it.access.state != VideoState::Deleted)
+                .map(|_| Self::CommentDeleted { video, comment }),
+            Event::HistoryCleared { user } => Some(Self::HistoryCleared { user }),
+            Event::LegalHoldChanged { user } => {
+                let is_held = view.has(&key::LegalHold { user })?;
+                Some(Self::LegalHold { user, is_held })
+            }
+            _ => None,
+        })
+    }
+
+    fn apply(self, tx: &mut Transaction<'_, impl View>) -> Result<(), Error> {
+        match self {
+            Self::Video { video, state } => match video::record(&tx.db, video)? {
+                Some(_) if state == VideoState::Deleted => {
+                    deletion::delete_video(tx, video)?;
+                }
+                Some(mut record) if record.access.state != VideoState::Deleted => {
+                    let access = Access {
+                        state,
+                        ..record.access
+                    };
+                    video::set_access(tx, video, &mut record, access)?;
+                }
+                _ => {}
+            },
+            Self::User { user, state } => match tx.db.read(&key::UserById { user })? {
+                Some(_) if state == UserState::Deleted => {
+                    deletion::delete_account(tx, user)?;
+                }
+                Some(record) if record.standing.state != UserState::Deleted => {
+                    let standing = Standing {
+                        state,
+                        ..record.standing
+                    };
+                    user::set_standing(tx, user, standing)?;
+                }
+                _ => {}
+            },
+            Self::CommentDeleted { video, comment } => {
+                comment::delete(tx, video, comment)?;
+            }
+            Self::HistoryCleared { user } => {
+                let record = tx.db.read(&key::UserById { user })?;
+                let is_live = record.is_some_and(|it| it.standing.state != UserState::Deleted);
+                if is_live {
+                    video::viewing::clear(tx, user)?;
+                }
+            }
+            Self::LegalHold { user, is_held } => {
+                let key = key::LegalHold { user };
+                if tx.db.has(&key::UserById { user })? && tx.db.has(&key)? != is_held {
+                    if is_held {
+                        tx.db.put(&key, &tx.now);
+                        tx.emit(Event::LegalHoldChanged { user });
+                    } else {
+                        moderation::release_hold(tx, user)?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,320 @@
+//! Who may see a video or a user. Every list, command and media request uses this rule.
+//!
+//! The rule is the methods of [`Viewpoint`], which are pure functions. [`video()`] and [`user()`] read their
+//! inputs from the state. Callers treat a hidden object exactly like a missing one.
+//!
+//! The order of all variants in this file is a stored format: append only.
+use serde::{Deserialize, Serialize};
+
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::record;
+use crate::engine::view::View;
+use crate::error::Fault;
+use crate::id::{UserId, VideoId};
+use crate::moderation::Subject;
+use crate::privacy::block::{self, Barrier};
+
+/// Whom the author wants to see a video.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Audience {
+    /// Everybody, or only followers if the account is private.
+    #[default]
+    Public,
+    /// Users who have its link, or like it.
+    Unlisted,
+    Followers,
+    Private,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum VideoState {
+    #[default]
+    Live,
+    /// Awaits a moderator's approval.
+    Held,
+    TakenDown,
+    /// The record is a stub, or will become one.
+    Deleted,
+}
+
+/// Content labels, by which viewers can filter their feeds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Labels {
+    pub is_sensitive: bool,
+    pub is_ai_generated: bool,
+}
+
+/// The part of a video's record that the rule reads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Access {
+    pub audience: Audience,
+    pub state: VideoState,
+    /// The random secret in the link of an unlisted video. Zero, which matches no link, for other audiences.
+    pub link: u64,
+    pub comments_off: bool,
+    pub labels: Labels,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UserState {
+    #[default]
+    Active,
+    /// Can log in, read, appeal, export and delete, but is hidden and cannot post.
+    Suspended,
+    /// The record is a stub, or will become one.
+    Deleted,
+}
+
+/// Each role has the rights of those before it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Role {
+    #[default]
+    User,
+    Moderator,
+    Admin,
+}
+
+/// Who may send messages to a user.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MessagesFrom {
+    #[default]
+    Everyone,
+    /// Users that the recipient follows.
+    Following,
+    Nobody,
+}
+
+/// A user's own settings.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Privacy {
+    /// Follows need approval, and only followers see the user's videos and lists.
+    pub is_private: bool,
+    pub hides_likes: bool,
+    pub messages_from: MessagesFrom,
+    /// For uploads that name no audience.
+    pub default_audience: Audience,
+    /// The user's feeds omit videos with any of these labels.
+    pub hidden_labels: Labels,
+}
+
+/// The part of a user's record that the rule reads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Standing {
+    pub state: UserState,
+    pub role: Role,
+    pub privacy: Privacy,
+}
+
+/// Where a video would be shown or used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Context {
+    /// Feeds and other discovery. The viewer's feed omits videos with any of these labels.
+    Feed(Labels),
+    /// The feed of followed users: like [`Context::Feed`], but with the videos that only followers may see.
+    Following(Labels),
+    /// The author's list, and lists of liked videos.
+    List,
+    /// A request by id, and the video's comments.
+    Direct,
+    /// Its files and cover.
+    Media,
+    /// Liking and commenting.
+    Interaction,
+}
+
+/// How a viewer is related to a user and that user's video. The default is a guest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Viewpoint {
+    pub is_self: bool,
+    pub follows: bool,
+    pub barrier: Barrier,
+    /// The viewer has the video's link, or likes the video.
+    pub has_link: bool,
+    /// The viewer is a moderator who may review this object.
+    pub reviews: bool,
+}
+
+/// A video's id, with the secret of the link by which the viewer came, if any.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VideoRef {
+    pub id: VideoId,
+    pub link: Option<u64>,
+}
+
+impl From<VideoId> for VideoRef {
+    fn from(id: VideoId) -> Self {
+        Self { id, link: None }
+    }
+}
+
+impl Labels {
+    /// Returns whether both have a label in common.
+    #[must_use]
+    pub fn intersects(self, other: Self) -> bool {
+        (self.is_sensitive && other.is_sensitive) || (self.is_ai_generated && other.is_ai_generated)
+    }
+}
+
+impl Access {
+    /// Returns whether the video has a `Feed` key and counts in its author's `work_count`.
+    #[must_use]
+    pub fn is_published(&self) -> bool {
+        self.state == VideoState::Live && self.audience == Audience::Public
+    }
+}
+
+impl Viewpoint {
+    /// Returns the viewpoint for what the viewer has received from the user: messages, and comments on the viewer's
+    /// videos. The sender cannot hide these by a block, which would prevent reporting and deleting them.
+    #[must_use]
+    pub fn as_recipient(mut self) -> Self {
+        self.barrier.is_blocked = false;
+        self
+    }
+
+    /// Returns whether the viewer may see a profile by its id or name. This includes users whom the viewer
+    /// has blocked, so that they can be unblocked.
+    #[must_use]
+    pub fn sees_user(self, user: &Standing) -> bool {
+        let is_open = user.state == UserState::Active && !self.barrier.is_blocked;
+        user.state != UserState::Deleted && (self.is_self || self.reviews || is_open)
+    }
+
+    /// Returns whether lists of users, comments and conversations show the user.
+    #[must_use]
+    pub fn lists_user(self, user: &Standing) -> bool {
+        let is_open = user.state == UserState::Active && !self.barrier.separates();
+        user.state != UserState::Deleted && (self.is_self || is_open)
+    }
+
+    /// Returns whether the viewer may see the user's followers, followed users and friends.
+    #[must_use]
+    pub fn sees_follows(self, user: &Standing) -> bool {
+        self.lists_user(user) && (self.is_self || self.follows || !user.privacy.is_private)
+    }
+
+    /// Returns whether the viewer may see which videos the user likes.
+    #[must_use]
+    pub fn sees_likes(self, user: &Standing) -> bool {
+        self.sees_follows(user) && (self.is_self || !user.privacy.hides_likes)
+    }
+
+    /// Returns whether the viewer may see or use a video in `context`.
+    #[must_use]
+    pub fn sees_video(self, video: &Access, author: &Standing, context: Context) -> bool {
+        if video.state == VideoState::Deleted || author.state == UserState::Deleted {
+            return false;
+        }
+        let is_for_all = video.audience == Audience::Public && !author.privacy.is_private;
+        let is_in_audience = match video.audience {
+            Audience::Public | Audience::Followers => is_for_all || self.follows,
+            Audience::Unlisted => self.has_link,
+            Audience::Private => false,
+        };
+        let is_open = video.state == VideoState::Live
+            && author.state == UserState::Active
+            && !self.barrier.separates()
+            && is_in_audience;
+        let is_own_and_up = self.is_self && video.state != VideoState::TakenDown;
+        match context {
+            Context::Feed(hidden) => {
+                is_open && is_for_all && !self.barrier.mutes && !video.labels.intersects(hidden)
+            }
+            Context::Following(hidden) => {
+                let is_listed = video.audience != Audience::Unlisted;
+                is_open && is_listed && !self.barrier.mutes && !video.labels.intersects(hidden)
+            }
+            Context::List => is_open || self.is_self,
+            Context::Direct => is_open || self.is_self || self.reviews,
+            Context::Media => is_open || is_own_and_up || self.reviews,
+            Context::Interaction => is_open || is_own_and_up,
+        }
+    }
+
+    /// Reads how `viewer` is related to `user`, without `has_link` and `reviews`.
+    pub(crate) fn read(
+        view: &impl View,
+        viewer: Option<UserId>,
+        user: UserId,
+    ) -> Result<Self, Fault> {
+        let Some(follower) = viewer.filter(|viewer| *viewer != user) else {
+            let is_self = viewer.is_some();
+            return Ok(Self {
+                is_self,
+                ..Self::default()
+            });
+        };
+        let followee = user;
+        Ok(Self {
+            follows: view.has(&key::Follows { follower, followee })?,
+            barrier: block::between(view, follower, user)?,
+            ..Self::default()
+        })
+    }
+}
+
+/// Returns the standing of a user that a session or another record refers to.
+///
+/// # Errors
+/// [`Fault`] if the state cannot be read, or the user is not stored.
+pub fn standing(view: &impl View, user: UserId) -> Result<Standing, Fault> {
+    let record = view.read(&key::UserById { user })?;
+    let missing = || Fault(format!("user {user} is referenced but not stored"));
+    Ok(record.ok_or_else(missing)?.standing)
+}
+
+/// Returns the record of `user` if `viewer` may see it.
+pub fn user(
+    view: &impl View,
+    viewer: Option<UserId>,
+    user: UserId,
+) -> Result<Option<record::User>, Fault> {
+    Ok(user_and_viewpoint(view, viewer, user)?.map(|(record, _)| record))
+}
+
+/// Like [`user()`], with the viewer's relation to the user.
+pub(crate) fn user_and_viewpoint(
+    view: &impl View,
+    viewer: Option<UserId>,
+    user: UserId,
+) -> Result<Option<(record::User, Viewpoint)>, Fault> {
+    let Some(record) = view.read(&key::UserById { user })? else {
+        return Ok(None);
+    };
+    let mut from = Viewpoint::read(view, viewer, user)?;
+    from.reviews = !from.sees_user(&record.standing) && is_moderator(view, viewer)?;
+    Ok(from.sees_user(&record.standing).then_some((record, from)))
+}
+
+/// Returns the record of a video if `viewer` may see it in `context`.
+pub fn video(
+    view: &impl View,
+    viewer: Option<UserId>,
+    video: impl Into<VideoRef>,
+    context: Context,
+) -> Result<Option<record::Video>, Fault> {
+    let VideoRef { id: video, link } = video.into();
+    let Some(record) = view.read(&key::VideoById { video })? else {
+        return Ok(None);
+    };
+    let (access, author) = (&record.access, standing(view, record.author)?);
+    let mut from = Viewpoint::read(view, viewer, record.author)?;
+    from.has_link = access.link != 0 && link == Some(access.link);
+    // Most requests need no further reads.
+    if let Some(user) = viewer.filter(|_| !from.sees_video(access, &author, context)) {
+        from.has_link |= view.has(&key::Favorite { video, user })?;
+        let is_moderated = access.state != VideoState::Live
+            || (author.state != UserState::Active && access.audience != Audience::Private);
+        from.reviews = is_moderator(view, viewer)?
+            && (is_moderated || view.has(&Subject::Video(video).open_case())?);
+    }
+    Ok(from.sees_video(access, &author, context).then_some(record))
+}
+
+fn is_moderator(view: &impl View, viewer: Option<UserId>) -> Result<bool, Fault> {
+    let record = viewer.map(|user| view.read(&key::UserById { user }));
+    Ok(record.transpose()?.flatten().is_some_and(|record| {
+        record.standing.role >= Role::Moderator && record.standing.state == UserState::Active
+    }))
+}

@@ -1,0 +1,10 @@
+//! What users do to each other: likes, comments, follows, messages, and the notifications about them.
+pub mod adjacency;
+pub mod comment;
+pub mod conversation;
+pub mod favorite;
+pub mod marks;
+pub mod message;
+pub mod notification;
+pub mod push;
+pub mod relation;

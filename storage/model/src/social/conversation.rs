@@ -1,0 +1,220 @@
+//! A user's list of conversations, and unread counts.
+//!
+//! Imported messages count as read.
+use serde::{Deserialize, Serialize};
+
+use crate::account::user::{self, Profile};
+use crate::engine::command::Reply;
+use crate::engine::event::Event;
+use crate::engine::key::{self, Newest};
+use crate::engine::read::Read;
+use crate::engine::record::Unread;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
+use crate::error::{Fault, Rejection};
+use crate::id::{MessageId, SLOT_BITS, UserId};
+use crate::page::Page;
+use crate::privacy::visibility::{self, Viewpoint};
+use crate::social::message::{self, ChatMessage, Part, UserPair};
+
+/// Maximum number of messages that one [`MarkRead`] reads.
+pub const MARK_SCAN_MAX: u64 = 1_000;
+/// Maximum number of conversations that [`unread_total`] and [`messages_since`] read.
+pub const CONVERSATIONS_MAX: usize = 200;
+/// Maximum number of messages from which [`messages_since`] selects the first.
+pub const BACKLOG_MAX: usize = 500;
+
+/// The actor marks the messages from `peer` as read. The mark never moves backwards.
+///
+/// If more than [`MARK_SCAN_MAX`] messages follow `up_to`, the mark advances by at most that many.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MarkRead {
+    pub peer: UserId,
+    /// The last message that was read. `None`: all.
+    pub up_to: Option<MessageId>,
+}
+
+/// A conversation as one of its two users sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConversationItem {
+    pub peer: Profile,
+    pub last: ChatMessage,
+    /// The number of messages from `peer` that are not marked as read.
+    pub unread_count: u64,
+}
+
+/// Returns up to `limit` conversations of `user` whose last message is older than `before`, most
+/// recent first. It omits those with hidden users.
+pub fn of_user(
+    view: &impl View,
+    user: UserId,
+    before: Option<MessageId>,
+    limit: usize,
+) -> Result<Page<ConversationItem>, Fault> {
+    let after = before.map(|last| key::Inbox {
+        user,
+        last: Newest(last),
+    });
+    let listed = view.list(user, after.as_ref());
+    let peers = listed.map(|entry| entry.map(|(key, peer)| (key.last.0.0, peer)));
+    Page::collect(peers, limit, |peers| with_peers(view, user, &peers))
+}
+
+/// Returns the number of unread messages in the conversations that [`of_user`] lists. It counts at most
+/// [`CONVERSATIONS_MAX`] of them.
+pub fn unread_total(view: &impl View, user: UserId) -> Result<u64, Fault> {
+    let listed = view.list::<key::UnreadFrom>(user, None);
+    let entries = listed.map(|entry| entry.map(|(key, it)| (0, (key.peer, it.count))));
+    let counts = Page::collect(entries, CONVERSATIONS_MAX, |batch| {
+        let counts = batch.into_iter().filter_map(|(peer, count)| {
+            let count = is_listed(view, user, peer).map(|it| it.then_some(count));
+            count.transpose()
+        });
+        counts.collect()
+    })?;
+    Ok(counts.iter().sum())
+}
+
+/// Returns the id up to which `peer` has read the conversation with `user`. `None` if `peer` has read nothing, or
+/// is hidden.
+pub fn read_by(view: &impl View, user: UserId, peer: UserId) -> Result<Option<MessageId>, Fault> {
+    let pair = UserPair::of(user, peer);
+    let Some(head) = view.read(&pair.head())? else {
+        return Ok(None);
+    };
+    if !Viewpoint::read(view, Some(user), peer)?.lists_user(&visibility::standing(view, peer)?) {
+        return Ok(None);
+    }
+    let (user, peer) = (peer, user);
+    Ok(match view.read(&key::UnreadFrom { user, peer })? {
+        Some(unread) => view.read(&pair.message(unread.first - 1))?.map(|it| it.id),
+        None => Some(head.last),
+    })
+}
+
+/// Returns an id that no stored message exceeds, and every later one does.
+pub fn head(view: &impl View) -> Result<MessageId, Fault> {
+    let count = view.read(&key::Watermarks {})?.unwrap_or_default().messages;
+    Ok(MessageId(((count + 1) << SLOT_BITS) - 1))
+}
+
+/// Returns the first `limit` messages from and to `user` with ids above `after`, in the order in which they were
+/// sent. `None` if more than [`CONVERSATIONS_MAX`] conversations have such messages, or if their first `limit`
+/// messages add up to more than [`BACKLOG_MAX`].
+pub fn messages_since(
+    view: &impl View,
+    user: UserId,
+    after: MessageId,
+    limit: usize,
+) -> Result<Option<Vec<ChatMessage>>, Fault> {
+    let mut messages = Vec::new();
+    for (index, entry) in view.list::<key::Inbox>(user, None).enumerate() {
+        let (key, peer) = entry?;
+        if key.last.0 <= after {
+            break;
+        } else if index == CONVERSATIONS_MAX || messages.len() > BACKLOG_MAX {
+            return Ok(None);
+        } else if is_listed(view, user, peer)? {
+            let part = Part::Since(after);
+            messages.extend(message::between(view, user, peer, part, limit)?.unwrap_or_default());
+        }
+    }
+    messages.sort_by_key(|it| it.id);
+    messages.truncate(limit);
+    Ok(Some(messages))
+}
+
+fn is_listed(view: &impl View, user: UserId, peer: UserId) -> Result<bool, Fault> {
+    let from = Viewpoint::read(view, Some(user), peer)?.as_recipient();
+    Ok(from.lists_user(&visibility::standing(view, peer)?))
+}
+
+fn with_peers(
+    view: &impl View,
+    user: UserId,
+    peers: &[UserId],
+) -> Result<Vec<ConversationItem>, Fault> {
+    let mut profiles = user::named_profiles(view, Some(user), peers)?;
+    profiles.retain(|it| {
+        it.viewpoint(Some(user))
+            .as_recipient()
+            .lists_user(&it.standing)
+    });
+    let peers: Vec<_> = profiles.iter().map(|peer| peer.id).collect();
+    let last = message::last_of(view, user, &peers)?;
+    let unread = view.read_many(peers.iter().map(|&peer| key::UnreadFrom { user, peer }))?;
+    let rows = profiles.into_iter().zip(last).zip(unread);
+    rows.map(|((peer, last), unread)| {
+        let missing = || Fault(format!("users {user} and {} have no message", peer.id));
+        Ok(ConversationItem {
+            last: UserPair::of(user, peer.id).chat_message(last.ok_or_else(missing)?),
+            unread_count: unread.map_or(0, |unread| unread.count),
+            peer,
+        })
+    })
+    .collect()
+}
+
+/// Counts message `number`, which `peer` has just sent, as unread for `user`.
+pub(crate) fn count_unread(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    peer: UserId,
+    number: u64,
+) -> Result<(), Fault> {
+    let key = key::UnreadFrom { user, peer };
+    let unread = match tx.db.read(&key)? {
+        // The count must include every message after the mark, even an imported one.
+        Some(Unread { first, count }) => Unread {
+            first,
+            count: count + 1,
+        },
+        None if tx.is_import() => return Ok(()),
+        None => Unread {
+            first: number,
+            count: 1,
+        },
+    };
+    tx.db.put(&key, &unread);
+    Ok(())
+}
+
+impl MarkRead {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (user, peer) = (tx.actor()?, self.peer);
+        if !message::is_readable(&tx.db, user, peer)? {
+            return Err(Rejection::UserNotFound.into());
+        }
+        let (key, pair) = (key::UnreadFrom { user, peer }, UserPair::of(user, peer));
+        let (Some(unread), Some(head)) = (tx.db.read(&key)?, tx.db.read(&pair.head())?) else {
+            return Ok(Reply::Done);
+        };
+        let end = head.messages + 1;
+        let mut first = match self.up_to {
+            Some(last) => message::first_with(&tx.db, pair, head, |id, _| id > last)?,
+            None => end,
+        };
+        if first <= unread.first {
+            return Ok(Reply::Done);
+        }
+        let from_peer = |numbers: std::ops::Range<u64>| {
+            let messages = tx.db.read_many(numbers.map(|it| pair.message(it)))?;
+            let sent = messages.iter().flatten().filter(|it| it.from == peer);
+            Ok::<_, Fault>(sent.count() as u64)
+        };
+        let count = if end - first <= MARK_SCAN_MAX {
+            from_peer(first..end)?
+        } else {
+            first = first.min(unread.first + MARK_SCAN_MAX);
+            unread.count.saturating_sub(from_peer(unread.first..first)?)
+        };
+
+        if count == 0 {
+            tx.db.delete(&key);
+        } else {
+            tx.db.put(&key, &Unread { first, count });
+        }
+        tx.emit(Event::MessagesRead { user, peer });
+        Ok(Reply::Done)
+    }
+}

@@ -1,0 +1,408 @@
+//! Notifications: what a user is told about the actions of others.
+//!
+//! Actions of one kind on one subject form a *group* while it is unread. Reading it closes it, and the next action
+//! begins a new one. A record contains only ids. The [queries](list) hide what has been deleted, undone, blocked or
+//! muted since, so those commands need not find it.
+//!
+//! The rules of other entities call the functions in this file, which do nothing during an import.
+mod query;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+pub use self::query::{NotificationItem, changed_since, get, head, list, settings, unread_count};
+use crate::account::user;
+use crate::engine::command::Reply;
+use crate::engine::event::Event;
+use crate::engine::key::{self, Newest};
+use crate::engine::read::Read;
+use crate::engine::record;
+use crate::engine::transaction::{RuleResult, Transaction, up};
+use crate::engine::view::View;
+use crate::error::Fault;
+use crate::id::{CommentId, UserId, VideoId};
+use crate::privacy::block;
+use crate::privacy::visibility::{self, Context, UserState};
+use crate::text;
+use crate::time::Timestamp;
+use crate::video::media::Status;
+
+/// Maximum number of notifications of one user. One more removes old ones, down to [`KEPT`].
+pub const STORED_MAX: u64 = 128;
+/// The difference to [`STORED_MAX`] spreads the cost of finding the oldest over many notifications.
+pub const KEPT: usize = 100;
+/// A group names its latest actors, and only counts earlier ones.
+pub const ACTORS_MAX: usize = 8;
+/// A group of likes names its first actors. Further likes write nothing: the video's counter has their number.
+pub const LIKERS_MAX: usize = 3;
+
+/// The order of variants is a stored format: append only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Kind {
+    Like,
+    Comment,
+    Reply,
+    Mention,
+    Follow,
+    FollowRequest,
+    /// The processing of the user's video has ended.
+    Upload,
+    Moderation,
+}
+
+/// What a notification is about. The actions of a group have the same topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Topic {
+    pub kind: Kind,
+    pub video: Option<VideoId>,
+    /// The thread of a reply, a moderator's action, or 1 for mentions in comments; otherwise zero.
+    pub detail: u64,
+}
+
+/// One user's part in a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Actor {
+    pub user: UserId,
+    /// The user's latest comment in the group.
+    pub comment: Option<CommentId>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Notification {
+    /// The [`record::Totals::sequence`] of its first action.
+    pub id: u64,
+    /// That of its latest stored action.
+    pub sequence: u64,
+    pub created: Timestamp,
+    pub topic: Topic,
+    /// Distinct users, latest first.
+    pub actors: Vec<Actor>,
+    /// The number of further actors.
+    pub others: u64,
+    /// In an unread group of [`LIKERS_MAX`] likes: the video's number of likes after the last of them.
+    pub counted_likes: Option<u64>,
+}
+
+/// What is stored once for each user.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Summary {
+    /// The number of stored notifications.
+    pub count: u64,
+    /// The highest [`Notification::sequence`] that was removed to make space.
+    pub trimmed: u64,
+    /// One bit for each [`Kind`] that the user has turned off.
+    pub disabled: u64,
+}
+
+/// The actor marks notifications as read.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReadNotifications {
+    /// The highest id to mark. `None`: all.
+    pub up_to: Option<u64>,
+}
+
+/// The actor turns kinds of notifications on or off. [`Kind::Moderation`] stays on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetNotifications {
+    pub kinds: Vec<(Kind, bool)>,
+}
+
+impl Kind {
+    /// Returns the name in the API.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Like => "like",
+            Self::Comment => "comment",
+            Self::Reply => "reply",
+            Self::Mention => "mention",
+            Self::Follow => "follow",
+            Self::FollowRequest => "follow_request",
+            Self::Upload => "upload",
+            Self::Moderation => "moderation",
+        }
+    }
+
+    pub(crate) fn about(self, video: Option<VideoId>, detail: u64) -> Topic {
+        Topic {
+            kind: self,
+            video,
+            detail,
+        }
+    }
+}
+
+impl Topic {
+    pub(crate) fn key(self, user: UserId) -> key::UnreadNotification {
+        key::UnreadNotification {
+            user,
+            kind: self.kind as u64,
+            video: self.video.unwrap_or(VideoId(0)),
+            detail: self.detail,
+        }
+    }
+}
+
+impl Summary {
+    #[must_use]
+    pub fn wants(self, kind: Kind) -> bool {
+        self.disabled & 1 << kind as u64 == 0
+    }
+}
+
+/// `user` has just liked a video of `author`. Only the first like of a user counts.
+pub(crate) fn liked(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    video: VideoId,
+    author: UserId,
+) -> Result<(), Fault> {
+    if tx.is_import() {
+        return Ok(());
+    }
+    let topic = Kind::Like.about(Some(video), 0);
+    let group = tx.db.read(&topic.key(author))?;
+    // If likes were removed since, the counter would not show this one.
+    let is_counted = match group.as_ref().and_then(|it| it.counted_likes) {
+        Some(counted) => query::like_count(&tx.db, topic)? > counted,
+        None => false,
+    };
+    if is_counted || tx.db.has(&key::FavoriteEnded { video, user })? {
+        return Ok(());
+    }
+    // A deleted user's video cannot be liked.
+    join(tx, author, topic, Some((user, None)), group)
+}
+
+/// `follower` has just followed `followee`, or requested it. Repeating that does not notify again.
+pub(crate) fn followed(
+    tx: &mut Transaction<'_, impl View>,
+    kind: Kind,
+    follower: UserId,
+    followee: UserId,
+) -> Result<(), Fault> {
+    let topic = kind.about(None, 0);
+    let is_repeated = |view| match kind {
+        Kind::Follow => Read::has(view, &key::FollowEnded { follower, followee }),
+        _ => knows(view, followee, topic, follower),
+    };
+    if tx.is_import() || is_repeated(&tx.db)? {
+        return Ok(());
+    }
+    add(tx, followee, topic, Some((follower, None)))
+}
+
+/// A comment was just stored. `responded` are the authors of its thread and of the comment that it replies to.
+/// Each user gets one notification at most: as one of those, as mentioned, or as the video's author.
+pub(crate) fn commented(
+    tx: &mut Transaction<'_, impl View>,
+    (video, id): (VideoId, CommentId),
+    comment: &record::Comment,
+    responded: &[UserId],
+) -> Result<(), Fault> {
+    if tx.is_import() {
+        return Ok(());
+    }
+    let parent = comment.reply_to.map_or(0, |it| it.0);
+    let about = |kind: Kind, detail| kind.about(Some(video), detail);
+    let mut all = Vec::from_iter(responded.iter().map(|&it| (it, about(Kind::Reply, parent))));
+    let named = mentioned(&tx.db, video, &comment.text)?;
+    all.extend(named.into_iter().map(|it| (it, about(Kind::Mention, 1))));
+    let record = crate::video::record(&tx.db, video)?;
+    all.extend(record.map(|it| (it.author, about(Kind::Comment, 0))));
+    let mut reported = Vec::new();
+    for (user, topic) in all {
+        if !reported.contains(&user) && settings(&tx.db, user)?.wants(topic.kind) {
+            reported.push(user);
+            add(tx, user, topic, Some((comment.author, Some(id))))?;
+        }
+    }
+    Ok(())
+}
+
+/// A stored video was published, processed or approved. Notifies those whom its title mentions, once.
+pub(crate) fn shown(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &record::Video,
+) -> Result<(), Fault> {
+    let status = record.media.as_ref().map(|it| &it.status);
+    if tx.is_import() || status.is_some_and(|it| *it != Status::Ready) {
+        return Ok(());
+    }
+    let topic = Kind::Mention.about(Some(video), 0);
+    for user in mentioned(&tx.db, video, &record.title)? {
+        if !knows(&tx.db, user, topic, record.author)? {
+            add(tx, user, topic, Some((record.author, None)))?;
+        }
+    }
+    Ok(())
+}
+
+/// Records an action for `user`. `actor` is a user and that user's comment.
+pub(crate) fn add(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    topic: Topic,
+    actor: Option<(UserId, Option<CommentId>)>,
+) -> Result<(), Fault> {
+    if tx.is_import() || visibility::standing(&tx.db, user)?.state == UserState::Deleted {
+        return Ok(());
+    }
+    let group = tx.db.read(&topic.key(user))?;
+    join(tx, user, topic, actor, group)
+}
+
+/// Like [`add`], for a user who is not deleted. `group` is the unread one with this topic.
+fn join(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    topic: Topic,
+    actor: Option<(UserId, Option<CommentId>)>,
+    group: Option<Notification>,
+) -> Result<(), Fault> {
+    let mut summary = settings(&tx.db, user)?;
+    // An upload has no actor. It is stored even if it is turned off, because event streams report it.
+    if let Some((actor, _)) = actor {
+        let barrier = block::between(&tx.db, actor, user)?;
+        if actor == user || barrier.separates() || barrier.is_muted || !summary.wants(topic.kind) {
+            return Ok(());
+        }
+    }
+
+    let (key, sequence, was_stored) = (topic.key(user), tx.next_sequence(), group.is_some());
+    // A hidden group is replaced, so that this action is reported as new.
+    let group = match group {
+        Some(it) if query::visible_actors(&tx.db, user, &it, 1)?.is_some() => Some(it),
+        _ => None,
+    };
+    let mut group = group.unwrap_or(Notification {
+        id: sequence,
+        sequence,
+        created: tx.stamp,
+        topic,
+        actors: Vec::new(),
+        others: 0,
+        counted_likes: None,
+    });
+    group.sequence = sequence;
+    if let Some((user, comment)) = actor {
+        group.actors.retain(|it| it.user != user);
+        group.actors.insert(0, Actor { user, comment });
+        group.others += u64::from(group.actors.len() > ACTORS_MAX);
+        group.actors.truncate(ACTORS_MAX);
+    }
+    if topic.kind == Kind::Like && group.actors.len() >= LIKERS_MAX {
+        group.counted_likes = Some(query::like_count(&tx.db, topic)?);
+    }
+    tx.db.put(&key, &group);
+    let (id, is_new) = (group.id, group.id == sequence);
+    if !was_stored {
+        up(&mut summary.count)?;
+        if summary.count > STORED_MAX {
+            trim(tx, user, &mut summary, KEPT)?;
+        }
+        tx.db.put(&key::NotificationSummary { user }, &summary);
+    }
+    tx.emit(Event::Notified { user, id, is_new });
+    Ok(())
+}
+
+/// Removes the notifications and the settings of a deleted user.
+pub(crate) fn forget_user(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+    let key = key::NotificationSummary { user };
+    if let Some(mut summary) = tx.db.read(&key)? {
+        trim(tx, user, &mut summary, 0)?;
+        tx.db.delete(&key);
+    }
+    Ok(())
+}
+
+/// Returns whether a stored notification of `user` names `actor` for `topic`.
+fn knows(view: &impl View, user: UserId, topic: Topic, actor: UserId) -> Result<bool, Fault> {
+    let stored = query::stored(view, user)?;
+    let groups = stored.iter().filter(|(it, _)| it.topic == topic);
+    let mut actors = groups.flat_map(|(it, _)| &it.actors);
+    Ok(actors.any(|it| it.user == actor))
+}
+
+/// Returns the users whom `text` mentions and who may see `video`.
+fn mentioned(view: &impl View, video: VideoId, text: &str) -> Result<Vec<UserId>, Fault> {
+    let mut users = Vec::new();
+    for name in text::mentions(text) {
+        if let Some(user) = user::named(view, name)?
+            && visibility::video(view, Some(user), video, Context::List)?.is_some()
+        {
+            users.push(user);
+        }
+    }
+    Ok(users)
+}
+
+/// Removes all but `kept` notifications. The kinds with the most lose their oldest first, so that a flood of one kind
+/// cannot remove the others.
+fn trim(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    summary: &mut Summary,
+    kept: usize,
+) -> Result<(), Fault> {
+    let (mut all, mut newer) = (query::stored(&tx.db, user)?, BTreeMap::new());
+    let mut rank = |kind: Kind| {
+        *newer
+            .entry(kind as u64)
+            .and_modify(|it| *it += 1)
+            .or_insert(0)
+    };
+    let ranks: BTreeMap<_, u64> = all
+        .iter()
+        .map(|(it, _)| (it.id, rank(it.topic.kind)))
+        .collect();
+    all.sort_by_key(|(it, _)| ranks[&it.id]);
+    for (old, is_read) in all.into_iter().skip(kept) {
+        if is_read {
+            let id = Newest(old.id);
+            tx.db.delete(&key::ReadNotification { user, id });
+        } else {
+            tx.db.delete(&old.topic.key(user));
+        }
+        summary.trimmed = summary.trimmed.max(old.sequence);
+    }
+    summary.count = kept as u64;
+    Ok(())
+}
+
+impl ReadNotifications {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = tx.actor()?;
+        let mut groups = query::unread(&tx.db, user)?;
+        groups.retain(|it| self.up_to.is_none_or(|last| it.id <= last));
+
+        if !groups.is_empty() {
+            tx.emit(Event::NotificationsChanged { user });
+        }
+        for mut group in groups {
+            (group.others, group.counted_likes) = (query::others(&tx.db, &group)?, None);
+            tx.db.delete(&group.topic.key(user));
+            let id = Newest(group.id);
+            tx.db.put(&key::ReadNotification { user, id }, &group);
+        }
+        Ok(Reply::Done)
+    }
+}
+
+impl SetNotifications {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = tx.actor()?;
+        let mut summary = settings(&tx.db, user)?;
+
+        for (kind, is_on) in self.kinds {
+            summary.disabled &= !(1 << kind as u64);
+            summary.disabled |= u64::from(!is_on && kind != Kind::Moderation) << kind as u64;
+        }
+        tx.db.put(&key::NotificationSummary { user }, &summary);
+        tx.emit(Event::NotificationsChanged { user });
+        Ok(Reply::Done)
+    }
+}

@@ -1,0 +1,206 @@
+//! Notifications as their user sees them. A query reads at most [`super::STORED_MAX`] records.
+use std::cmp::Reverse;
+
+use super::{Actor, Kind, Notification, Summary, Topic};
+use crate::account::user::{self, Profile};
+use crate::engine::key::{self, Newest};
+use crate::engine::read::Read;
+use crate::engine::view::View;
+use crate::error::Fault;
+use crate::id::{UserId, VideoId};
+use crate::page::Page;
+use crate::privacy::visibility::{self, Context, Viewpoint};
+use crate::social::comment::CommentItem;
+use crate::time::Timestamp;
+use crate::video::{self, VideoItem};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NotificationItem {
+    pub id: u64,
+    /// Increases with each stored change of the group. It is never less than `id`.
+    pub sequence: u64,
+    pub kind: Kind,
+    /// The latest visible one of the actors that the group names.
+    pub actor: Option<Profile>,
+    /// Includes `actor`. Zero for uploads and moderation.
+    pub actor_count: u64,
+    pub video: Option<VideoItem>,
+    /// The comment of `actor`.
+    pub comment: Option<CommentItem>,
+    /// The id of a moderator's action.
+    pub action: Option<u64>,
+    pub created: Timestamp,
+    pub is_read: bool,
+}
+
+/// Returns the notifications of `user` with ids below `before`, latest first.
+pub fn list(
+    view: &impl View,
+    user: UserId,
+    before: Option<u64>,
+    limit: usize,
+) -> Result<Page<NotificationItem>, Fault> {
+    let summary = settings(view, user)?;
+    let mut all = stored(view, user)?;
+    all.retain(|(it, _)| before.is_none_or(|id| it.id < id) && summary.wants(it.topic.kind));
+    let entries = all.into_iter().map(|it| Ok((it.0.id, it)));
+    Page::collect(entries, limit, |batch| {
+        let items = batch.iter().map(|it| item(view, user, it).transpose());
+        items.flatten().collect()
+    })
+}
+
+/// Returns the notification `id` of `user`, unless it is missing or hidden.
+pub fn get(view: &impl View, user: UserId, id: u64) -> Result<Option<NotificationItem>, Fault> {
+    let page = list(view, user, Some(id.saturating_add(1)), 1)?;
+    Ok(page.into_iter().find(|it| it.id == id))
+}
+
+/// Returns the first `limit` notifications of `user` that have changed after the sequence number `after`, in the
+/// order of their last changes. Uploads are included even if they are turned off.
+pub fn changed_since(
+    view: &impl View,
+    user: UserId,
+    after: u64,
+    limit: usize,
+) -> Result<Vec<NotificationItem>, Fault> {
+    let summary = settings(view, user)?;
+    let is_wanted = |kind| kind == Kind::Upload || summary.wants(kind);
+    let mut all = stored(view, user)?;
+    all.retain(|(it, _)| it.sequence > after && is_wanted(it.topic.kind));
+    all.sort_by_key(|(it, _)| it.sequence);
+    let items = all.iter().map(|it| item(view, user, it).transpose());
+    items.flatten().take(limit).collect()
+}
+
+/// Returns a sequence number that no stored notification exceeds, and every later change does.
+pub fn head(view: &impl View) -> Result<u64, Fault> {
+    Ok(view.read(&key::Watermarks {})?.unwrap_or_default().sequence)
+}
+
+/// Returns the number of unread notifications that [`list`] shows.
+pub fn unread_count(view: &impl View, user: UserId) -> Result<u64, Fault> {
+    let (summary, mut count) = (settings(view, user)?, 0);
+    for group in unread(view, user)? {
+        let is_wanted = summary.wants(group.topic.kind);
+        count += u64::from(is_wanted && visible_actors(view, user, &group, 1)?.is_some());
+    }
+    Ok(count)
+}
+
+/// Returns the settings of `user`, and how many notifications are stored.
+pub fn settings(view: &impl View, user: UserId) -> Result<Summary, Fault> {
+    let summary = view.read(&key::NotificationSummary { user })?;
+    Ok(summary.unwrap_or_default())
+}
+
+pub(super) fn unread(view: &impl View, user: UserId) -> Result<Vec<Notification>, Fault> {
+    let listed = view.list::<key::UnreadNotification>(user, None);
+    listed.map(|entry| Ok(entry?.1)).collect()
+}
+
+/// Returns all records of `user`, latest first, each with whether it is read.
+pub(super) fn stored(view: &impl View, user: UserId) -> Result<Vec<(Notification, bool)>, Fault> {
+    let mut all = Vec::from_iter(unread(view, user)?.into_iter().map(|it| (it, false)));
+    for entry in view.list::<key::ReadNotification>(user, None) {
+        all.push((entry?.1, true));
+    }
+    all.sort_by_key(|(it, _)| Reverse(it.id));
+    Ok(all)
+}
+
+pub(super) fn like_count(view: &impl View, topic: Topic) -> Result<u64, Fault> {
+    let video = topic.video.unwrap_or(VideoId(0));
+    let counts = view.read(&key::VideoCount { video })?;
+    Ok(counts.unwrap_or_default().favorite_count)
+}
+
+/// Returns the number of actors that a group does not name.
+pub(super) fn others(view: &impl View, group: &Notification) -> Result<u64, Fault> {
+    Ok(match group.counted_likes {
+        Some(counted) => like_count(view, group.topic)?.saturating_sub(counted),
+        None => group.others,
+    })
+}
+
+/// Returns up to `limit` of the named actors that `user` may see; `None` if the whole group is hidden.
+pub(super) fn visible_actors(
+    view: &impl View,
+    user: UserId,
+    group: &Notification,
+    limit: usize,
+) -> Result<Option<Vec<Actor>>, Fault> {
+    if let Some(video) = group.topic.video
+        && visibility::video(view, Some(user), video, Context::List)?.is_none()
+    {
+        return Ok(None);
+    }
+    let mut actors = Vec::new();
+    for actor in &group.actors {
+        if actors.len() < limit && is_visible(view, user, group.topic, *actor)? {
+            actors.push(*actor);
+        }
+    }
+    let is_shown = match group.topic.kind {
+        Kind::Upload | Kind::Moderation => true,
+        // Requests are accepted or declined, so the unnamed ones have probably gone too.
+        Kind::FollowRequest => !actors.is_empty(),
+        // A few hidden actors must not hide the many that are only counted.
+        _ => !actors.is_empty() || others(view, group)? > 0,
+    };
+    Ok(is_shown.then_some(actors))
+}
+
+/// Returns whether an action still stands, and `user` may be told about its actor.
+fn is_visible(view: &impl View, user: UserId, topic: Topic, actor: Actor) -> Result<bool, Fault> {
+    let (follower, followee) = (actor.user, user);
+    let stands = match (topic.kind, topic.video, actor.comment.map(Newest)) {
+        (Kind::Follow, ..) => view.has(&key::Follows { follower, followee })?,
+        (Kind::FollowRequest, ..) => view.has(&key::Requested { follower, followee })?,
+        (Kind::Like, Some(video), _) => {
+            let user = actor.user;
+            view.has(&key::Favorite { video, user })?
+        }
+        (_, Some(video), Some(comment)) => view.has(&key::CommentOn { video, comment })?,
+        _ => true,
+    };
+    let from = Viewpoint::read(view, Some(user), actor.user)?;
+    Ok(stands && !from.barrier.mutes && from.lists_user(&visibility::standing(view, actor.user)?))
+}
+
+fn item(
+    view: &impl View,
+    user: UserId,
+    (group, is_read): &(Notification, bool),
+) -> Result<Option<NotificationItem>, Fault> {
+    let Some(actors) = visible_actors(view, user, group, usize::MAX)? else {
+        return Ok(None);
+    };
+    let (
+        Topic {
+            kind,
+            video,
+            detail,
+        },
+        latest,
+    ) = (group.topic, actors.first());
+    let actor = user::named_profiles(view, Some(user), latest.map(|it| it.user).as_slice())?.pop();
+    let mut comment = None;
+    if let (Some(video), Some(id), Some(author)) = (video, latest.and_then(|it| it.comment), &actor)
+    {
+        let record = crate::social::comment::referenced(view, video, id)?;
+        comment = Some(CommentItem::new(id, author.clone(), record));
+    }
+    Ok(Some(NotificationItem {
+        id: group.id,
+        sequence: group.sequence,
+        kind,
+        actor,
+        actor_count: actors.len() as u64 + others(view, group)?,
+        video: video::named_items(view, Some(user), video.as_slice())?.pop(),
+        comment,
+        action: (kind == Kind::Moderation).then_some(detail),
+        created: group.created,
+        is_read: *is_read,
+    }))
+}

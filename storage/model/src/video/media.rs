@@ -1,0 +1,233 @@
+//! What is known about a video's files: dimensions, processing status and renditions.
+//!
+//! An imported video has no [`Media`] until its file has been cleaned of private metadata ([`RecordCleaning`]).
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::bucket;
+use crate::engine::command::Reply;
+use crate::engine::event::Event;
+use crate::engine::read::Read;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
+use crate::engine::{key, record};
+use crate::error::{Error, Fault, Rejection};
+use crate::id::VideoId;
+use crate::moderation;
+use crate::moderation::outbox::{self, Hook};
+use crate::privacy::visibility::VideoState;
+use crate::video::job::{self, JobId, Task};
+use crate::video::replaced;
+use crate::video::{self, BlobRef};
+
+/// The number of hash bytes in a file's [`tag`].
+pub const TAG_BYTES: usize = 6;
+
+/// The properties of an uploaded file. Width and height are in pixels as displayed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Properties {
+    pub width: u32,
+    pub height: u32,
+    pub duration_ms: u64,
+    pub need: Need,
+}
+
+/// Which renditions an uploaded file needs. The order of variants is a stored format: append only.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Need {
+    #[default]
+    Nothing,
+    /// It plays everywhere, but is too large for slow connections.
+    Smaller,
+    /// Some clients cannot play it.
+    Playable,
+}
+
+/// The order of variants is a stored format: append only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Status {
+    Ready,
+    /// The video has a [`Task::Transcode`] job.
+    Processing,
+    /// The reason is shown to the author.
+    Failed(String),
+}
+
+/// An H.264/AAC MP4 version of a video.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rendition {
+    pub file: BlobRef,
+    pub width: u32,
+    pub height: u32,
+}
+
+/// The part of a video's record that describes its files.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Media {
+    pub original: Properties,
+    pub status: Status,
+    /// The largest first.
+    pub renditions: Vec<Rendition>,
+}
+
+/// Records that the file of a video without [`Media`] is clean, and queues the jobs that it needs.
+/// The video stays ready meanwhile.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordCleaning {
+    pub video: VideoId,
+    /// Replaces the file. `None` if that was already clean.
+    pub cleaned: Option<BlobRef>,
+    pub properties: Properties,
+}
+
+/// The author requests the frame at `time_ms` as the cover. This supersedes an unfinished request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChooseCover {
+    pub video: VideoId,
+    pub time_ms: u64,
+}
+
+/// Returns the best file that plays everywhere, or `original` if there is none.
+#[must_use]
+pub fn playable<'a>(original: &'a BlobRef, media: Option<&'a Media>) -> &'a BlobRef {
+    let media = media.filter(|media| media.original.need == Need::Playable);
+    let best = media.and_then(|media| media.renditions.first());
+    best.map_or(original, |best| &best.file)
+}
+
+/// Returns the 48 bits of a file's hash that identify it among the files of its video.
+#[must_use]
+pub fn tag(file: &BlobRef) -> u64 {
+    let bytes = file.sha256.iter().take(TAG_BYTES);
+    bytes.fold(0, |tag, byte| tag << 8 | u64::from(*byte))
+}
+
+/// Returns whether the video had a file or cover with this [`tag`] that was replaced.
+pub fn is_former(view: &impl View, video: VideoId, tag: u64) -> Result<bool, Fault> {
+    view.has(&key::FormerFile { video, tag })
+}
+
+impl record::Video {
+    /// Returns the uploaded file, followed by its renditions.
+    pub fn sources(&self) -> impl Iterator<Item = &BlobRef> {
+        let renditions = self.media.iter().flat_map(|media| &media.renditions);
+        std::iter::once(&self.video).chain(renditions.map(|it| &it.file))
+    }
+
+    /// Returns every blob that the video references. A stub references none.
+    pub fn blobs(&self) -> impl Iterator<Item = &BlobRef> {
+        let all = self.sources().chain([&self.cover]);
+        all.filter(|blob| !blob.key.is_empty())
+    }
+
+    /// Returns whether the video awaits a [`RecordCleaning`].
+    #[must_use]
+    pub fn needs_cleaning(&self) -> bool {
+        self.media.is_none() && self.access.state != VideoState::Deleted
+    }
+}
+
+/// Makes `video` the owner of a new blob.
+pub(crate) fn attach(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    file: &BlobRef,
+) -> Result<(), Error> {
+    bucket::check_unreferenced(&tx.db, &file.key)?;
+    let key = file.key.clone();
+    tx.db.put(&key::UsedBlob { key }, &video);
+    Ok(())
+}
+
+/// Replaces `current`, a file or the cover of `video`.
+pub(crate) fn replace(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    current: &mut BlobRef,
+    new: BlobRef,
+) -> Result<(), Error> {
+    attach(tx, video, &new)?;
+    let old = std::mem::replace(current, new);
+    let (key, tag) = (old.key.clone(), tag(&old));
+    tx.db.delete(&key::UsedBlob { key });
+    tx.db.put(&key::FormerFile { video, tag }, &());
+    replaced::add(tx, old.key);
+    outbox::push(tx, Hook::Cdn, outbox::Subject::VideoHidden(video))?;
+    Ok(())
+}
+
+impl RecordCleaning {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let Self {
+            video,
+            cleaned,
+            properties,
+        } = self;
+        let key = key::VideoById { video };
+        let record = tx
+            .db
+            .read(&key)?
+            .filter(|it| it.access.state != VideoState::Deleted);
+        let mut record = record.ok_or(Rejection::VideoNotFound)?;
+        if record.media.is_some() {
+            return Err(Rejection::JobTaken.into());
+        }
+        let author = record.author;
+        let id = |task| JobId {
+            task,
+            author,
+            video,
+        };
+        let is_cover_chosen = tx.db.has(&id(Task::Cover).key())?
+            || tx
+                .db
+                .list::<key::FormerFile>(video, None)
+                .next()
+                .transpose()?
+                .is_some();
+
+        // The import could not decode such a file, so its cover may be a placeholder.
+        if properties.need == Need::Playable && !is_cover_chosen {
+            job::enqueue(tx, id(Task::Cover), None);
+        }
+        if properties.need != Need::Nothing {
+            job::enqueue(tx, id(Task::Backfill), None);
+        }
+        if let Some(cleaned) = cleaned {
+            // A takedown now bars the cleaned file instead, which is what an upload would become.
+            if record.access.state == VideoState::TakenDown {
+                let sha256 = record.video.sha256;
+                tx.db.delete(&key::BarredFile { sha256, video });
+            }
+            replace(tx, video, &mut record.video, cleaned)?;
+        }
+        record.media = Some(Media {
+            original: properties,
+            status: Status::Ready,
+            renditions: Vec::new(),
+        });
+        tx.db.put(&key, &record);
+        moderation::track(tx, video, &record)?;
+        tx.emit(Event::VideoEdited { video });
+        Ok(Reply::Done)
+    }
+}
+
+impl ChooseCover {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let Self { video, time_ms } = self;
+        let author = tx.active_actor()?;
+        video::own(tx, video)?;
+
+        let task = Task::Cover;
+        job::enqueue(
+            tx,
+            JobId {
+                task,
+                author,
+                video,
+            },
+            Some(time_ms),
+        );
+        Ok(Reply::Done)
+    }
+}

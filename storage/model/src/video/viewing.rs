@@ -1,0 +1,224 @@
+//! What users have watched, and their preferences for the "for you" feed.
+//!
+//! A node gathers views and proposes them as one [`RecordViews`], which is stored as one value. Batches may repeat a
+//! view. Each node's index removes the repeats, and the leader adds the rest to the videos with [`CountViews`].
+use serde::{Deserialize, Serialize};
+
+use crate::engine::command::Reply;
+use crate::engine::event::Event;
+use crate::engine::key::{self, Key as _};
+use crate::engine::read::Read;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
+use crate::error::{Fault, Rejection};
+use crate::id::{UserId, VideoId};
+use crate::privacy::erasure;
+use crate::privacy::visibility::{Context, VideoState};
+use crate::time::Timestamp;
+use crate::video;
+
+/// The most signals that a node puts into one batch. A [`CountViews`] names at most twice as many videos.
+pub const BATCH_MAX: usize = 5_000;
+/// Above this many stored signals, batches expire early. It bounds the memory of the index.
+pub const STORED_MAX: u64 = 5_000_000;
+const DISMISSED_MAX: usize = 1_000;
+const RETENTION_MS_MAX: u64 = 30 * 86_400_000;
+
+/// What a user did with a video. The order of variants is a stored format: append only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Signal {
+    /// Seen, but too briefly to count as a view.
+    Skipped,
+    Watched,
+    Liked,
+}
+
+/// The signals of one user in a batch, oldest first.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Group {
+    pub user: UserId,
+    /// The user's [`Preferences::generation`] when the signals arrived.
+    pub generation: u16,
+    pub signals: Vec<(VideoId, Signal)>,
+}
+
+/// A stored batch. Its id is the request time, raised if necessary to make it unique.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Batch {
+    /// The leader's clock.
+    pub created: Timestamp,
+    pub groups: Vec<Group>,
+}
+
+/// The bounds of the stored batches, by their ids.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    /// The number of stored signals.
+    pub stored: u64,
+    /// The batches up to this one are deleted.
+    pub expired: Timestamp,
+    /// The batches up to this one are included in the view counts.
+    pub counted: Timestamp,
+    pub last: Timestamp,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Preferences {
+    /// How often the history was cleared, wrapping around. Groups of other generations are hidden.
+    pub generation: u16,
+    pub is_unpersonalized: bool,
+    /// The latest 1,000 videos in which the user is not interested, oldest first.
+    pub dismissed: Vec<VideoId>,
+}
+
+/// Stores a batch. The proposing node has authenticated the users and applied the visibility rule.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordViews {
+    pub groups: Vec<Group>,
+}
+
+/// Adds the views of the batches after the first id, up to the second. Rejected with `JobTaken` unless the first is
+/// [`Progress::counted`], so that no batch is counted twice.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CountViews {
+    pub batches: (Timestamp, Timestamp),
+    pub views: Vec<(VideoId, u64)>,
+}
+
+/// Changes the actor's [`Preferences`]. The order of variants is a stored format: append only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TuneFeed {
+    Personalize(bool),
+    Dismiss(VideoId),
+    Undismiss(VideoId),
+    ClearHistory,
+}
+
+pub fn progress(view: &impl View) -> Result<Progress, Fault> {
+    Ok(view.read(&key::ViewProgress {})?.unwrap_or_default())
+}
+
+pub fn preferences(view: &impl View, user: UserId) -> Result<Preferences, Fault> {
+    Ok(view.read(&key::FeedOf { user })?.unwrap_or_default())
+}
+
+/// Returns the batches after the id `after`, oldest first.
+pub fn batches(
+    view: &impl View,
+    after: Timestamp,
+) -> impl Iterator<Item = Result<(key::ViewBatch, Batch), Fault>> {
+    view.list_from((), key::ViewBatch::prefix(after.0.saturating_add(1)))
+}
+
+/// Returns how long a batch is stored, in milliseconds: 6 days with the default erasure deadline. A backup keeps it
+/// for another three quarters of the deadline at most, so a view is in no file when the deadline has passed.
+pub fn retention_ms(view: &impl View) -> Result<u64, Fault> {
+    Ok((erasure::deadline_ms(view)? / 5).min(RETENTION_MS_MAX))
+}
+
+/// Returns the number of signals in `groups`.
+#[must_use]
+pub fn size(groups: &[Group]) -> u64 {
+    groups.iter().map(|it| it.signals.len() as u64).sum()
+}
+
+/// Deletes at most `limit` expired batches, and returns their number.
+pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>, limit: usize) -> Result<usize, Fault> {
+    let Some(mut progress) = tx.db.read(&key::ViewProgress {})? else {
+        return Ok(0);
+    };
+    let (retention_ms, mut due) = (retention_ms(&tx.db)?, Vec::new());
+    for entry in batches(&tx.db, progress.expired).take(limit) {
+        let (key, batch) = entry?;
+        if key.id.0 + retention_ms > tx.request_time.0 && progress.stored <= STORED_MAX {
+            break;
+        }
+        progress.stored = progress.stored.saturating_sub(size(&batch.groups));
+        progress.expired = key.id;
+        due.push(key);
+    }
+    if !due.is_empty() {
+        due.iter().for_each(|key| tx.db.delete(key));
+        store(tx, progress);
+    }
+    Ok(due.len())
+}
+
+/// Hides the user's stored signals.
+pub(crate) fn clear(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+    let mut preferences = preferences(&tx.db, user)?;
+    preferences.generation = preferences.generation.wrapping_add(1);
+    tx.db.put(&key::FeedOf { user }, &preferences);
+    tx.emit(Event::HistoryCleared { user });
+    Ok(())
+}
+
+fn store(tx: &mut Transaction<'_, impl View>, progress: Progress) {
+    tx.db.put(&key::ViewProgress {}, &progress);
+    tx.emit(Event::ViewsChanged);
+}
+
+impl Group {
+    #[must_use]
+    pub fn new(user: UserId, generation: u16, signals: Vec<(VideoId, Signal)>) -> Self {
+        Self {
+            user,
+            generation,
+            signals,
+        }
+    }
+}
+
+impl RecordViews {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (mut progress, created, groups) = (progress(&tx.db)?, tx.stamp, self.groups);
+        let id = tx.request_time.max(Timestamp(progress.last.0 + 1));
+        (progress.last, progress.stored) = (id, progress.stored + size(&groups));
+        tx.db
+            .put(&key::ViewBatch { id }, &Batch { created, groups });
+        store(tx, progress);
+        Ok(Reply::Done)
+    }
+}
+
+impl CountViews {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (mut progress, (after, until)) = (progress(&tx.db)?, self.batches);
+        if after != progress.counted || !(after..=progress.last).contains(&until) {
+            return Err(Rejection::JobTaken.into());
+        }
+
+        for (id, views) in self.views {
+            if video::record(&tx.db, id)?.is_some_and(|it| it.access.state != VideoState::Deleted) {
+                tx.count_video(id, |counts| {
+                    counts.view_count += views;
+                    Ok(())
+                })?;
+            }
+        }
+        progress.counted = until;
+        store(tx, progress);
+        Ok(Reply::Done)
+    }
+}
+
+impl TuneFeed {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = tx.actor()?;
+        let mut preferences = preferences(&tx.db, user)?;
+        let dismissed = &mut preferences.dismissed;
+        match self {
+            Self::Personalize(is_on) => preferences.is_unpersonalized = !is_on,
+            Self::Dismiss(video) => {
+                tx.visible_video(user, video, Context::Direct)?;
+                dismissed.retain(|it| *it != video);
+                dismissed.push(video);
+                dismissed.drain(..dismissed.len().saturating_sub(DISMISSED_MAX));
+            }
+            Self::Undismiss(video) => dismissed.retain(|it| *it != video),
+            Self::ClearHistory => return Ok(clear(tx, user).map(|()| Reply::Done)?),
+        }
+        tx.db.put(&key::FeedOf { user }, &preferences);
+        Ok(Reply::Done)
+    }
+}

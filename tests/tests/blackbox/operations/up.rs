@@ -1,0 +1,336 @@
+//! `yin up`: a site on one machine with its videos on the local disk, and its growth into a cluster.
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use harness::client::{Client, Login, Outcome, clip};
+use harness::clip::with_filler;
+use harness::cluster::{command, hide_settings};
+use harness::process::{path, yin};
+use harness::tier;
+use harness::wait::{self, TIMEOUT};
+use reqwest::Method;
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use tests::cluster::Cluster;
+
+use crate::durability::corruption::{Mount, lock_mounts};
+use crate::load::Load;
+use crate::social::app;
+
+/// The files of the acknowledged uploads, by title.
+type Uploads = BTreeMap<String, Vec<u8>>;
+
+/// Returns a cluster of one node that has not run yet. It does not transcode, so videos are served as uploaded.
+async fn empty_server(parent: Option<&Path>) -> Cluster {
+    let place = |dir: &Path, _| parent.unwrap_or(dir).join("site");
+    Cluster::prepare(1, "[media]\njobs_max = 0\n", place, |_, _| {}).await
+}
+
+/// Runs `yin up` without S3 flags or keys. Returns the code in the first admin's link, if it prints one.
+async fn up(cluster: &mut Cluster) -> Option<String> {
+    let node = &mut cluster.nodes[0];
+    let mut up = Command::new(yin());
+    hide_settings(&mut up);
+    up.args(["up", "--data", path(&node.data), "--config"])
+        .arg(cluster.dir.path().join("yin.toml"))
+        .args(["--http-listen", &node.http.to_string()])
+        .args(["--cluster-listen", &node.cluster.to_string()]);
+    let before = node.log().len();
+    node.start(up).expect("started");
+    node.ready().await;
+    let printed = node.log().split_off(before);
+    assert!(printed.contains(&format!("is at {}\n", node.url())));
+    let (_, link) = printed.split_once(&format!("{}/#/signup?invite=", node.url()))?;
+    Some(link.split_once("&admin")?.0.to_owned())
+}
+
+/// Runs a command for the first node, with the keys of the bucket. Returns its output, or its errors.
+async fn run_admin(cluster: &Cluster, words: &str) -> Result<String, String> {
+    let mut pending = tokio::process::Command::from(command(yin()));
+    pending.args(words.split(' ')).kill_on_drop(true);
+    let output = pending.arg("--data").arg(&cluster.nodes[0].data).output();
+    let output = tokio::time::timeout(2 * TIMEOUT, output).await;
+    let output = output.expect("it ends").expect("it starts");
+    let [printed, errors] =
+        [output.stdout, output.stderr].map(|it| String::from_utf8(it).expect("UTF-8"));
+    output.status.success().then_some(printed).ok_or(errors)
+}
+
+fn move_command(cluster: &Cluster) -> String {
+    let address = cluster.s3.address;
+    format!("bucket move --s3-path-style --s3-endpoint http://{address}")
+}
+
+async fn v1(client: &Client, path: &str, token: &str) -> Value {
+    let request = client.raw(Method::GET, path).bearer_auth(token);
+    request
+        .send()
+        .await
+        .expect("a response")
+        .json()
+        .await
+        .expect("JSON")
+}
+
+pub(crate) async fn sign_up(
+    client: &Client,
+    name: &str,
+    invite: Option<&str>,
+) -> Result<Login, Value> {
+    let body = json!({"name": name, "password": "correct horse", "invite": invite});
+    let request = client.raw(Method::POST, "/v1/users").json(&body);
+    let body: Value = request
+        .send()
+        .await
+        .expect("a response")
+        .json()
+        .await
+        .expect("JSON");
+    let token = body["token"].as_str().ok_or(body["code"].clone())?;
+    let (id, token) = (
+        body["user"]["id"].as_str().expect("an id"),
+        token.to_owned(),
+    );
+    let id = id.parse().expect("a number");
+    Ok(Login { id, token })
+}
+
+/// Starts a site without quotas, and returns its admin.
+async fn open_site(cluster: &mut Cluster) -> Login {
+    let code = up(cluster).await;
+    let admin = sign_up(&cluster.nodes[0].client(), "ada", code.as_deref()).await;
+    for change in [
+        "registration open",
+        "quota.uploads_per_day --default",
+        "quota.comments_per_day --default",
+    ] {
+        run_admin(cluster, &format!("config set {change}"))
+            .await
+            .expect("a valid setting");
+    }
+    admin.expect("the admin")
+}
+
+/// Uploads a new video of about `bytes`. Returns whether that was acknowledged.
+async fn upload(client: &Client, login: &Login, bytes: usize, uploads: &mut Uploads) -> bool {
+    let title = format!("{:?}", std::time::Instant::now()).replace(|c: char| !c.is_numeric(), "");
+    let file = with_filler(&clip(), title.repeat(bytes / title.len()).as_bytes());
+    let outcome = client.publish(login, &title, file.clone()).await;
+    let is_stored = matches!(outcome, Outcome::Responded(body) if body["status_code"] == 0);
+    uploads.extend(is_stored.then_some((title, file)));
+    is_stored
+}
+
+/// Checks that the node serves all `uploads`, byte for byte.
+async fn watch(client: &Client, login: &Login, uploads: &Uploads) {
+    let id = login.id.to_string();
+    let query = [("user_id", id.as_str()), ("token", &login.token)];
+    let list = client.get_newest("/douyin/publish/list/", &query).await;
+    let videos = list["video_list"].as_array().expect("a list");
+    for (title, file) in uploads {
+        let video = videos.iter().find(|it| it["title"] == **title);
+        let url = video.expect("no video is lost")["play_url"].as_str();
+        let response = reqwest::get(url.expect("a URL")).await.expect("a response");
+        assert_eq!(response.status(), 200, "{url:?}");
+        assert!(
+            response.bytes().await.expect("a body") == *file,
+            "{url:?} differs"
+        );
+    }
+}
+
+#[tokio::test]
+async fn one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
+    let mut cluster = empty_server(None).await;
+    let (client, data) = (cluster.nodes[0].client(), cluster.nodes[0].data.clone());
+    // Somebody's home directory is not a data directory.
+    std::fs::create_dir_all(data.join("videos/holiday")).unwrap();
+    for (words, advice) in [
+        ("up", "choose an empty data directory"),
+        (
+            "up --join 127.0.0.1:1 --s3-bucket clips",
+            "choose an empty data directory",
+        ),
+        ("up --join 127.0.0.1:1", "needs the cluster's bucket"),
+    ] {
+        let error = run_admin(&cluster, words).await.unwrap_err();
+        assert!(error.contains(advice), "{error}");
+    }
+    std::fs::remove_dir(data.join("videos/holiday")).unwrap();
+    let code = up(&mut cluster).await.expect("a link");
+    let uninvited = sign_up(&client, "eve", None).await;
+    assert_eq!(uninvited.err().unwrap(), 2061, "an invitation is required");
+    cluster.kill(0);
+    assert_eq!(up(&mut cluster).await.as_ref(), Some(&code));
+    let ada = sign_up(&client, "ada", Some(&code)).await.unwrap();
+    assert_eq!(v1(&client, "/v1/me", &ada.token).await["role"], "admin");
+    let second = sign_up(&client, "eve", Some(&code)).await;
+    assert_eq!(second.err().unwrap(), 2062, "the invitation is used up");
+    let mut uploads = Uploads::new();
+    assert!(upload(&client, &ada, 600_000, &mut uploads).await);
+
+    let backups = cluster.dir.path().join("backups");
+    for has_backups in [false, true] {
+        let stats = v1(&client, "/v1/moderation/stats", &ada.token).await;
+        assert_eq!(stats["has_backups"], has_backups);
+        let status = cluster.nodes[0].admin("status").unwrap().to_string();
+        assert_eq!(!status.contains("there are no backups"), has_backups);
+        let set = format!("config set backup.to {}", path(&backups));
+        run_admin(&cluster, &set).await.unwrap();
+    }
+    run_admin(&cluster, "config set registration open")
+        .await
+        .unwrap();
+    run_admin(&cluster, "backup").await.unwrap();
+
+    // The machine is lost.
+    cluster.kill(0);
+    std::fs::remove_dir_all(&data).unwrap();
+    let restore = format!("restore --with-blobs --from {}", path(&backups));
+    run_admin(&cluster, &restore).await.unwrap();
+
+    assert_eq!(up(&mut cluster).await, None);
+
+    assert_eq!(
+        v1(&client, "/v1/site", &ada.token).await["registration"],
+        "open"
+    );
+    watch(&client, &ada, &uploads).await;
+
+    let too_early = run_admin(&cluster, "token").await.unwrap_err();
+    assert!(too_early.contains("run `yin bucket move`"), "{too_early}");
+    let move_videos = move_command(&cluster);
+    let wrong = run_admin(&cluster, &format!("{move_videos} --s3-bucket typo")).await;
+    assert!(wrong.unwrap_err().contains("there is no bucket"));
+    run_admin(&cluster, &move_videos).await.unwrap();
+    cluster.kill(0);
+    assert!(!data.join("videos").exists());
+    std::fs::remove_dir_all(data.join("cache")).unwrap();
+    up(&mut cluster).await;
+    assert!(upload(&client, &ada, 1_000, &mut uploads).await);
+    watch(&client, &ada, &uploads).await;
+    run_admin(&cluster, "verify --blobs").await.unwrap();
+    run_admin(&cluster, "token").await.unwrap();
+}
+
+#[tokio::test]
+#[ignore = "long: needs root, and restarts the node five times"]
+async fn a_power_cut_after_an_upload_loses_nothing() {
+    let Some(_mounts) = lock_mounts() else { return };
+    let disks = tempfile::tempdir().unwrap();
+    let at = disks.path().join("disk");
+    let (disk, canary) = (Mount::ext4(&at, 700), at.join("canary"));
+    let mut cluster = empty_server(Some(&at)).await;
+    let ada = open_site(&mut cluster).await;
+    let (client, mut uploads) = (cluster.nodes[0].client(), Uploads::new());
+    for bytes in [1_000, 300_000, 9_000_000, 1_000, 2_000_000] {
+        assert!(upload(&client, &ada, bytes, &mut uploads).await);
+        std::fs::write(&canary, [7; 4_096]).unwrap();
+        disk.cut_power();
+        cluster.kill(0);
+        disk.unmount();
+        disk.mount();
+        let kept = std::fs::read(&canary).unwrap_or_default();
+        assert!(kept.is_empty(), "the power cut lost nothing unsynced");
+
+        up(&mut cluster).await;
+        watch(&client, &ada, &uploads).await;
+        run_admin(&cluster, "verify --blobs").await.unwrap();
+    }
+}
+
+/// Runs `work` while a client uploads and watches videos at the first node. No request may fail.
+async fn while_in_use(client: &Client, ada: &Login, all: &mut Uploads, work: impl Future) {
+    let is_done = AtomicBool::new(false);
+    let earlier = all.clone();
+    let uploading = async {
+        while !is_done.load(Ordering::Relaxed) {
+            assert!(upload(client, ada, 50_000, all).await);
+        }
+    };
+    let watching = async {
+        while !is_done.load(Ordering::Relaxed) {
+            watch(client, ada, &earlier).await;
+        }
+    };
+    tokio::join!(uploading, watching, async {
+        work.await;
+        is_done.store(true, Ordering::Relaxed);
+    });
+}
+
+#[tokio::test]
+#[ignore = "long: moves videos and adds nodes under load"]
+async fn a_site_moves_to_a_bucket_and_grows_to_three_nodes() {
+    let mut cluster = empty_server(None).await;
+    cluster.configure("media_cache_bytes = 0\n[media]\njobs_max = 0\n");
+    // Only `yin init` gives a token before the move.
+    let token = run_admin(&cluster, "init --uses 2").await.unwrap();
+    token.trim().clone_into(&mut cluster.token);
+    let ada = open_site(&mut cluster).await;
+    let (client, mut uploads) = (cluster.nodes[0].client(), Uploads::new());
+    for bytes in [9_000_000].into_iter().chain([200_000; 20]) {
+        assert!(upload(&client, &ada, bytes, &mut uploads).await);
+    }
+    let mut load = Load::begin(&cluster, "one").await;
+    let second = cluster.add();
+    cluster.nodes[second]
+        .wait_for_log("run `yin bucket move`")
+        .await;
+    cluster.kill(second);
+
+    // The bucket stalls after the move has begun, and then the command and the node are killed.
+    let (move_videos, data) = (move_command(&cluster), cluster.nodes[0].data.clone());
+    let has_begun = wait::until("the move", TIMEOUT, || async {
+        let place = std::fs::read_to_string(data.join("videos.json")).unwrap();
+        place.contains("endpoint").then_some(())
+    });
+    tokio::select! {
+        ended = run_admin(&cluster, &move_videos) => panic!("not interrupted: {ended:?}"),
+        () = has_begun => {}
+    }
+    let signal_s3 = |cluster: &mut Cluster, it| cluster.s3.process.as_mut().unwrap().signal(it);
+    signal_s3(&mut cluster, Signal::STOP).unwrap();
+    cluster.kill(0);
+    up(&mut cluster).await;
+    assert!(
+        run_admin(&cluster, "token").await.is_err(),
+        "videos are left"
+    );
+    signal_s3(&mut cluster, Signal::CONT).unwrap();
+    wait::until("uploads to work", TIMEOUT, || async {
+        let status = cluster.nodes[0].admin("status").ok()?;
+        (status["bucket_problem"].is_null() && status["breakers"]["bucket"] != "open").then_some(())
+    })
+    .await;
+    while_in_use(&client, &ada, &mut uploads, async {
+        run_admin(&cluster, "bucket move").await.unwrap();
+        cluster.run(second);
+        cluster.add();
+        cluster.voters(3).await;
+    })
+    .await;
+    load.end().await;
+
+    cluster.verify().await;
+    run_admin(&cluster, "verify --blobs").await.unwrap();
+    cluster.kill(0);
+    for client in cluster.clients() {
+        load.check(&client).await;
+        watch(&client, &ada, &uploads).await;
+    }
+    let writes = load.ledger.lock().acknowledged_at.len();
+    println!("{writes} writes and {} videos were kept", uploads.len());
+}
+
+#[tokio::test]
+#[ignore = "long: needs Pebble and a browser"]
+async fn an_empty_directory_becomes_a_public_site_over_https() {
+    if tier::lacks(&["chromium", "ffmpeg", "go", "node", "npm"]) {
+        return;
+    }
+    let mut story = tokio::process::Command::new(app::root().join("tests/scripts/first-site.sh"));
+    println!("{}", app::run(story.arg(yin())).await);
+}

@@ -1,0 +1,124 @@
+//! End-to-end tests of the web app in a browser, driven by the scripts in `tests/app`.
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use harness::process::{words, yin};
+use harness::tier;
+use tests::cluster::Cluster;
+use tokio::process::Command;
+
+use crate::http::accounts::start_mail_server;
+
+/// Time limit for a story, also on an overloaded machine, and for the npm registry.
+const TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Defines a test for each story of `tests/app/story.mjs`, in both browsers.
+macro_rules! stories {
+    ($($name:ident),*) => {
+        $(#[tokio::test]
+        async fn $name() {
+            play("story.mjs", stringify!($name), "chromium").await;
+        })*
+
+        mod firefox {
+            $(#[tokio::test]
+            #[ignore = "long: needs Firefox"]
+            async fn $name() {
+                super::play("story.mjs", stringify!($name), "firefox").await;
+            })*
+        }
+    };
+}
+
+stories!(
+    accounts, community, discovery, inbox, live, meeting, processing, screens, upgrade
+);
+
+#[tokio::test]
+async fn uploads_survive_a_tunnel_and_a_dead_node() {
+    play("uploads.mjs", "uploads", "chromium").await;
+}
+
+#[tokio::test]
+#[ignore = "long: repeats three stories; with UPDATE_EXPECT=1, replaces the README's screenshots"]
+async fn readme_screenshots() {
+    let out = play("story.mjs", "readme", "chromium").await;
+    if let Some(out) = out.filter(|_| std::env::var_os("UPDATE_EXPECT").is_some()) {
+        for picture in ["app-wide.jpg", "app-phone.jpg"] {
+            let kept = root().join("docs/images").join(picture);
+            std::fs::copy(out.join(picture), kept).expect("copied");
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "long: measures the time to the first frame"]
+async fn a_picture_moves_soon_on_a_slow_line() {
+    play("first-picture.mjs", "first-picture", "chromium").await;
+}
+
+#[tokio::test]
+#[ignore = "long: needs a browser and a cluster of its own"]
+async fn the_next_video_starts_without_a_round_trip() {
+    play("next-video.mjs", "next-video", "chromium").await;
+}
+
+/// Returns the path of a browser. Skips the test if that or another program of the scripts is missing.
+pub(crate) fn require_browser(program: &str) -> Option<PathBuf> {
+    tier::require(program).filter(|_| !tier::lacks(&["ffmpeg", "node", "npm"]))
+}
+
+/// Runs a script of `tests/app` with a browser and three new nodes. Returns the folder with its screenshots and
+/// traces, or `None` if the test is skipped.
+async fn play(script: &str, story: &str, program: &str) -> Option<PathBuf> {
+    let browser = require_browser(program)?;
+    let out = PathBuf::from(env!("CARGO_TARGET_TMPDIR"));
+    let out = out.join("app").join(program).join(story);
+    std::fs::create_dir_all(&out).expect("a folder");
+
+    let mails = tempfile::tempdir().expect("a directory");
+    let maildir = mails.path().join("mail");
+    let (_server, settings) = start_mail_server(&maildir).await?;
+    let place = |dir: &Path, n| dir.join(format!("n{n}"));
+    // Each node is its own public URL, so that the browser can fail over.
+    let cluster = Cluster::start_as(3, &settings, place, |_, node| {
+        node.extra = words(&["--public-url", &node.url()]);
+    })
+    .await;
+    let tools = run(&mut Command::new(root().join("tests/scripts/app-tools.sh"))).await;
+    let nodes = cluster.nodes.iter().map(|node| {
+        let pid = node.process.as_ref().expect("it runs").pid();
+        format!("{}={pid}", node.url())
+    });
+    let mut playing = Command::new("node");
+    playing
+        .arg(root().join("tests/app").join(script))
+        .arg(browser)
+        .arg(&out)
+        .args(nodes)
+        .env("YIN_APP_STORY", story)
+        .env("YIN_APP_MAILDIR", &maildir)
+        .env("YIN_APP_PROGRAM", yin())
+        .env("YIN_APP_DATA", &cluster.nodes[0].data)
+        .env("YIN_APP_TOOLS", tools.trim());
+    println!("{}", run(&mut playing).await);
+    Some(out)
+}
+
+/// Runs a program to its end and returns its output.
+pub(crate) async fn run(command: &mut Command) -> String {
+    command.stdin(Stdio::null()).kill_on_drop(true);
+    let output = tokio::time::timeout(TIMEOUT, command.output()).await;
+    let output = output.expect("it ends").expect("it can be started");
+    let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{command:?}: {printed}{errors}");
+    printed
+}
+
+/// The folder of this repository.
+pub(crate) fn root() -> &'static Path {
+    let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
+    tests.parent().expect("the package lies in the root")
+}

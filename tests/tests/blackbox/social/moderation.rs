@@ -1,0 +1,45 @@
+//! The operator's moderation commands, in a cluster without an admin.
+use serde_json::{Value, json};
+use tests::cluster::Cluster;
+
+use crate::http::accounts::call;
+use crate::social::deletion::publish;
+use crate::video::renditions::admin;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_moderates_before_there_is_an_admin() {
+    let cluster = Cluster::start(1).await;
+    let node = &cluster.nodes[0];
+    let anna = node.client().register("anna").await;
+    let video = publish(&node.client(), &anna, "t").await.to_string();
+    let (route, id) = (format!("GET /videos/{video}"), anna.id.to_string());
+    for (command, status) in [
+        (
+            &["video", "take-down", &video, "--reason", "rule 3"][..],
+            404,
+        ),
+        (&["video", "restore", &video], 200),
+        (&["user", "suspend", "anna", "--hours", "1"], 404),
+        (&["user", "unsuspend", "anna"], 200),
+        (&["video", "legal-hold", &video], 200),
+        (&["user", "release-hold", &id, "--by-id"], 200),
+        (&["user", "role", "anna", "admin"], 200),
+    ] {
+        admin(node, command).await.expect("it is applied");
+        call(node, "", &route, Value::Null, status).await;
+    }
+    let again = admin(node, &["video", "restore", &video]).await;
+    assert!(again.expect_err("it is live").contains("does not apply"));
+
+    let issued = admin(node, &["user", "service-token", "robot"])
+        .await
+        .expect("a token");
+    let token = issued["token"].as_str().expect("a token");
+    let log = call(node, token, "GET /moderation/actions", Value::Null, 200).await;
+    let first = &log["items"][7];
+    assert_eq!(
+        json!([first["kind"], first["reason"]]),
+        json!(["take_down", "rule 3"])
+    );
+    cluster.verify().await;
+}

@@ -1,0 +1,127 @@
+//! The media cache of real nodes: uploads, warming, crashes, corruption and a full disk.
+use std::path::PathBuf;
+
+use harness::client::{clip, expect_response};
+use harness::cluster::Node;
+use harness::rng::Rng;
+use harness::wait::{self, TIMEOUT};
+use reqwest::Method;
+use tests::cluster::Cluster;
+use tests::corruption::flip_bit;
+
+/// The video has six slices, and its cover one.
+const FILES: usize = 7;
+
+/// Publishes a video of 3 MB. Returns its path, its bytes and the token of its author.
+async fn publish(node: &Node, author: &str) -> (String, Vec<u8>, String) {
+    let (client, mut rng) = (node.client(), Rng::named(1, author));
+    let filler = (0..3_000_000).map(|_| rng.next_u64().to_le_bytes()[0] | 0x80);
+    let video = harness::clip::with_filler(&clip(), &filler.collect::<Vec<_>>());
+    let login = client.register(author).await;
+    expect_response("publish", client.publish(&login, "a", video.clone()).await);
+    let feed = client.get_newest("/douyin/feed/", &[]).await;
+    let url = feed["video_list"][0]["play_url"].as_str().expect("a URL");
+    let path = url.strip_prefix(&node.url()).expect("of this node");
+    (path.to_owned(), video, login.token)
+}
+
+/// Compares random ranges, and then the whole video, with what was uploaded.
+async fn check(node: &Node, path: &str, video: &[u8]) {
+    let (client, mut rng) = (node.client(), Rng::new(2));
+    let random = std::iter::repeat_with(|| {
+        let first = rng.index(video.len());
+        first..=(first + rng.index(700_000)).min(video.len() - 1)
+    });
+    let ranges: Vec<_> = random.take(12).chain([0..=video.len() - 1]).collect();
+    for range in ranges {
+        let header = format!("bytes={}-{}", range.start(), range.end());
+        let request = client.raw(Method::GET, path).header("range", &header);
+        let response = request.send().await.expect("a response");
+        let body = response.bytes().await.expect("a body");
+        assert!(body == video[range], "{header}");
+    }
+}
+
+async fn await_files(node: &Node, count: usize) -> Vec<PathBuf> {
+    wait::until(&format!("{count} cached slices"), TIMEOUT, || async {
+        let entries = std::fs::read_dir(node.data.join("cache")).expect("a directory");
+        let paths = entries.map(|entry| entry.expect("an entry").path());
+        Some(paths.collect::<Vec<_>>()).filter(|paths| paths.len() == count)
+    })
+    .await
+}
+
+async fn restart(cluster: &mut Cluster, n: usize) {
+    cluster.run(n);
+    cluster.nodes[n].ready().await;
+}
+
+#[tokio::test]
+async fn cached_videos_stay_correct_after_a_crash_corruption_and_a_full_disk() {
+    let mut cluster = Cluster::start_configured(2, "[media]\njobs_max = 0\n").await;
+    let (path, video, _) = publish(&cluster.nodes[0], "anna").await;
+    await_files(&cluster.nodes[0], FILES).await;
+    // The other node warms the first slice and the cover.
+    let other = cluster.nodes[1].client();
+    other.get_newest("/douyin/feed/", &[]).await;
+    await_files(&cluster.nodes[1], 2).await;
+
+    let playing = other.raw(Method::GET, &path).send().await;
+    let mut playing = playing.expect("a response");
+    playing.chunk().await.expect("the first bytes");
+    cluster.kill(1);
+    restart(&mut cluster, 1).await;
+    check(&cluster.nodes[1], &path, &video).await;
+
+    cluster.s3.kill();
+    check(&cluster.nodes[0], &path, &video).await;
+    let status = cluster.nodes[0].admin("status").expect("a status");
+    assert_eq!(status["media_cache"]["miss_bytes"], 0);
+    assert!(status["media_cache"]["hit_bytes"].as_u64() > Some(3_000_000));
+    cluster.start_s3().await;
+
+    cluster.kill(0);
+    for file in await_files(&cluster.nodes[0], FILES).await {
+        flip_bit(&file, 100);
+    }
+    restart(&mut cluster, 0).await;
+    check(&cluster.nodes[0], &path, &video).await;
+    cluster.nodes[0].wait_for_log("checksum mismatch").await;
+
+    cluster.kill(0);
+    let config = cluster.dir.path().join("yin.toml");
+    let text = std::fs::read_to_string(&config).expect("a configuration");
+    let full = "spool_reserve_bytes = 1_000_000_000_000_000 #";
+    std::fs::write(config, text.replace("spool_reserve_bytes", full)).expect("written");
+    restart(&mut cluster, 0).await;
+    check(&cluster.nodes[0], &path, &video).await;
+    await_files(&cluster.nodes[0], 0).await;
+}
+
+#[tokio::test]
+async fn a_deleted_video_leaves_every_cache() {
+    let mut cluster = Cluster::start_configured(3, "[media]\njobs_max = 0\n").await;
+    let (path, video, token) = publish(&cluster.nodes[0], "anna").await;
+    check(&cluster.nodes[2], &path, &video).await;
+    await_files(&cluster.nodes[2], FILES - 1).await;
+    cluster.stop(2).await;
+    // This response still fetches slices after the deletion.
+    let viewer = cluster.nodes[1].client();
+    let playing = viewer.raw(Method::GET, &path).send().await;
+    let playing = playing.expect("a response");
+
+    let author = cluster.nodes[0].client();
+    let feed = author.get("/douyin/feed/", &[]).await;
+    let target = format!("/v1/videos/{}", feed["video_list"][0]["id"]);
+    let deleted = author.raw(Method::DELETE, &target).bearer_auth(token);
+    assert_eq!(deleted.send().await.expect("a response").status(), 204);
+    let gone = author.raw(Method::GET, &path).send().await;
+    assert_eq!(gone.expect("a response").status(), 404);
+    await_files(&cluster.nodes[1], 0).await;
+    // The response is interrupted if the blob has already been deleted.
+    drop(playing.bytes().await);
+    restart(&mut cluster, 2).await;
+    for node in &cluster.nodes {
+        await_files(node, 0).await;
+    }
+}
