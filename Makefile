@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .PHONY: help bench bench-before bench-delivery bench-discovery bench-feed bench-micro compare demo stop node-kill node-start release build check test test-long foreign-s3 stores clients sim model-runs chaos \
 	chaos-profiles chaos-selftest distance mutants lint fmt docs book reference check-deps \
-	check-deploy rocksdb release-rocksdb explore deps packages check-packages demo-deps test-deps long-deps clean-data
+	check-deploy check-web rocksdb release-rocksdb explore deps packages check-packages demo-deps test-deps long-deps clean-data
 
 ifneq ($(shell uname -s),Linux)
 $(error yin builds only on Linux. Use a development container: see "Setup" in CONTRIBUTING.md)
@@ -102,7 +102,10 @@ build: rocksdb ## builds all programs with the development profile
 
 # The unit tests of all libraries, the model's suite, the HTTP API on in-process nodes, and the repository rules.
 CHECK_TESTS := --lib --test suite --test contract --test tidy
-check: check-packages rocksdb lint ## for the edit loop: runs rustfmt, clippy and the fast in-process tests
+check-web: check-packages ## type-checks the web app, and checks its translations
+	@tests/scripts/check-web.sh
+
+check: check-web rocksdb lint ## for the edit loop: runs tsc, rustfmt, clippy and the fast in-process tests
 	@$(HUGE_PAGES) tests/scripts/test.sh --in-process $(CHECK_TESTS)
 
 test: test-deps rocksdb ## runs the tests; ends with "N passed, N failed" (ALL=1: also the slow ones, as in CI; YIN_SEED=)

@@ -4,7 +4,7 @@
 #   deploy/install-deps.sh          to build and run: C and C++ compilers, libclang (for bindgen), make and curl
 #   deploy/install-deps.sh --maven  also Maven, which downloads RocksDB (deploy/rocksdb.sh)
 #   deploy/install-deps.sh --demo   also ffmpeg, which transcodes uploads
-#   deploy/install-deps.sh --check  also for `make check`: ffmpeg, git and python3
+#   deploy/install-deps.sh --check  also for `make check`: ffmpeg, git, Node.js and python3
 #   deploy/install-deps.sh --tests  also for the tests: mount, e2fsprogs, strace and python3 (disk faults), ffmpeg
 #                                   and exiftool (test videos), Chromium and Node.js (web app), aiosmtpd (mail)
 #   deploy/install-deps.sh --long   also for the long tests: mpv, Firefox, MariaDB and Redis (`yin import`), tini,
@@ -41,8 +41,11 @@ esac
 
 if [[ ${1:-} =~ ^--(tests|long|ci)$ ]]; then
     packages+=(python3-aiosmtpd)
-    # Programs for the web app's tests. Some systems have them in packages with other names.
-    for program in chromium node npm; do
+    command -v chromium >/dev/null || packages+=(chromium)
+fi
+if [[ ${1:-} =~ ^--(check|tests|long|ci)$ ]]; then
+    # For the web app's checks. Some systems have them in packages with other names.
+    for program in node npm; do
         command -v "$program" >/dev/null || packages+=("${program/%node/nodejs}")
     done
 fi

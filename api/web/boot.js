@@ -12,9 +12,9 @@
     ui/theme.js
   `.trim().split(/\s+/);
   /** The app loads after this time, even if the video has not begun. */
-  const PATIENCE_MS = 1_000;
-  /** And after this time, even if the node does not say which video is the first. */
-  const SILENCE_MS = 3_000;
+  const TIMEOUT_MS = 1_000;
+  /** And after this time, even if the node does not report which video is the first. */
+  const HEDGE_MS = 3_000;
 
   const kept = (name) => {
     try {
@@ -23,7 +23,18 @@
       return null;
     }
   };
+  /** Returns the first available language of the `preferred` tags, or English. lib/texts.js uses it too. */
+  globalThis.matchLanguage = (preferred) => {
+    const available = document.documentElement.dataset.languages.split(" ");
+    const match = (tag) => available.find((it) => it === tag)
+      ?? available.find((it) => it.split("-")[0] === tag?.split("-")[0]);
+    return preferred.map(match).find(Boolean) ?? "en";
+  };
   const startApp = () => {
+    if (modules.length === 0) return;
+    // Fills the browser's cache, which saves the app a round trip. The app repeats a failed request.
+    const language = matchLanguage([kept("language"), ...navigator.languages]);
+    fetch(`app/{version}/locales/${language}.json`).then((response) => response.blob()).catch(() => {});
     for (const module of modules.splice(0)) import(`./app/{version}/${module}`);
   };
   const load = async (path) => {
@@ -40,7 +51,7 @@
     const video = document.createElement("video");
     Object.assign(video, { muted: true, playsInline: true, loop: true, autoplay: true, src: play_url });
     for (const event of ["loadeddata", "error"]) video.addEventListener(event, startApp);
-    setTimeout(startApp, PATIENCE_MS);
+    setTimeout(startApp, TIMEOUT_MS);
     video.classList.toggle("is-below-tabs", path.startsWith("feeds"));
     document.getElementById("first").append(video);
     globalThis.firstVideo = video;
@@ -62,7 +73,7 @@
   const query = key ? `?${new URLSearchParams({ key })}` : video ? "" : "?limit=10";
   // After a failure, the app repeats the request with failover.
   if (isFeed) globalThis.firstRequest = { path, body: load(path + query).catch(() => null) };
-  setTimeout(startApp, SILENCE_MS);
+  setTimeout(startApp, HEDGE_MS);
   if (isFeed && isPlaying) firstRequest.body.then((body) => play(video ? body : body.items[0])).catch(startApp);
   else startApp();
 }

@@ -10,7 +10,7 @@ import { knownUser, nameOf, useRecords } from "./lib/records.js";
 import { decoded, query, route } from "./lib/route.js";
 import { siteName } from "./lib/site.js";
 import { useStore } from "./lib/store.js";
-import { chosenLanguage, language, t } from "./lib/texts.js";
+import { language, locale, t, textsLoaded } from "./lib/texts.js";
 import { html } from "./ui/html.js";
 import { Later, loadPages } from "./ui/later.js";
 import { Modal } from "./ui/modal.js";
@@ -42,8 +42,8 @@ const PAGES = new Map([
 function App() {
   const parts = useStore(route);
   const isLoggingIn = useStore(loginRequest) !== null;
-  useStore(chosenLanguage);
-  useEffect(() => { document.documentElement.lang = language() === "zh" ? "zh-CN" : "en"; });
+  useStore(locale);
+  useEffect(() => { document.documentElement.lang = language(); });
   return html`
     <${Title} parts=${parts} />
     <a class="skip" href="#main" onClick=${skipToMain}>${t("skip")}</a>
@@ -68,6 +68,7 @@ function Title({ parts: [page, id] }) {
   return null;
 }
 
+/** @param {Props} props */
 function Page({ parts: [page, id, kind, video] }) {
   const parameters = useStore(query);
   if (page === "video" && id) {
@@ -91,7 +92,7 @@ function skipToMain(event) {
   document.getElementById("main").focus();
 }
 
-render(html`<${App} />`, document.getElementById("app"));
+textsLoaded.then(() => render(html`<${App} />`, document.getElementById("app")));
 
 document.addEventListener("playing", loadPages, { capture: true, once: true });
 setTimeout(loadPages, PAGES_AFTER_MS);

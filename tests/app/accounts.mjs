@@ -23,7 +23,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.video.getByText(video.title).waitFor();
     await fay.watches();
     await fay.button("Share").click();
-    await fay.isTold("Link copied");
+    await fay.seesNotice("Link copied");
     // The host is that of the node in use, which changes after a slow response.
     assert.equal(new URL(await copied(fay)).pathname, `/v/${video.id}`);
     assert.equal(await fay.page.locator("meta[property='og:title']").getAttribute("content"), video.title);
@@ -90,7 +90,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.sees("This device");
     await look("sessions");
     await fay.page.getByRole("button", { name: "Log out: node" }).click();
-    await fay.isTold("The device was logged out.");
+    await fay.seesNotice("The device was logged out.");
     await assert.rejects(other.call("GET", "me"), { status: 401 });
     await fay.button("Back").dblclick();
     await fay.link("Change password").click();
@@ -120,7 +120,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.sees("fay@example.org");
     const token = await fay.token();
     await fay.button("Log out").click();
-    await fay.isTold("You’re logged out.");
+    await fay.seesNotice("You’re logged out.");
     await hasEnded(token);
   });
 
@@ -149,7 +149,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await away.submit({ "New password": FOURTH });
     await away.link("Edit profile").waitFor();
     // Only her event stream can tell.
-    await fay.isTold("Your session has ended");
+    await fay.seesNotice("Your session has ended");
     await fay.menu("Inbox").click();
     await fay.button("Log in").click();
     await fay.page.getByRole("dialog").getByText("Your session has ended").waitFor();
@@ -163,34 +163,25 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
 }
 
 /** The browser alters the responses, since all three nodes run the same build. */
-export function upgradeStory({ browser, home, out, sample, step }) {
+export function upgradeStory({ browser, home, out, step }) {
   const headers = { "Access-Control-Allow-Origin": "*" };
   const pretend = async (context) => {
-    const site = { ...(await call(home.url, undefined, "GET", "site")), features: [] };
-    await context.route("**/v1/site", (route) => route.fulfill({ headers, json: site }));
     const upgrading = { code: 5008, name: "upgrade_in_progress" };
-    await context.route(/\/v1\/(events|feeds\/for-you)/, (route) => route.fulfill({ headers, status: 503, json: upgrading }));
-    await context.route(`${home.url}/v1/**`, (route) => route.fulfill({ status: 404, json: { status_code: 4001 } }));
+    await context.route("**/v1/me", (route) => (
+      route.request().method() === "PATCH" ? route.fulfill({ headers, status: 503, json: upgrading }) : route.fallback()
+    ));
+    await context.route(`${home.url}/v1/**`, (route) => route.fulfill({ status: 404, json: { code: 4001 } }));
   };
-  return step("in a rolling upgrade, noa's node has no /v1 yet, and the app says what is missing", async () => {
+  return step("in a rolling upgrade, noa's node lacks routes, and the app explains a rejected feature", async () => {
     const noa = await Person.arrive(browser, home.url, PHONE, pretend);
     await noa.watches();
     await noa.open("#/settings/profile");
     await noa.button("Log in").click();
     await noa.submit({ "User name": "noa", Password: PASSWORD });
+    await noa.submit({ Bio: "Hello" });
     await noa.reads("This feature will be available");
-    assert.ok(await noa.button("Save").isDisabled());
     await lookAt(noa, "upgrade", out);
-    await noa.menu("Home").click();
-    await noa.watches();
-    await noa.button("Comments").click();
-    await noa.button("Reply").click();
-    await noa.isTold("This feature will be available");
-    // Without an event stream, the app polls.
-    await sample.lin.call("POST", `conversations/${sample.noa.id}/messages`, { text: "Still there?" });
-    await noa.page.getByRole("navigation").getByLabel("1 unread").waitFor();
-    assert.equal(await noa.menu("Search").count(), 0);
-    noa.hasNoFaults(404);
+    noa.hasNoFaults(404, 503);
     await noa.context.close();
   });
 }

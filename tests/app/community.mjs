@@ -220,7 +220,7 @@ async function keepPrivate({ mira, theo, moderator, step, look }, video) {
     await theo.open(`#/user/${moderator.id}`);
     await theo.choose("Remove this follower");
     await theo.press("Remove");
-    await theo.isTold("@mira no longer follows you.");
+    await theo.seesNotice("@mira no longer follows you.");
     await assert.rejects(moderator.call("GET", `videos/${video.id}`), { status: 404 });
     await theo.choose("Block @mira");
     await look(theo, "block");
@@ -256,7 +256,7 @@ async function leave({ mira, theo, node, step, look }, video) {
     await theo.button("Delete account").waitFor();
     await theo.submit({ Password: PASSWORD });
     await theo.press("Delete forever");
-    await theo.isTold("Your account was deleted.");
+    await theo.seesNotice("Your account was deleted.");
     await assert.rejects(logIn(node, "theo"), { status: 401 });
   });
 }

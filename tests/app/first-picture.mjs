@@ -2,7 +2,7 @@
 //
 //   node first-picture.mjs CHROMIUM OUT URL=PID
 //
-// OUT gets the videos, which ffmpeg makes. `tests/tests/blackbox/app.rs` starts this in long runs.
+// OUT gets the videos, which ffmpeg makes. `tests/tests/blackbox/social/app.rs` starts this in long runs.
 import { strict as assert } from "node:assert";
 import { execFileSync } from "node:child_process";
 

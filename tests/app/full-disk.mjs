@@ -1,4 +1,4 @@
-// An admin frees a full disk with nothing but the browser. Started by tests/tests/blackbox/one_disk.rs.
+// An admin frees a full disk with nothing but the browser. Started by tests/tests/blackbox/durability/one_disk.rs.
 //
 //   node full-disk.mjs BROWSER OUT URL OWN_VIDEO OTHER_VIDEO
 import { PASSWORD, PHONE, Person, openBrowser, traceFailures } from "./people.mjs";

@@ -1,13 +1,13 @@
-// Checks of the app's source files, which no compiler checks.
+// Checks of the app's source files that TypeScript cannot make. tests/scripts/check-web.sh runs them.
 import { strict as assert } from "node:assert";
 import { readFile, readdir } from "node:fs/promises";
 
 const WEB = new URL("../../api/web/", import.meta.url);
 
 /** boot.js must name all modules of the first screen. A missing one loads late, after the module that imports it. */
-export async function checkModules() {
+async function checkModules() {
   const boot = await readFile(new URL("boot.js", WEB), "utf8");
-  const named = boot.match(/[\w/]+\.m?js/g).filter((name) => name.includes("/") || name === "main.js");
+  const named = boot.match(/[\w/]+\.m?js\b/g).filter((name) => name.includes("/") || name === "main.js");
   const page = await readFile(new URL("index.html", WEB), "utf8");
   const { imports } = JSON.parse(page.match(/\{ "imports".*?\} \}/s)[0]);
   const found = new Set();
@@ -25,18 +25,28 @@ export async function checkModules() {
   assert.deepEqual([...new Set(named)].sort(), needed.sort());
 }
 
-/** Each text must be defined once, with the same placeholders in both languages, and each `t("name")` must exist. */
-export async function checkTexts() {
-  const files = (await readdir(WEB, { recursive: true })).filter((name) => name.endsWith(".js"));
-  const sources = await Promise.all(files.map((name) => readFile(new URL(name, WEB), "utf8")));
-  const tables = sources.filter((_, at) => /^(texts\/|lib\/texts)/.test(files[at])).join("");
-  const placeholders = (text) => new Set(text.match(/\{\w+\}/g));
-  const defined = new Set();
-  for (const [, name, english, chinese] of tables.matchAll(/^ {2}"?([\w.]+)"?: \[\s*"(.*?)",\s*"(.*?)",?\s*\]/gm)) {
-    assert.ok(!defined.has(name), `the text ${name} is defined twice`);
-    assert.deepEqual(placeholders(chinese), placeholders(english), `the placeholders of ${name} differ`);
-    defined.add(name);
+/** Each `t("name")` must exist in English. A translation needs the same placeholders, and its plural forms. */
+async function checkTexts() {
+  const read = (name) => readFile(new URL(name, WEB), "utf8");
+  const english = JSON.parse(await read("locales/en.json"));
+  const placeholders = (text) => new Set(JSON.stringify(text).match(/\{\w+\}/g));
+  for (const file of await readdir(new URL("locales", WEB))) {
+    const [tag] = Intl.getCanonicalLocales(file.replace(/\.json$/, ""));
+    assert.equal(file, `${tag}.json`, `rename locales/${file} to ${tag}.json`);
+    const categories = new Intl.PluralRules(tag).resolvedOptions().pluralCategories.sort();
+    const texts = Object.entries(JSON.parse(await read(`locales/${file}`)));
+    for (const [name, text] of texts) {
+      assert.ok(name in english, `${file}: en.json has no text ${name}`);
+      assert.deepEqual(placeholders(text), placeholders(english[name]), `${file}: the placeholders of ${name} differ`);
+      if (typeof text === "string") continue;
+      assert.deepEqual(Object.keys(text).sort(), categories, `${file}: ${name} needs the forms ${categories}`);
+    }
+    console.log(`${file}: ${texts.length} of ${Object.keys(english).length} texts`);
   }
-  const used = [...sources.join("").matchAll(/\bt\("([\w.]+)"/g)].map(([, name]) => name);
-  assert.deepEqual(used.filter((name) => !defined.has(name)), []);
+  const files = (await readdir(WEB, { recursive: true })).filter((name) => name.endsWith(".js") && name !== "worker.js");
+  const used = [...(await Promise.all(files.map(read))).join("").matchAll(/\bt\("([\w.]+)"/g)].map(([, name]) => name);
+  assert.deepEqual(used.filter((name) => !(name in english)), []);
 }
+
+await checkModules();
+await checkTexts();

@@ -2,7 +2,7 @@
 //
 //   node next-video.mjs CHROMIUM OUT URL=PID
 //
-// `tests/tests/blackbox/app.rs` starts this in long runs.
+// `tests/tests/blackbox/social/app.rs` starts this in long runs.
 import { PHONE, openBrowser } from "./people.mjs";
 import { register } from "./sample.mjs";
 

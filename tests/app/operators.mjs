@@ -1,11 +1,11 @@
 // Opens the page for operators at three nodes: on a phone, on a wide screen, and at the node that it then kills. Waits
-// until each says what to do. Then it takes pictures in both themes, and has axe-core look for faults. Exits with 1 at
+// until each reports what to do. Then it takes pictures in both themes, and has axe-core look for faults. Exits with 1 at
 // the first fault.
 //
 //   node operators.mjs BROWSER OUT URL NODE=PID PAGE TOKEN PAGE TOKEN PAGE TOKEN
 //
 // URL is a node for clients. NODE is the number of the node that dies. PAGE is the address of a page and TOKEN its
-// password; the last page is that of NODE. OUT gets the pictures. `tests/tests/blackbox/page.rs` starts this.
+// password; the last page is that of NODE. OUT gets the pictures. `tests/tests/blackbox/operations/page.rs` starts this.
 import { strict as assert } from "node:assert";
 
 import { DESKTOP, PHONE, Person, openBrowser } from "./people.mjs";
@@ -49,7 +49,7 @@ for (const [size, person] of Object.entries(people)) {
   if (needed > there) faults.push(`${size}: the page is ${needed} pixels wide`);
   faults.push(...person.faults);
 }
-// The page of the dead node must not go on saying that all is well.
+// The page of the dead node must not continue saying that all is well.
 await atVictim.page.getByRole("alert").filter({ hasText: "this node is not responding" }).waitFor();
 assert.equal(await atVictim.page.getByRole("heading", { name: "Healthy" }).count(), 0);
 await atVictim.page.screenshot({ path: `${out}/dead.png` });

@@ -10,7 +10,7 @@ export const PHONE = { viewport: { width: 390, height: 844 }, isMobile: true, ha
 export const DESKTOP = { viewport: { width: 1280, height: 800 } };
 export const PASSWORD = "correct horse";
 /**
- * No faults of the page: a dead node refuses connections, a busy one answers 503, and Firefox refuses the style
+ * No faults of the page: a dead node refuses connections, a busy one responses 503, and Firefox rejects the style
  * `body {}`, which Playwright adds before it takes a picture.
  */
 const HARMLESS = /net::ERR_|status of 503|sha256-YjaKGiklmzC6wjXA513HAMmzus8VE61XCOT/;
@@ -167,7 +167,7 @@ export class Person {
   }
 
   /** Waits for a notice that contains `part`, or that did: on a busy machine, it may be gone by now. */
-  async isTold(part) {
+  async seesNotice(part) {
     await this.page.waitForFunction((part) => globalThis.notices.some((text) => text.includes(part)), part);
   }
 

@@ -31,7 +31,7 @@ export async function processingStory({ browser, home, out, sample, step }) {
     await ada.field("Frame for the cover").fill("1500");
     await lookAt(ada, "choose-cover", out);
     await ada.button("Use this frame").click();
-    await ada.isTold("The cover will change");
+    await ada.seesNotice("The cover will change");
     await until(newest, ([video]) => video.cover_url !== cover_url);
   });
 

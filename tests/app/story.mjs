@@ -5,14 +5,13 @@
 //
 // BROWSER is the path of the program. OUT gets the screenshots, and after a failure a Playwright trace for each user.
 // The nodes' mail arrives in DIR. YIN is the server's program, and DATA the data directory of the first node.
-// `tests/tests/blackbox/app.rs` starts this.
+// `tests/tests/blackbox/social/app.rs` starts this.
 import { accountStory, upgradeStory } from "./accounts.mjs";
 import { communityStory } from "./community.mjs";
 import { discoveryStory } from "./discovery.mjs";
 import { inboxStory } from "./inbox.mjs";
 import { liveStory } from "./live.mjs";
 import { meetingStory } from "./meeting.mjs";
-import { checkModules, checkTexts } from "./modules.mjs";
 import { openBrowser, traceFailures } from "./people.mjs";
 import { processingStory } from "./processing.mjs";
 import { addSample } from "./sample.mjs";
@@ -24,7 +23,7 @@ const STORIES = {
   discovery: [discoveryStory],
   inbox: [inboxStory],
   live: [liveStory],
-  meeting: [checkModules, checkTexts, meetingStory],
+  meeting: [meetingStory],
   processing: [processingStory],
   readme: [discoveryStory, screensStory, liveStory, composeReadmeImages],
   screens: [screensStory],

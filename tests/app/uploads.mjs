@@ -169,18 +169,6 @@ await ada.button("Post another one").waitFor();
 const own = await call(survivor.url, token, "GET", `users/${id}/videos`);
 assert.equal(own.items.filter((it) => it.title === "Only once").length, 1);
 
-console.log("in the middle of an upgrade, the app sends the file in a form");
-const site = await call(survivor.url, undefined, "GET", "site");
-const features = site.features.filter((it) => it !== "resumable_uploads");
-await ada.context.route("**/v1/site", (route) => route.fulfill({ json: { ...site, features } }));
-await ada.page.goto("about:blank");
-await ada.page.goto(`${survivor.url}/#/upload`);
-const count = patches.length;
-await choose("IMG_4713.mp4");
-await ada.page.getByLabel("Title").fill("In one piece");
-await ada.button("Post").click();
-await ada.sees("Your video is published.");
-assert.equal(patches.length, count);
 ada.hasNoFaults(400, 409, 413, 423);
 await browser.close();
 // The relays still have silent connections.

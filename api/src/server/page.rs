@@ -27,12 +27,12 @@ use crate::service::app::App;
 struct WebFiles;
 
 /// Files that have no URL of their own. `boot.js` is inlined in the page.
-const NOT_SERVED: [&str; 3] = ["README.md", "boot.js", "index.html"];
+const NOT_SERVED: [&str; 4] = ["README.md", "boot.js", "index.html", "types.d.ts"];
 
 const CHARSET: &str = r#"<meta charset="utf-8">"#;
 
 /// A URL with [`Page::version`] never gets another content.
-const FOR_EVER: HeaderValue = HeaderValue::from_static("public, max-age=31536000, immutable");
+const IMMUTABLE: HeaderValue = HeaderValue::from_static("public, max-age=31536000, immutable");
 const ALWAYS_REVALIDATE: HeaderValue = HeaderValue::from_static("no-cache");
 const NOSNIFF: HeaderValue = HeaderValue::from_static("nosniff");
 
@@ -59,6 +59,8 @@ impl Page {
             hash.update(WebFiles::get(&name)?.metadata.sha256_hash());
         }
         let version = URL_SAFE_NO_PAD.encode(&hash.finalize()[..9]);
+        let languages = WebFiles::iter().filter_map(|name| language(&name).map(str::to_owned));
+        let html = html.replace("{languages}", &languages.collect::<Vec<_>>().join(" "));
         let html = html.replace("{version}", &version);
         let scripts = html.split("<script").skip(1).filter_map(|part| {
             let (_, rest) = part.split_once('>')?;
@@ -108,7 +110,7 @@ pub(crate) fn render(app: &App, head: &Parts, root: Option<&str>, tags: &str) ->
         tracing::error!(%error, "a node's URL is not a valid header value");
         ApiError::from(Code::Internal)
     })?;
-    let mut response = sent("index.html", html, ALWAYS_REVALIDATE);
+    let mut response = file_response("index.html", html, ALWAYS_REVALIDATE);
     let headers = response.headers_mut();
     headers.insert(CONTENT_SECURITY_POLICY, policy);
     headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
@@ -120,16 +122,16 @@ pub(crate) async fn file(path: Result<Path<(String, String)>, PathRejection>) ->
     let Path((version, name)) = path.map_err(|_| Code::FileNotFound)?;
     let bytes = app_file(&name).ok_or(Code::FileNotFound)?;
     // During an upgrade, a page of another release may ask this node.
-    let keep = if PAGE
+    let cache_control = if PAGE
         .load()
         .as_ref()
         .is_some_and(|page| page.version == version)
     {
-        FOR_EVER
+        IMMUTABLE
     } else {
         ALWAYS_REVALIDATE
     };
-    Ok(sent(&name, bytes, keep))
+    Ok(file_response(&name, bytes, cache_control))
 }
 
 /// Returns a file of the web app by its name in `api/web`, such as `vendor/preact.mjs`. The operator page uses
@@ -141,7 +143,30 @@ pub fn app_file(name: &str) -> Option<Cow<'static, [u8]>> {
     if NOT_SERVED.contains(&name) || !name.split(['/', '\\']).all(is_plain) {
         return None;
     }
-    Some(WebFiles::get(name)?.data)
+    let data = WebFiles::get(name)?.data;
+    if language(name).is_none_or(|tag| tag == "en") {
+        return Some(data);
+    }
+    let english = WebFiles::get("locales/en.json")?.data;
+    Some(complete_translation(&english, &data).map_or_else(
+        |error| {
+            tracing::error!(%error, name, "a translation is not valid JSON; serving English");
+            english.clone()
+        },
+        Cow::Owned,
+    ))
+}
+
+/// Returns the language tag of a file such as `locales/de.json`.
+fn language(name: &str) -> Option<&str> {
+    name.strip_prefix("locales/")?.strip_suffix(".json")
+}
+
+/// Adds the English texts that `translation` lacks, so that the app needs only one file.
+fn complete_translation(english: &[u8], translation: &[u8]) -> serde_json::Result<Vec<u8>> {
+    let mut texts: serde_json::Map<_, _> = serde_json::from_slice(english)?;
+    texts.append(&mut serde_json::from_slice(translation)?);
+    serde_json::to_vec(&texts)
 }
 
 /// The page may run only its own scripts, and talk only to this cluster. `lib/push.js` needs the Trusted Types
@@ -157,11 +182,11 @@ fn policy(scripts: &str, nodes: &[String], media: &BaseUrl) -> String {
     )
 }
 
-fn sent(name: &str, body: impl IntoResponse, keep: HeaderValue) -> Response {
+fn file_response(name: &str, body: impl IntoResponse, cache_control: HeaderValue) -> Response {
     let mut response = body.into_response();
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type(name)));
-    headers.insert(CACHE_CONTROL, keep);
+    headers.insert(CACHE_CONTROL, cache_control);
     headers.insert(X_CONTENT_TYPE_OPTIONS, NOSNIFF);
     response
 }
@@ -170,6 +195,7 @@ fn content_type(name: &str) -> &'static str {
     match name.rsplit_once('.').map(|(_, extension)| extension) {
         Some("html") => "text/html; charset=utf-8",
         Some("js" | "mjs") => "text/javascript; charset=utf-8",
+        Some("json") => "application/json",
         Some("css") => "text/css; charset=utf-8",
         Some("svg") => "image/svg+xml",
         Some("png") => "image/png",
@@ -181,6 +207,12 @@ fn content_type(name: &str) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_incomplete_translation_falls_back_to_english() {
+        let texts = complete_translation(br#"{"a":"Home","b":"Save"}"#, br#"{"a":"Start"}"#);
+        assert_eq!(texts.unwrap(), br#"{"a":"Start","b":"Save"}"#);
+    }
 
     #[test]
     fn only_files_of_the_app_are_served() {

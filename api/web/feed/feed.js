@@ -10,7 +10,6 @@ import { account, isLoggedIn } from "../lib/account.js";
 import { like } from "../lib/reactions.js";
 import { useRecords } from "../lib/records.js";
 import { closePanel, openPanel, panel } from "../lib/route.js";
-import { has } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
 import { html } from "../ui/html.js";
@@ -27,7 +26,7 @@ export function Feed({ list, onWatch, children }) {
   useStore(list.changes);
   useRecords();
   const [place, setPlace] = useState(list.place);
-  const [size, box] = useSize();
+  const { ratio: size, box } = useSize();
   const opened = useStore(panel);
   const isTalking = opened === "comments";
   const { videos } = list;
@@ -36,11 +35,11 @@ export function Feed({ list, onWatch, children }) {
   const scrollTo = useCallback((place) => {
     const article = box.current.children[place];
     article?.scrollIntoView({ behavior: isCalm() ? "instant" : "smooth" });
-    // A screen reader then says what the video is.
+    // A screen reader then reports what the video is.
     if (box.current.contains(document.activeElement)) article?.focus({ preventScroll: true });
   }, []);
 
-  // Back to where this list was left, also after it was loaded anew.
+  // Back to where this list was left, also after it was loaded again.
   useLayoutEffect(() => {
     jumpTo(box.current, list.place);
     setPlace(list.place);
@@ -120,7 +119,7 @@ function End({ list }) {
   }
   if (list === following && list.isEmpty) return html`<${NobodyFollowed} />`;
   // The recommendations omit what the user has seen.
-  const hasSeenAll = list === forYou && !list.failure && account.value && has("discovery");
+  const hasSeenAll = list === forYou && !list.failure && account.value;
   if (list.isEmpty && !list.failure && (!hasSeenAll || newest.isEmpty)) return html`<${NoVideos} />`;
   const [title, hint] = list.failure ? [t("noConnection"), explain(list.failure)] : [t("caughtUp"), t("caughtUpHint")];
   const isMissingPage = list.failure && list.videos.length > 0;
@@ -212,12 +211,12 @@ function followVisibility(box, onPlace) {
 
 /** Returns width / height of an element, and the reference for it. */
 function useSize() {
-  const box = useRef();
+  const box = useRef(null);
   const [ratio, setRatio] = useState(9 / 16);
   useLayoutEffect(() => {
     const observer = new ResizeObserver(([{ contentRect }]) => setRatio(contentRect.width / contentRect.height));
     observer.observe(box.current);
     return () => observer.disconnect();
   }, []);
-  return [ratio, box];
+  return { ratio, box };
 }

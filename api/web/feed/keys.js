@@ -16,7 +16,7 @@ const ACTIONS = {
 };
 
 export function useFeedKeys(actions) {
-  const latest = useRef();
+  const latest = useRef(null);
   latest.current = actions;
   useEffect(() => {
     const onKey = (event) => {

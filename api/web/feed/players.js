@@ -3,29 +3,29 @@
 import { chooseSource, measureBandwidth, usualSource } from "./sources.js";
 import { beginView, measureView } from "./views.js";
 import { change } from "../lib/records.js";
-import { askNodes, currentNode, leaveNode, nodes, reachable } from "../lib/server.js";
-import { Store, keep, keptStore, readKept } from "../lib/store.js";
+import { withFailover, currentNode, leaveNode, nodes, reachable } from "../lib/server.js";
+import { Store, keep, persistentStore, readStored } from "../lib/store.js";
 
 /** The next video loads once this much of the current one is there. Sooner would make the current one stall. */
 const AHEAD_S = 2;
 /** When a video waits so long without any data, its node may be gone. */
-const SILENCE_MS = 1_000;
+const HEDGE_MS = 1_000;
 /** A larger video is not prefetched, because the viewer may never reach it. */
 const PREFETCH_BYTES_MAX = 8_000_000;
 const FORMAT = "videoFormat";
 export const GONE = "videoGone";
 export const UNREACHABLE = "videoUnreachable";
 
-/** Starts as it was left. But without a tap, a browser may refuse sound. */
-export const isLoud = new Store(readKept("sound") ?? false);
-export const autoplay = keptStore("autoplay", !matchMedia("(prefers-reduced-motion: reduce)").matches);
+/** Starts as it was left. But without a tap, a browser may reject sound. */
+export const isLoud = new Store(readStored("sound") ?? false);
+export const autoplay = persistentStore("autoplay", !matchMedia("(prefers-reduced-motion: reduce)").matches);
 
 /** One <video> element. */
 class Player {
   element;
   /** The record of the video that it has. */
   video = null;
-  /** `"loading"`, `"playing"`, `"paused"`, or the name of the text that says why it fails. */
+  /** `"loading"`, `"playing"`, `"paused"`, or the name of the text that reports why it fails. */
   state = new Store("loading");
   #failures = 0;
   #dataAt = 0;
@@ -86,7 +86,7 @@ class Player {
     }
   }
 
-  /** Goes on with the same video from the node that answers now. */
+  /** Continues with the same video from the node that responds now. */
   reload() {
     const { element } = this;
     const time = element.currentTime;
@@ -104,7 +104,7 @@ class Player {
       await this.element.play();
     } catch (error) {
       if (error.name !== "NotAllowedError") return;
-      // Without a tap, browsers refuse sound, and some refuse everything: then there is a play button.
+      // Without a tap, browsers reject sound, and some reject everything: then there is a play button.
       if (this.element.muted) this.state.value = "paused";
       else {
         isLoud.value = false;
@@ -114,7 +114,7 @@ class Player {
     }
   }
 
-  /** Starts anew after it was unreachable. */
+  /** Starts again after it was unreachable. */
   retry() {
     this.#failures = 0;
     this.state.value = "loading";
@@ -124,7 +124,7 @@ class Player {
   /** It wants to play, but gets nothing. */
   get isStarving() {
     const isWaiting = this.#isLoading && this.state.value === "loading";
-    return isWaiting && performance.now() - this.#dataAt > SILENCE_MS;
+    return isWaiting && performance.now() - this.#dataAt > HEDGE_MS;
   }
 
   get #isLoading() {
@@ -248,13 +248,13 @@ for (const { element } of players) {
   for (const event of ["progress", "timeupdate", "canplaythrough"]) element.addEventListener(event, loadNext);
 }
 
-// A video that gets nothing from its node goes on at the next one.
-currentNode.follow(() => {
+// A video that gets nothing from its node continues at the next one.
+currentNode.subscribe(() => {
   for (const player of players) if (player.isStarving) player.reload();
 });
 
 // A dead node refuses connections, which is an error. A dead machine says nothing at all: then this asks the next.
 setInterval(() => {
   if (!current?.isStarving) return;
-  askNodes((node, signal) => fetch(`${node}healthz`, { signal, cache: "no-store" })).catch(() => {});
-}, SILENCE_MS);
+  withFailover((node, signal) => fetch(`${node}healthz`, { signal, cache: "no-store" })).catch(() => {});
+}, HEDGE_MS);

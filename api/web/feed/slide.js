@@ -8,7 +8,6 @@ import { follow, like } from "../lib/reactions.js";
 import { change } from "../lib/records.js";
 import { openPanel } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
-import { has } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
@@ -31,13 +30,16 @@ const LABELS = { sensitive: "eyeOff", ai_generated: "sparkle" };
 /** The icon of each kind of reason for a recommendation. */
 export const REASONS = { similar: "sparkle", trending: "trend", new: "sparkle", following: "people", latest: "clock" };
 
-/** `reason` says why the video is recommended, if it is. */
+/**
+ * `reason` reports why the video is recommended, if it is.
+ * @param {Props} props
+ */
 export function Slide({ video, player, screen, isCurrent, reason }) {
   useStore(account);
   const state = useRenewal(video, player, isCurrent);
   const hasVeil = isVeiled(video);
   useLayoutEffect(() => (hasVeil && isCurrent ? keepPaused(player.element) : undefined), [hasVeil, isCurrent, player]);
-  const [hearts, burst] = useHearts();
+  const { hearts, burst } = useHearts();
   const ratio = video.ratio ?? UPRIGHT;
   const cut = 1 - Math.min(ratio / screen, screen / ratio);
   const onTap = useTaps({
@@ -102,7 +104,10 @@ function keepPaused(element) {
   return () => element.removeEventListener("play", pause);
 }
 
-/** The warning in front of a sensitive video. */
+/**
+ * The warning in front of a sensitive video.
+ * @param {Props} props
+ */
 function Veil({ video, player }) {
   const reveal = () => {
     change(video, { isRevealed: true });
@@ -119,9 +124,12 @@ function Veil({ video, player }) {
   `;
 }
 
-/** Puts the shared <video> element here, unless it shows another video by now. */
+/**
+ * Puts the shared <video> element here, unless it shows another video by now.
+ * @param {Props} props
+ */
 function Picture({ player, video }) {
-  const place = useRef();
+  const place = useRef(null);
   useLayoutEffect(() => {
     const { element } = player;
     if (element.parentNode === place.current) return;
@@ -142,6 +150,7 @@ function toggle(player) {
   else player.element.pause();
 }
 
+/** @param {Props} props */
 function State({ name, video, player }) {
   if (isWithheld(video)) {
     return html`
@@ -171,10 +180,11 @@ function State({ name, video, player }) {
   `;
 }
 
+/** @param {Props} props */
 function Caption({ video, reason }) {
   const [isLong, setLong] = useState(false);
   const [isOpen, setOpen] = useState(false);
-  const text = useRef();
+  const text = useRef(null);
   useEffect(() => setLong(text.current.scrollHeight > text.current.clientHeight + 2), [video.title]);
   return html`
     <div class="caption">
@@ -202,7 +212,10 @@ function Caption({ video, reason }) {
   `;
 }
 
-/** The status, the audience unless it is everyone, and the labels. */
+/**
+ * The status, the audience unless it is everyone, and the labels.
+ * @param {Props} props
+ */
 export function Badges({ video }) {
   const badges = [
     STATUSES[video.status],
@@ -214,11 +227,11 @@ export function Badges({ video }) {
   `;
 }
 
+/** @param {Props} props */
 function Actions({ video, reason }) {
   const { author } = video;
   const openMenu = () => showDialog("VideoMenu", { video, reason });
-  const canSend = () => account.value && has("notifications");
-  const openShare = () => (canSend() ? showDialog("ShareVideo", { video }) : share(video.title, video.share_url));
+  const openShare = () => (account.value ? showDialog("ShareVideo", { video }) : share(video.title, video.share_url));
   return html`
     <div class="actions">
       <div class="portrait">
@@ -278,5 +291,5 @@ function useHearts() {
       <${Icon} name="heart" />
     </span>
   `);
-  return [shown, burst];
+  return { hearts: shown, burst };
 }

@@ -1,5 +1,5 @@
 // Chooses among the files of a video by the bandwidth that earlier videos had.
-import { keep, readKept } from "../lib/store.js";
+import { keep, readStored } from "../lib/store.js";
 
 /** A file may use this share of the bandwidth. The rest absorbs peaks and loads the next video. */
 const SHARE = 0.7;
@@ -8,7 +8,7 @@ const SAMPLE_BYTES_MIN = 100_000;
 const SAMPLE_MS_MIN = 2_000;
 
 /** Milliseconds per byte, or 0 until measured. Averaging this lets slow samples outweigh those from the cache. */
-let pace = readKept("pace") ?? 0;
+let pace = readStored("pace") ?? 0;
 
 /** Returns the largest source that plays everywhere and loads fast enough, or else the smallest. */
 export function chooseSource(video) {
@@ -18,7 +18,7 @@ export function chooseSource(video) {
   return choices.find(({ bytes }) => bytes * pace <= video.duration_ms * SHARE) ?? choices.at(-1);
 }
 
-/** Returns the source of `play_url`. Older nodes list no sources. */
+/** Returns the source of `play_url`. */
 export function usualSource(video) {
   return video.sources?.find(({ url }) => url === video.play_url) ?? { url: video.play_url, bytes: 0 };
 }

@@ -1,12 +1,10 @@
 // The tabs above the feeds of the home page.
 import { FEEDS, forYou } from "./videos.js";
-import { useIsMissing } from "../lib/site.js";
 import { t } from "../lib/texts.js";
 import { html } from "../ui/html.js";
 
 /** `current` is a key of `FEEDS`. */
 export function Tabs({ current }) {
-  if (useIsMissing("discovery")) return null;
   // Each load of the recommendations differs, so returning to them keeps the position.
   const open = (name, list) => (list === forYou ? name === current && list.restart() : list.refresh());
   return html`

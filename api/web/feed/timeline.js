@@ -5,8 +5,8 @@ import { t } from "../lib/texts.js";
 import { html } from "../ui/html.js";
 
 export function Timeline({ media }) {
-  const line = useRef();
-  const slider = useRef();
+  const line = useRef(null);
+  const slider = useRef(null);
   useLayoutEffect(() => {
     // The browser says this four times a second. In between, the style sheet moves the line.
     const show = () => {

@@ -2,8 +2,7 @@
 import { reportViews } from "./views.js";
 import { account, linkKeys, read, readPage } from "../lib/account.js";
 import { keepVideo } from "../lib/records.js";
-import { SILENCE_MS } from "../lib/server.js";
-import { has, site } from "../lib/site.js";
+import { HEDGE_MS } from "../lib/server.js";
 import { Store } from "../lib/store.js";
 import { isPublic, reloadVideo } from "../lib/video.js";
 
@@ -47,7 +46,7 @@ class VideoList {
     });
   }
 
-  /** Loads the list anew. The old one stays until then. */
+  /** Loads the list again. The old one stays until then. */
   refresh() {
     return this.#load(this.#first, (page) => {
       // If there are more pages, the rest of the old list stays, too.
@@ -192,12 +191,8 @@ function latest() {
   return pageOf("feeds/latest");
 }
 
-/** Falls back to the newest videos during a rolling upgrade. */
 function recommended() {
-  if (site.value && !has("discovery")) return latest();
-  return pageOf("feeds/for-you", RECOMMENDED).catch((failure) => (
-    failure.isUnsupported ? latest() : Promise.reject(failure)
-  ));
+  return pageOf("feeds/for-you", RECOMMENDED);
 }
 
 async function pageOf(path, query, cursor) {
@@ -213,11 +208,11 @@ function takeFirst(path) {
   const first = globalThis.firstRequest;
   globalThis.firstRequest = null;
   if (first?.path !== path) return null;
-  return Promise.race([first.body, new Promise((resolve) => setTimeout(resolve, SILENCE_MS))]);
+  return Promise.race([first.body, new Promise((resolve) => setTimeout(resolve, HEDGE_MS))]);
 }
 
 let viewer = account.value?.id;
-account.follow((own) => {
+account.subscribe((own) => {
   // The next person at this browser must not see what was restricted to the previous one.
   if (viewer && viewer !== own?.id) {
     removeVideos((video) => !isPublic(video));

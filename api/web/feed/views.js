@@ -1,6 +1,5 @@
 // Measures how long each video is watched, and reports that in batches.
 import { account, call, linkKeys } from "../lib/account.js";
-import { has } from "../lib/site.js";
 
 const REPORT_AFTER_MS = 5_000;
 /** If more views wait, because the cluster is unreachable, the oldest are dropped. */
@@ -38,11 +37,11 @@ export async function reportViews() {
   timer = null;
   const views = waiting.splice(0);
   const own = account.value;
-  if (views.length === 0 || !own || !has("discovery")) return;
+  if (views.length === 0 || !own) return;
   try {
     await call("POST", "views", { body: { views }, keepalive: true });
   } catch (failure) {
-    if (!failure.isRefusal && account.value === own) queue(views);
+    if (!failure.isRejection && account.value === own) queue(views);
   }
 }
 
@@ -56,7 +55,7 @@ function queue(views) {
   timer ??= setTimeout(reportViews, REPORT_AFTER_MS);
 }
 
-account.follow(forgetViews);
+account.subscribe(forgetViews);
 // This is the last event that a page reliably gets before it is closed.
 document.addEventListener("visibilitychange", () => {
   if (!document.hidden) return;

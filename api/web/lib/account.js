@@ -1,16 +1,14 @@
 // The account that is logged in at this browser, and requests to /v1 in its name.
 import { request } from "./server.js";
-import { Store, forgetKept, keptStore } from "./store.js";
-import { t } from "./texts.js";
-import { say } from "../ui/notice.js";
+import { Store, removeStored, persistentStore } from "./store.js";
+import { t, textsLoaded } from "./texts.js";
+import { showNotice } from "../ui/notice.js";
 
 /** The options of requests that hash a password, which may take long. */
-export const PATIENT = { isPatient: true };
+export const SLOW = { isSlow: true };
 
 /** `{ id, name, token }`, or `null`. */
-export const account = keptStore("account", null);
-// Earlier releases stored the id as a number.
-if (typeof account.value?.id === "number") account.value = { ...account.value, id: String(account.value.id) };
+export const account = persistentStore("account", null);
 
 /** While the login dialog is open: the function that closes it. */
 export const loginRequest = new Store(null);
@@ -40,20 +38,26 @@ export async function withToken(send) {
     if (failure.status === 401 && token && account.value?.token === token) {
       endedName.value = account.value.name;
       account.value = null;
-      say(t("sessionEnded"));
+      textsLoaded.then(() => showNotice(t("sessionEnded")));
     }
     throw failure;
   }
 }
 
-/** Sends a request to `/v1/{path}`, with the token if there is one. The options are those of `request`. */
+/**
+ * Sends a request to `/v1/{path}`, with the token if there is one. The options are those of `request`.
+ * @type {<M extends string, P extends string>(method: M, path: P, options?: object) => Promise<ApiResponse<M, `v1/${P}`>>}
+ */
 export function call(method, path, options) {
   const query = { key: linkKeys.get(path.match(/^videos\/(\d+)/)?.[1]), ...options?.query };
   const isFresh = method === "GET" && ANNOUNCED.test(path) && performance.now() - announcedAt < LAG_MAX_MS;
   return withToken((token) => request(method, `v1/${path}`, { ...options, query, token, isFresh }));
 }
 
-/** Reads a resource. If the session has ended, reads it again without a login. */
+/**
+ * Reads a resource. If the session has ended, reads it again without a login.
+ * @type {<P extends string>(path: P, query?: object) => Promise<ApiResponse<"GET", `v1/${P}`>>}
+ */
 export function read(path, query) {
   const send = () => call("GET", path, { query });
   return send().catch((failure) => (failure.status === 401 ? send() : Promise.reject(failure)));
@@ -91,18 +95,18 @@ export async function asUser(send) {
 }
 
 export async function logIn(name, password) {
-  begin(await request("POST", "v1/sessions", { body: { name, password }, ...PATIENT }));
+  begin(await request("POST", "v1/sessions", { body: { name, password }, ...SLOW }));
 }
 
-/** Creates an account and logs in. Returns its recovery codes; there are none during an upgrade. */
+/** Creates an account and logs in. Returns its recovery codes. */
 export async function register(name, password, invite) {
   try {
-    const body = await request("POST", "v1/users", { body: { name, password, invite }, ...PATIENT });
+    const body = await request("POST", "v1/users", { body: { name, password, invite }, ...SLOW });
     begin(body);
     return body.recovery_codes;
   } catch (failure) {
     // The first attempt may have taken the name, or used up the invitation.
-    if (!failure.isRefusal || !failure.isRepeated) throw failure;
+    if (!failure.isRejection || !failure.isRepeated) throw failure;
     await logInAfterLostResponse(name, password, failure);
     // The codes were in the lost response. If this fails too, the settings show that the user can create some.
     return newRecoveryCodes(password).catch(() => []);
@@ -111,11 +115,11 @@ export async function register(name, password, invite) {
 
 /** Replaces the recovery codes. It has no idempotency key, because each attempt generates different codes. */
 export async function newRecoveryCodes(password) {
-  return (await call("POST", "me/recovery-codes", { body: { password }, ...PATIENT })).recovery_codes;
+  return (await call("POST", "me/recovery-codes", { body: { password }, ...SLOW })).recovery_codes;
 }
 
 export async function changePassword(old_password, new_password) {
-  const send = (old_password) => call("PUT", "me/password", { body: { old_password, new_password }, ...PATIENT });
+  const send = (old_password) => call("PUT", "me/password", { body: { old_password, new_password }, ...SLOW });
   try {
     await send(old_password);
   } catch (failure) {
@@ -128,24 +132,24 @@ export async function changePassword(old_password, new_password) {
 /** Sets a new password with a one-time code, and logs in. */
 export async function resetPassword(name, code, new_password) {
   try {
-    await request("POST", "v1/password-resets", { body: { name, code, new_password }, ...PATIENT });
+    await request("POST", "v1/password-resets", { body: { name, code, new_password }, ...SLOW });
   } catch (failure) {
-    if (!failure.isRefusal || !failure.isRepeated) throw failure;
+    if (!failure.isRejection || !failure.isRepeated) throw failure;
     return logInAfterLostResponse(name, new_password, failure);
   }
   await logIn(name, new_password);
 }
 
-/** Ends the session. This browser forgets it even if the cluster is unreachable, and then says so. */
+/** Ends the session. This browser forgets it even if the cluster is unreachable, and then reports it. */
 export async function logOut() {
   const { token } = account.value;
   account.value = null;
   try {
     await request("DELETE", "v1/me/sessions/current", { token });
   } catch (failure) {
-    if (failure.status !== 401) return say(t("loggedOutHere"));
+    if (failure.status !== 401) return showNotice(t("loggedOutHere"));
   }
-  say(t("loggedOut"));
+  showNotice(t("loggedOut"));
 }
 
 /** Deletes the account, and what this browser has kept of it. */
@@ -153,7 +157,7 @@ export async function deleteAccount(password) {
   const { id } = account.value;
   await withToken(async (token) => {
     try {
-      await request("POST", "v1/me/deletion", { body: { password }, token, ...PATIENT });
+      await request("POST", "v1/me/deletion", { body: { password }, token, ...SLOW });
     } catch (failure) {
       if (failure.status !== 401 || !failure.isRepeated) throw failure;
       // An attempt whose response was lost may have ended the session. Then the profile is gone.
@@ -161,12 +165,12 @@ export async function deleteAccount(password) {
     }
   });
   account.value = null;
-  forgetKept("draft.");
+  removeStored("draft.");
 }
 
 /** A retry was rejected with `failure`, perhaps because the first attempt succeeded. Then the password works. */
 function logInAfterLostResponse(name, password, failure) {
-  return logIn(name, password).catch((rejection) => { throw rejection.isRefusal ? failure : rejection; });
+  return logIn(name, password).catch((rejection) => { throw rejection.isRejection ? failure : rejection; });
 }
 
 function begin({ user, token }) {

@@ -57,4 +57,4 @@ function show(changes) {
   inbox.value = { ...inbox.value, failure: null, ...changes };
 }
 
-account.follow(() => show(EMPTY));
+account.subscribe(() => show(EMPTY));

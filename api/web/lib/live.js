@@ -2,18 +2,12 @@
 // HTTP/1.1, six streams would block all other requests. Over plain HTTP there are no locks, so each tab reads the
 // stream while it is visible.
 //
-// Besides the server's kinds of events, there is `poll`, which replaces the stream during a rolling upgrade. After
-// `reset`, events may have been missed, so listeners reload what they show.
+// After `reset`, events may have been missed, so listeners reload what they show.
 import { useEffect, useRef } from "preact/hooks";
 
 import { account, expectChanges } from "./account.js";
-import { has, site } from "./site.js";
 import { Store } from "./store.js";
 import { followStream } from "./stream.js";
-
-const POLL_MS = 2_000;
-/** Every so many polls also reload what rarely changes. */
-const POLLS_PER_RESET = 15;
 
 const latest = new Store(null);
 const channel = new BroadcastChannel("yin.events");
@@ -22,17 +16,15 @@ let position;
 /** Ends this tab's stream, or its wait for the lock. */
 let attempt = new AbortController();
 let isReading = false;
-let hasStream = has("notifications");
-let polls;
 
 /** Calls `listener` with each event of these `kinds`. Returns a function that ends this. */
 export function onEvents(kinds, listener) {
-  return latest.follow((event) => kinds.includes(event.kind) && listener(event));
+  return latest.subscribe((event) => kinds.includes(event.kind) && listener(event));
 }
 
 /** Does the same while a component is shown. */
 export function useEvents(kinds, listener) {
-  const current = useRef();
+  const current = useRef(null);
   current.current = listener;
   useEffect(() => onEvents(kinds, (event) => current.current(event)), []);
 }
@@ -75,22 +67,13 @@ function connect({ steal }) {
   attempt.abort();
   attempt = new AbortController();
   isReading = false;
-  clearInterval(polls);
   const { signal } = attempt;
   const user = account.value?.id;
   if (!user) return;
-  if (!hasStream) return poll();
   if (!navigator.locks) return document.hidden || read(user, signal);
   navigator.locks.request("yin.events", steal ? { steal } : { signal }, () => read(user, signal))
     // Another tab has taken the lock.
-    .catch(() => signal.aborted || connect({ steal: false }));
-}
-
-function poll() {
-  let count = 0;
-  polls = setInterval(() => {
-    if (!document.hidden) latest.value = { kind: ++count % POLLS_PER_RESET ? "poll" : "reset" };
-  }, POLL_MS);
+    .catch(() => { if (!signal.aborted) connect({ steal: false }); });
 }
 
 function reconnect() {
@@ -98,13 +81,8 @@ function reconnect() {
 }
 
 channel.addEventListener("message", ({ data }) => receive(data));
-account.follow(() => {
+account.subscribe(() => {
   position = undefined;
-  reconnect();
-});
-site.follow(() => {
-  if (hasStream === has("notifications")) return;
-  hasStream = !hasStream;
   reconnect();
 });
 document.addEventListener("visibilitychange", () => {

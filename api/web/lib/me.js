@@ -28,5 +28,5 @@ export function useMe() {
   return { me: useStore(me), failure, reload };
 }
 
-account.follow(() => { me.value = null; });
-me.follow((loaded) => { isModerator.value = ["moderator", "admin"].includes(loaded?.role); });
+account.subscribe(() => { me.value = null; });
+me.subscribe((loaded) => { isModerator.value = ["moderator", "admin"].includes(loaded?.role); });

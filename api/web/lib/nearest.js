@@ -8,7 +8,7 @@ const MARGIN_MS = 20;
 const PROBES = 4;
 const CANDIDATES = 3;
 /** A node that needs longer is not the nearest. */
-const PATIENCE_MS = 2_000;
+const TIMEOUT_MS = 2_000;
 /** The video that plays comes first. */
 const CALM_MS = 1_000;
 const PAUSE_MS = 60_000;
@@ -20,9 +20,9 @@ let timer;
 async function lookForNearest() {
   if (nodes.length < 2) return;
   lookedAt = performance.now();
-  const answer = await request("GET", "edge/nearest", { query: { limit: CANDIDATES } });
+  const reply = await request("GET", "edge/nearest", { query: { limit: CANDIDATES } });
   // The policy of this page forbids nodes that have joined since.
-  const known = answer.nodes.map(({ url }) => `${url}/`).filter((url) => nodes.includes(url));
+  const known = reply.nodes.map(({ url }) => `${url}/`).filter((url) => nodes.includes(url));
   const current = currentNode.value;
   const ways = await Promise.all([...new Set([current, ...known])].map(measure));
   const measured = ways.filter(({ time }) => time < Infinity).sort((one, other) => one.time - other.time);
@@ -38,11 +38,11 @@ async function lookForNearest() {
   await fetch(`${currentNode.value}edge/probe`, { method: "POST", body: JSON.stringify(times) });
 }
 
-/** Returns the shortest time that a node took to answer; `Infinity` if it did not. */
+/** Returns the shortest time that a node took to respond; `Infinity` if it did not. */
 async function measure(node) {
   let [time, id] = [Infinity, null];
   try {
-    const signal = AbortSignal.timeout(PATIENCE_MS);
+    const signal = AbortSignal.timeout(TIMEOUT_MS);
     for (let probe = 0; probe < PROBES; probe += 1) {
       const began = performance.now();
       const response = await fetch(`${node}edge/probe`, { cache: "no-store", signal });
@@ -56,14 +56,14 @@ async function measure(node) {
   return { node, id, time };
 }
 
-/** Without an answer, the app stays where it is. */
+/** Without a response, the app stays where it is. */
 function look() {
   lookForNearest().catch(() => {});
 }
 
 setTimeout(look, CALM_MS);
 addEventListener("online", look);
-nearerNode.follow((node) => {
+nearerNode.subscribe((node) => {
   clearTimeout(timer);
   if (node) timer = setTimeout(look, lookedAt + PAUSE_MS - performance.now());
 });

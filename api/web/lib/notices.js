@@ -3,8 +3,8 @@
 import { account, call, readPage } from "./account.js";
 import { coalesced, onEvents } from "./live.js";
 import { loadMe, me } from "./me.js";
-import { has, site } from "./site.js";
-import { Store, keep, readKept } from "./store.js";
+import { site } from "./site.js";
+import { Store, keep, readStored } from "./store.js";
 
 /** The notifications that announce a change. */
 const KINDS = ["follow_request", "moderation"];
@@ -21,7 +21,7 @@ export const refreshNotices = coalesced(async () => {
     await loadMe();
     const [requests, decisions] = await Promise.all([
       firstPage(me.value?.privacy?.private, "me/follow-requests"),
-      firstPage(has("moderation"), "me/actions"),
+      firstPage(true, "me/actions"),
     ]);
     if (account.value === own) show({ requests: requests.length, decisions });
   } catch {
@@ -34,7 +34,7 @@ export function markSeen(decisions) {
   keep(`seen.${account.value.id}`, decisions.map(versionOf));
   show({ decisions });
   // After a failure, they stay unread.
-  if (has("notifications")) markAnnouncementsRead().catch(() => {});
+  markAnnouncementsRead().catch(() => {});
 }
 
 /** A read mark also covers all older notifications, so it stops before the oldest unread one of another kind. */
@@ -53,16 +53,16 @@ function versionOf({ id, appeal }) {
 
 function show(changes) {
   const next = { ...notices.value, ...changes };
-  const seen = readKept(`seen.${account.value?.id}`) ?? [];
+  const seen = readStored(`seen.${account.value?.id}`) ?? [];
   next.unseen = next.decisions.filter((decision) => !seen.includes(versionOf(decision))).length;
   notices.value = next;
 }
 
-account.follow(() => {
+account.subscribe(() => {
   show(NONE);
   refreshNotices();
 });
-site.follow(refreshNotices);
+site.subscribe(refreshNotices);
 onEvents(["reset"], refreshNotices);
 onEvents(["notification"], ({ notification }) => KINDS.includes(notification.kind) && refreshNotices());
 refreshNotices();

@@ -3,28 +3,28 @@ import { account, call } from "./account.js";
 import { newKey } from "./keys.js";
 import { home } from "./server.js";
 import { site } from "./site.js";
-import { keptStore } from "./store.js";
-import { chosenLanguage, language } from "./texts.js";
+import { persistentStore } from "./store.js";
+import { locale } from "./texts.js";
 
 /** A worker's URL must outlive releases. Nodes serve the current files under any version, with revalidation. */
 const FOLDER = `${home}app/current/`;
 /** The URL for `register`. The page's policy allows only this Trusted Types policy, which ignores its input. */
-const rules = { createScriptURL: () => `${FOLDER}worker.js?language=${language()}` };
+const rules = { createScriptURL: () => `${FOLDER}worker.js?${new URLSearchParams({ locale: workerLocale() })}` };
 const policy = globalThis.trustedTypes?.createPolicy("worker", rules) ?? rules;
 const isSupported = Boolean(navigator.serviceWorker && globalThis.PushManager && globalThis.Notification);
 
 /** The endpoint that the cluster knows, or `null` if push is off. */
-export const pushEndpoint = keptStore("push", null);
+export const pushEndpoint = persistentStore("push", null);
 /** The cluster may have dropped the subscription, for example in a restore, so each start sends it again. */
 let isConfirmed = false;
 
-/** Returns the name of the text that says why push cannot be turned on, if it cannot. */
+/** Returns the name of the text that reports why push cannot be turned on, if it cannot. */
 export function pushObstacle() {
   if (!isSupported) return isSecureContext ? "pushUnsupported" : "pushInsecure";
   return Notification.permission === "denied" ? "pushBlocked" : undefined;
 }
 
-/** Call this in a tap: the browser may ask for permission. */
+/** Call this in a tap: the browser may request permission. */
 export async function setPush(isOn) {
   if (isOn) return (await Notification.requestPermission()) === "granted" && subscribe();
   await call("DELETE", "me/push-subscriptions", { query: { endpoint: pushEndpoint.value } });
@@ -64,6 +64,12 @@ async function activeWorker() {
   return registration;
 }
 
+/** Returns the part of the locale that the worker needs, as JSON. */
+function workerLocale() {
+  const texts = Object.entries(locale.value.texts).filter(([name]) => name.startsWith("pushed."));
+  return JSON.stringify({ ...locale.value, texts: Object.fromEntries(texts) });
+}
+
 /** Gives the worker the language, and replaces a subscription that has expired. The next start repeats a failure. */
 function renew() {
   const isOn = pushEndpoint.value && account.value && Notification.permission === "granted";
@@ -71,10 +77,10 @@ function renew() {
 }
 
 if (isSupported) {
-  for (const store of [site, chosenLanguage]) store.follow(renew);
+  for (const store of [site, locale]) store.subscribe(renew);
   renew();
   // The cluster has dropped the subscription together with the session, even if this fails.
-  account.follow(() => pushEndpoint.value && unsubscribe().catch(() => {}));
+  account.subscribe(() => pushEndpoint.value && unsubscribe().catch(() => {}));
   if (!account.value) pushEndpoint.value = null;
   navigator.serviceWorker.addEventListener("message", ({ data }) => { location.hash = data.route; });
   navigator.serviceWorker.startMessages();

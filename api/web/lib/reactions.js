@@ -3,7 +3,7 @@ import { asUser, call, isLoggedIn } from "./account.js";
 import { newKey } from "./keys.js";
 import { change } from "./records.js";
 import { explain } from "./texts.js";
-import { say } from "../ui/notice.js";
+import { showNotice } from "../ui/notice.js";
 
 export function like(video, isLiked) {
   const counts = [[video, "like_count"], [video.author, "received_like_count"]];
@@ -33,7 +33,7 @@ async function react(record, flag, isOn, counts, path) {
   const request = before.then(async (was) => {
     // The key prevents a delayed attempt from restoring a like that was removed since.
     const send = () => call(isOn ? "PUT" : "DELETE", path, { key: newKey() });
-    const response = await asUser(send).catch((error) => say(explain(error)));
+    const response = await asUser(send).catch((error) => showNotice(explain(error)));
     return response ? isOn : was;
   });
   lastRequests.set(record, request);

@@ -6,10 +6,10 @@ import { Store, useStore } from "./store.js";
 const users = new Map();
 const videos = new Map();
 const changes = new Store(0);
-const STRANGER = {
+const UNRELATED = {
   followed: false, follows_you: false, requested: false, blocked: false, muted: false, suspended: false,
 };
-/** Older nodes omit these fields, and responses without a login omit `liked`. */
+/** Defaults for fields that a response may omit, such as `liked` without a login. */
 const PLAIN_VIDEO = { liked: false, audience: "public", comments_enabled: true, labels: [], tags: [], mentions: [] };
 
 /** For this long, a change made here wins over what is loaded: that request may have begun before. */
@@ -46,7 +46,7 @@ export function nameOf(user) {
 
 /** Stores a loaded user and returns the shared record. Without a login, responses omit the relations to the viewer. */
 export function keepUser(user) {
-  return merged(users, { ...STRANGER, ...user });
+  return merged(users, { ...UNRELATED, ...user });
 }
 
 export function keepVideo(video) {

@@ -80,7 +80,7 @@ function readQuery() {
 
 function update() {
   isGoingBack = false;
-  // Back from a panel, the same page goes on. It may have got another address meanwhile.
+  // Back from a panel, the same page continues. It may have got another address meanwhile.
   if (isOnPanel && history.state?.depth === depth - 1 && location.hash !== address) {
     history.replaceState(history.state, "", address);
   }

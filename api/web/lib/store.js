@@ -1,9 +1,11 @@
 // Observable values. A component that uses one renders again when it changes.
 import { useEffect, useState } from "preact/hooks";
 
+/** @template [T=any] */
 export class Store {
+  /** @type {T} */
   #value;
-  #followers = new Set();
+  #subscribers = new Set();
 
   constructor(value) {
     this.#value = value;
@@ -16,39 +18,42 @@ export class Store {
   set value(value) {
     if (Object.is(value, this.#value)) return;
     this.#value = value;
-    for (const follower of [...this.#followers]) follower(value);
+    for (const subscriber of [...this.#subscribers]) subscriber(value);
   }
 
-  /** Calls `follower` with each new value. Returns a function that ends this. */
-  follow(follower) {
-    this.#followers.add(follower);
-    return () => this.#followers.delete(follower);
+  /** Calls `subscriber` with each new value. Returns a function that ends this. */
+  subscribe(subscriber) {
+    this.#subscribers.add(subscriber);
+    return () => this.#subscribers.delete(subscriber);
   }
 }
 
-/** Returns the value of a store, and draws the component again when it changes. */
+/**
+ * Returns the value of a store, and draws the component again when it changes.
+ * @type {<T>(store: Store<T>) => T}
+ */
 export function useStore(store) {
-  const [, draw] = useState();
+  const [, draw] = useState({});
   useEffect(() => {
     draw({});
-    return store.follow(() => draw({}));
+    return store.subscribe(() => draw({}));
   }, [store]);
   return store.value;
 }
 
 /** Returns a store whose value outlives the page. Other tabs get its changes, too. */
-export function keptStore(name, fallback) {
-  const store = new Store(readKept(name) ?? fallback);
-  store.follow((value) => keep(name, value));
+export function persistentStore(name, fallback) {
+  const store = new Store(readStored(name) ?? fallback);
+  store.subscribe((value) => keep(name, value));
   addEventListener("storage", (event) => {
-    if (event.key === PREFIX + name) store.value = readKept(name) ?? fallback;
+    if (event.key === PREFIX + name) store.value = readStored(name) ?? fallback;
   });
   return store;
 }
 
 const PREFIX = "yin.";
 
-export function readKept(name) {
+export function readStored(name) {
   try {
     return JSON.parse(localStorage.getItem(PREFIX + name));
   } catch {
@@ -67,7 +72,7 @@ export function keep(name, value) {
 }
 
 /** Deletes the kept values whose names begin with `start`. */
-export function forgetKept(start) {
+export function removeStored(start) {
   try {
     for (const key of Object.keys(localStorage)) if (key.startsWith(PREFIX + start)) localStorage.removeItem(key);
   } catch {

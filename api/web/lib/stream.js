@@ -3,7 +3,7 @@ import { withToken } from "./account.js";
 import { checked, currentNode, nodes } from "./server.js";
 
 /** The server sends a ping every 3 s. */
-const SILENCE_MS = 10_000;
+const HEDGE_MS = 10_000;
 const PAUSE_MS = 250;
 const PAUSE_MAX_MS = 15_000;
 /** A connection that ends sooner counts as failed, so the next one waits longer and tries another node. */
@@ -13,7 +13,7 @@ const STABLE_MS = 5_000;
 export async function followStream(position, onEvent, signal) {
   for (let failures = 0; !signal.aborted;) {
     const node = nodes[(nodes.indexOf(currentNode.value) + failures) % nodes.length];
-    let [openedAt, restMs] = [Infinity, 0];
+    let [openedAt, backoffMs] = [Infinity, 0];
     const deliver = (data, id) => {
       openedAt = Math.min(openedAt, performance.now());
       if (!signal.aborted) onEvent(data, id);
@@ -22,20 +22,20 @@ export async function followStream(position, onEvent, signal) {
       await withToken((token) => readStream(node, token, position(), deliver, signal));
     } catch (failure) {
       // Every failure is retried. After a 401, the end of the session aborts `signal`.
-      restMs = failure.restMs || 0;
+      backoffMs = failure.backoffMs || 0;
       // The position was rejected.
       if (failure.status === 400) deliver({ kind: "reset" }, "");
     }
     failures = performance.now() - openedAt > STABLE_MS ? 0 : failures + 1;
     const pause = Math.min(PAUSE_MS * 2 ** Math.floor(failures / nodes.length), PAUSE_MAX_MS);
     // The random part spreads the clients of a node that has stopped.
-    await new Promise((resolve) => setTimeout(resolve, Math.max(restMs, pause) * (1 + Math.random())));
+    await new Promise((resolve) => setTimeout(resolve, Math.max(backoffMs, pause) * (1 + Math.random())));
   }
 }
 
 async function readStream(node, token, after, onEvent, signal) {
   const silence = new AbortController();
-  const watch = () => setTimeout(() => silence.abort(), SILENCE_MS);
+  const watch = () => setTimeout(() => silence.abort(), HEDGE_MS);
   let timer = watch();
   try {
     const response = await fetch(`${node}v1/events`, {

@@ -2,6 +2,7 @@
 import { language, t } from "./texts.js";
 
 const MINUTE_MS = 60_000;
+/** @type {[Intl.RelativeTimeFormatUnit, number][]} */
 const UNITS = [["day", 24 * 60 * MINUTE_MS], ["hour", 60 * MINUTE_MS], ["minute", MINUTE_MS]];
 const WEEK_MS = 7 * UNITS[0][1];
 
@@ -26,6 +27,7 @@ export function moment(time) {
   return date.toLocaleString(locale(), { ...(isToday ? {} : dayFormat(time)), hour: "numeric", minute: "2-digit" });
 }
 
+/** @returns {Intl.DateTimeFormatOptions} */
 function dayFormat(time) {
   const isThisYear = new Date(time).getFullYear() === new Date().getFullYear();
   return { year: isThisYear ? undefined : "numeric", month: "short", day: "numeric" };

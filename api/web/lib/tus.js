@@ -1,7 +1,7 @@
 // Sends a file with the tus protocol. It outlasts any loss of the connection, and continues at any node.
 import { withToken } from "./account.js";
 import { newKey } from "./keys.js";
-import { Failure, askNodes, checked } from "./server.js";
+import { Failure, withFailover, checked } from "./server.js";
 
 /** Small enough for proxies that buffer or limit bodies. A node also keeps the start of a broken request. */
 const CHUNK_BYTES = 8 << 20;
@@ -22,7 +22,7 @@ export const UPLOAD_NOT_FOUND = 3093;
  * `report` gets changes of `id`, `sent` (bytes) and `isWaiting`. Throws only rejections, and when `signal` aborts.
  */
 export async function transfer(file, id, { signal, report }) {
-  const ask = (send) => persistently(send, { signal, report });
+  const sendRequest = (send) => persistently(send, { signal, report });
   const onSilence = () => report({ isWaiting: true });
   /** Unknown after a failure. */
   let offset;
@@ -42,12 +42,12 @@ export async function transfer(file, id, { signal, report }) {
   for (let isNew = false; offset !== file.size; ) {
     if (!id) {
       const headers = { ...TUS, "Upload-Length": file.size, "Idempotency-Key": newKey() };
-      const created = await ask((tus) => tus("POST", "v1/uploads", headers, null, { onSilence }));
+      const created = await sendRequest((tus) => tus("POST", "v1/uploads", headers, null, { onSilence }));
       [id, offset, isNew] = [created.getResponseHeader("Location").split("/").pop(), 0, true];
       report({ id });
     }
     try {
-      offset = await ask(sendChunk);
+      offset = await sendRequest(sendChunk);
     } catch (failure) {
       if (failure.code === TOO_LARGE && chunkBytes > CHUNK_BYTES_MIN) chunkBytes /= 2;
       else if (failure.code === UPLOAD_NOT_FOUND && !isNew) id = null;
@@ -60,16 +60,16 @@ export async function transfer(file, id, { signal, report }) {
 
 /** Deletes an upload. If that fails, the upload expires. */
 export function abandon(id) {
-  return ask((tus) => tus("DELETE", `v1/uploads/${id}`, TUS)).catch(() => {});
+  return sendRequest((tus) => tus("DELETE", `v1/uploads/${id}`, TUS)).catch(() => {});
 }
 
 /** Like [ask], but repeats until a node accepts or rejects the request. */
 export async function persistently(send, { signal, report }) {
   for (;;) {
     try {
-      return await ask(send, signal);
+      return await sendRequest(send, signal);
     } catch (failure) {
-      if (signal.aborted || failure.isRefusal || !(failure instanceof Failure)) throw failure;
+      if (signal.aborted || failure.isRejection || !(failure instanceof Failure)) throw failure;
       // Every node was tried. Waiting would look like a lost connection.
       if (failure.code === DISK_LOW) throw failure;
     }
@@ -83,10 +83,10 @@ export async function persistently(send, { signal, report }) {
 }
 
 /** Calls `send` for one node after another, with a function that sends a request there. */
-export function ask(send, signal) {
-  return withToken((token) => askNodes((node, signal) => send((method, path, headers, body, options) => {
+function sendRequest(send, signal) {
+  return withToken((token) => withFailover((node, signal) => send((method, path, headers, body, options) => {
     return exchange(method, node + path, { ...headers, Authorization: `Bearer ${token}` }, body, { ...options, signal });
-  }), { signal, isPatient: true }));
+  }), { signal, isSlow: true }));
 }
 
 /**
@@ -100,6 +100,7 @@ export async function fingerprintOf(file) {
   return `${file.size}-${bytes.reduce((hash, byte) => Math.imul(hash ^ byte, 16_777_619), 2_166_136_261) >>> 0}`;
 }
 
+/** @returns {never} */
 function unreadable() {
   throw Object.assign(new Failure({ status: 400, detail: "the file cannot be read" }), { isUnreadable: true });
 }
@@ -109,7 +110,7 @@ function offsetOf(request) {
 }
 
 /** Returns the finished `XMLHttpRequest`, or throws a [Failure]. `fetch` cannot tell how much is sent. */
-function exchange(method, url, headers, body, { signal, onProgress, onSilence, patienceMs = STALL_MS }) {
+function exchange(method, url, headers, body, { signal, onProgress, onSilence, timeoutMs = STALL_MS }) {
   return new Promise((resolve, reject) => {
     const request = new XMLHttpRequest();
     request.open(method, url);
@@ -118,7 +119,7 @@ function exchange(method, url, headers, body, { signal, onProgress, onSilence, p
     let timers = [];
     const watch = () => {
       timers.forEach(clearTimeout);
-      timers = [setTimeout(() => request.abort(), patienceMs), setTimeout(() => onSilence?.(), DOUBT_MS)];
+      timers = [setTimeout(() => request.abort(), timeoutMs), setTimeout(() => onSilence?.(), DOUBT_MS)];
     };
     request.upload.onprogress = (event) => {
       watch();

@@ -1,13 +1,12 @@
 // The current upload. It begins when a file is chosen, continues while other pages are open, and resumes after a
 // reload when the same file is chosen again.
 import { account, asUser, endedName } from "./account.js";
-import { newKey } from "./keys.js";
 import { keepVideo } from "./records.js";
-import { has, site } from "./site.js";
-import { Store, keep, readKept } from "./store.js";
+import { site } from "./site.js";
+import { Store, keep, readStored } from "./store.js";
 import { t } from "./texts.js";
-import { UPLOAD_NOT_FOUND, abandon, ask, fingerprintOf, persistently, transfer } from "./tus.js";
-import { say } from "../ui/notice.js";
+import { UPLOAD_NOT_FOUND, abandon, fingerprintOf, persistently, transfer } from "./tus.js";
+import { showNotice } from "../ui/notice.js";
 
 /** How long a node may take to check and store a video, before another one is asked. */
 const CHECK_MS = 60_000;
@@ -34,14 +33,14 @@ export function edit(changes) {
   const { title, access, failure } = { ...upload.value, ...changes };
   keep(`draft.title.${owner}`, title || null);
   keep(`draft.access.${owner}`, access);
-  // With another title, it is another request. A problem with the file remains.
-  set({ ...changes, requestKey: newKey(), failure: failure?.field === "title" ? null : failure });
+  // A problem with the file remains.
+  set({ ...changes, failure: failure?.field === "title" ? null : failure });
 }
 
 export function choose(file) {
   stop();
-  set({ file, sent: 0, failure: null, requestKey: newKey() });
-  if (!has("resumable_uploads") || file.size > site.value.max_upload_bytes) return;
+  set({ file, sent: 0, failure: null });
+  if (!site.value || file.size > site.value.max_upload_bytes) return;
   const { signal } = sending;
   start().catch((failure) => signal.aborted || set({ failure }));
 }
@@ -60,27 +59,27 @@ export async function publish(defaults) {
   set({ step: "sending", failure: null });
   try {
     const fields = { title: title.trim(), ...defaults, ...access };
-    const posted = await asUser(() => (has("resumable_uploads") ? postUpload : postForm)(fields, signal));
+    const posted = await asUser(() => postUpload(fields, signal));
     if (!posted) return set({ step: "editing" });
     transferring = null;
     store(null);
     for (const draft of ["title", "access"]) keep(`draft.${draft}.${owner}`, null);
     set({ step: "done", video: keepVideo(posted.response) });
-    tell(t("uploaded"));
+    announce(t("uploaded"));
   } catch (failure) {
     if (signal.aborted) return;
     set({ step: "editing", isWaiting: false, failure });
-    tell(t("upload.failed"));
+    announce(t("upload.failed"));
   }
 }
 
 /** Stops sending. The cluster keeps what it has, so posting again continues there. */
 export function cancel() {
-  if (upload.value.step === "checking") say(t("mayAppear"));
+  if (upload.value.step === "checking") showNotice(t("mayAppear"));
   stop();
 }
 
-export function startAnew() {
+export function resetUpload() {
   upload.value = blank();
 }
 
@@ -132,7 +131,7 @@ async function postUpload(fields, signal, mayRestart = true) {
   store({ ...upload.value.stored, isPosted: true });
   set({ step: "checking" });
   const post = (send) => send("POST", "v1/videos", { "Content-Type": "application/json" }, body, {
-    patienceMs: CHECK_MS,
+    timeoutMs: CHECK_MS,
     onProgress: () => set({ isWaiting: false }),
   });
   try {
@@ -147,22 +146,10 @@ async function postUpload(fields, signal, mayRestart = true) {
   }
 }
 
-/** Sends the file in one request, while some nodes are too old for resumable uploads. */
-function postForm(fields, signal) {
-  const { file, requestKey } = upload.value;
-  const form = new FormData();
-  for (const [name, value] of Object.entries({ ...fields, file })) form.append(name, value);
-  const onProgress = ({ loaded, total }) => {
-    set({ sent: (file.size * loaded) / total, step: loaded < total ? "sending" : "checking" });
-  };
-  const options = { onProgress, patienceMs: CHECK_MS };
-  return ask((send) => send("POST", "v1/videos", { "Idempotency-Key": requestKey }, form, options), signal);
-}
-
 function blank() {
-  const [title, access, stored] = ["title", "access", "upload"].map((draft) => readKept(`draft.${draft}.${owner}`));
+  const [title, access, stored] = ["title", "access", "upload"].map((draft) => readStored(`draft.${draft}.${owner}`));
   const progress = { step: "editing", sent: 0, isMoving: false, isWaiting: false, failure: null };
-  return { file: null, title: title ?? "", access: access ?? {}, stored, requestKey: newKey(), ...progress };
+  return { file: null, title: title ?? "", access: access ?? {}, stored, ...progress };
 }
 
 function set(changes) {
@@ -190,21 +177,21 @@ async function forgetStored() {
 }
 
 /** Tells the outcome to a user who has left the upload page. */
-function tell(text) {
-  if (!location.hash.startsWith("#/upload")) say(text);
+function announce(text) {
+  if (!location.hash.startsWith("#/upload")) showNotice(text);
 }
 
 function isBusy() {
   return upload.value.isMoving || ["sending", "checking"].includes(upload.value.step);
 }
 
-account.follow((own) => {
+account.subscribe((own) => {
   // After a logout. If the session has only ended, the upload waits for the next login.
   if (!own && !endedName.value && upload.value.step !== "done") stop();
   if (!own || own.id === owner) return;
   owner = own.id;
   stop();
-  startAnew();
+  resetUpload();
 });
 
 addEventListener("beforeunload", (event) => {
@@ -220,5 +207,5 @@ function keepAwake() {
   // Without the lock, the upload continues when the screen is on again.
   wakeLock = isNeeded ? Promise.resolve(navigator.wakeLock?.request("screen")).catch(() => null) : null;
 }
-upload.follow(keepAwake);
+upload.subscribe(keepAwake);
 document.addEventListener("visibilitychange", keepAwake);

@@ -41,6 +41,7 @@ export function Moderation({ id = "reports", tab }) {
   return html`<${Console} page=${id} user=${tab} key=${own.token} />`;
 }
 
+/** @param {Props} props */
 function Console({ page, user }) {
   const { me, failure, reload } = useMe();
   const isAllowed = useStore(isModerator);

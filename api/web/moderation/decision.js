@@ -13,7 +13,7 @@ import { Field, Form, Select, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { closeModal, modal } from "../ui/modal.js";
-import { say } from "../ui/notice.js";
+import { showNotice } from "../ui/notice.js";
 
 export const DAY_MS = 24 * 3_600_000;
 /** The decisions that find no violation or lift a measure. Their suggested reason does not depend on a category. */
@@ -46,7 +46,7 @@ export async function decide(body, key, video) {
     if (["take_down", "hold"].includes(body.kind)) removeFromFeeds((other) => other === video);
     reloadVideo(video);
   }
-  say(term("done", body.kind));
+  showNotice(term("done", body.kind));
   return action;
 }
 
@@ -58,13 +58,14 @@ export function showDecision(properties) {
   modal.value = html`<${Decision} ...${properties} />`;
 }
 
+/** @param {Props} props */
 function Decision({ target, user, video, kinds, category: reported = "other", onDone }) {
-  const [form, setForm] = useState({ kind: kinds[0], category: reported, days: "7", labels: video?.labels ?? [] });
+  const [form, setForm] = useState(/** @type {Props} */ ({ kind: kinds[0], category: reported, days: "7", labels: video?.labels ?? [] }));
   const set = (changes) => setForm({ ...form, ...changes });
   const { kind, category, days, labels, reason = suggestReason(kind, category) } = form;
   const key = useMemo(newKey, [form]);
   const send = async () => {
-    const duration_ms = kind === "suspend" && days ? days * DAY_MS : undefined;
+    const duration_ms = kind === "suspend" && days ? Number(days) * DAY_MS : undefined;
     const body = { ...target, kind, reason: reason.trim(), duration_ms, labels: kind === "label" ? labels : undefined };
     const action = await decide(body, key, video);
     closeModal();
@@ -78,7 +79,7 @@ function Decision({ target, user, video, kinds, category: reported = "other", on
   const isFinal = IRREVERSIBLE.includes(kind) || (kind === "take_down" && target.comment_id);
   return html`
     <${Dialog} title=${t("decisionAbout", { name: nameOf(user) || t("userNumber", user) })} isSheet isSticky>
-      <${Form} action=${t(`kind.${kind}`)} feature="moderation" onSubmit=${send}>
+      <${Form} action=${t(`kind.${kind}`)} onSubmit=${send}>
         ${kinds.length > 1 && html`
           <${Select} label=${t("decision")} value=${kind} options=${kinds.map((kind) => [kind, t(`kind.${kind}`)])}
             onChange=${(kind) => set({ kind, reason: undefined })} />

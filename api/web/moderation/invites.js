@@ -12,7 +12,7 @@ import { Field, Form, Select } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, joined, usePages } from "../ui/lists.js";
-import { askFirst } from "../ui/menu.js";
+import { confirmFirst } from "../ui/menu.js";
 import { closeModal, modal } from "../ui/modal.js";
 import { copy } from "../ui/share.js";
 
@@ -26,8 +26,8 @@ export function Invites() {
   const create = () => {
     modal.value = html`<${NewInvite} onCreated=${(invite) => invites.setItems((items) => joined([invite], items))} />`;
   };
-  const revoke = (invite) => askFirst({
-    title: t("askRevoke"), text: t("revokeHint"), action: t("revoke"),
+  const revoke = (invite) => confirmFirst({
+    title: t("confirmRevoke"), text: t("revokeHint"), action: t("revoke"),
     run: async () => {
       await call("DELETE", `invites/${invite.id}`).catch((failure) => failure.isNotFound || Promise.reject(failure));
       invites.remove(invite);
@@ -65,7 +65,7 @@ function NewInvite({ onCreated }) {
   const [copyText, setCopyText] = useState("copy");
   // No idempotency key: each attempt generates another code. The code of a lost response is known to nobody.
   const create = async ({ note }) => {
-    const body = { uses: Number(uses), expires_in_ms: days * DAY_MS, note: note.trim() || undefined };
+    const body = { uses: Number(uses), expires_in_ms: Number(days) * DAY_MS, note: note.trim() || undefined };
     const invite = await call("POST", "invites", { body });
     onCreated(invite);
     setUrl(invite.url);
@@ -86,7 +86,7 @@ function NewInvite({ onCreated }) {
   const options = (counts, text) => counts.map((count) => [`${count}`, t(text, { count })]);
   return html`
     <${Dialog} title=${t("newInvite")} isSheet>
-      <${Form} action=${t("createInvite")} feature="moderation" onSubmit=${create}>
+      <${Form} action=${t("createInvite")} onSubmit=${create}>
         <${Field} label=${t("inviteNote")} name="note" maxlength=${NOTE_MAX} hint=${t("inviteNoteHint")} />
         <${Select} label=${t("inviteUses")} value=${uses} options=${options(USES, "peopleCount")} onChange=${setUses} />
         <${Select} label=${t("validFor")} value=${days} options=${options(DAYS, "days")} onChange=${setDays} />

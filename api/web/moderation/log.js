@@ -10,10 +10,13 @@ import { t, term } from "../lib/texts.js";
 import { day } from "../lib/times.js";
 import { html } from "../ui/html.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
-import { askFirst } from "../ui/menu.js";
-import { say } from "../ui/notice.js";
+import { confirmFirst } from "../ui/menu.js";
+import { showNotice } from "../ui/notice.js";
 
-/** `user` limits it to the decisions about the user with this id. */
+/**
+ * `user` limits it to the decisions about the user with this id.
+ * @param {Props} props
+ */
 export function Log({ user }) {
   const actions = usePages("moderation/actions", undefined, { user_id: user });
   const isAdmin = useMe().me?.role === "admin";
@@ -48,13 +51,16 @@ function DeleteVideo({ id }) {
   const run = async () => {
     await call("DELETE", `videos/${id}`, { key: newKey() });
     setDeleted(true);
-    say(t("videoDeleted"));
+    showNotice(t("videoDeleted"));
   };
-  const confirm = () => askFirst({ title: t("askDeleteVideo"), text: t("deleteTakenDownHint"), action: t("delete"), run });
+  const confirm = () => confirmFirst({ title: t("confirmDeleteVideo"), text: t("deleteTakenDownHint"), action: t("delete"), run });
   return html`<div class="buttons"><button class="button small" onClick=${confirm}>${t("deleteVideo")}</button></div>`;
 }
 
-/** A short form of a user's log, to show within a case. */
+/**
+ * A short form of a user's log, to show within a case.
+ * @param {Props} props
+ */
 export function History({ user }) {
   const actions = usePages("moderation/actions", undefined, { user_id: user });
   return html`

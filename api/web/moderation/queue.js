@@ -84,7 +84,10 @@ function Case({ item, ...choices }) {
   `;
 }
 
-/** The video loads only after a tap, because phones limit the number of `<video>` elements. */
+/**
+ * The video loads only after a tap, because phones limit the number of `<video>` elements.
+ * @param {Props} props
+ */
 function Player({ video }) {
   const [isStarted, setStarted] = useState(false);
   if (!isStarted) {
@@ -95,7 +98,7 @@ function Player({ video }) {
     `;
   }
   const pauseOthers = ({ target }) => {
-    for (const other of document.querySelectorAll(".case video")) if (other !== target) other.pause();
+    for (const other of document.querySelectorAll("video")) if (other !== target) other.pause();
   };
   // After an error, the signed URL may have expired.
   return html`
@@ -157,9 +160,9 @@ function Choices({ item, queue, onClose, reload }) {
   };
   // Until the moderator edits the reason, each button sends the one that suits it.
   const [edited, setEdited] = useState(null);
-  const [{ isWaiting, failure }, setState] = useState({});
+  const [{ isWaiting, failure }, setState] = useState(/** @type {Props} */ ({}));
   const key = useMemo(newKey, [edited]);
-  const send = async ({ kind, labels, duration_ms }) => {
+  const send = async ({ kind, labels = undefined, duration_ms = undefined }) => {
     const ids = appeal ? { action_id: appeal.action.id } : target;
     const reason = edited?.trim() || suggest(kind);
     setState({ isWaiting: true });

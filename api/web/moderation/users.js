@@ -13,8 +13,8 @@ import { t } from "../lib/texts.js";
 import { Form, NameField } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { ListEnd, useResource } from "../ui/lists.js";
-import { askFirst, showMenu } from "../ui/menu.js";
-import { say } from "../ui/notice.js";
+import { confirmFirst, showMenu } from "../ui/menu.js";
+import { showNotice } from "../ui/notice.js";
 import { PersonRow } from "../ui/person.js";
 
 const USER_NOT_FOUND = 3001;
@@ -34,6 +34,7 @@ export function FindUser() {
   `;
 }
 
+/** @param {Props} props */
 export function UserPage({ id, me }) {
   const [changes, setChanges] = useState(0);
   return html`
@@ -52,7 +53,7 @@ function Account({ id, isAdmin, onDone }) {
   if (!profile.value && !profile.failure?.isNotFound) return html`<${ListEnd} ...${profile} />`;
   const { role, suspended, legal_hold } = standing.value;
   // A deleted account has no profile, but its data can still be held.
-  const user = profile.value ?? { id, name: "" };
+  const user = profile.value ?? { id, name: "", bio: "" };
   const [first, ...others] = [
     ...accountKinds({ ...user, suspended }),
     ...(!legal_hold ? ["legal_hold"] : isAdmin ? ["release_hold"] : []),
@@ -80,16 +81,16 @@ function Account({ id, isAdmin, onDone }) {
 }
 
 function chooseRole(user, onDone) {
-  const ask = (role) => askFirst({
-    title: t(`askRole.${role}`, user), text: t(`roleHint.${role}`), action: t("changeRole"),
+  const confirm = (role) => confirmFirst({
+    title: t(`confirmRole.${role}`, user), text: t(`roleHint.${role}`), action: t("changeRole"),
     run: async () => {
       await call("PUT", `users/${user.id}/role`, { body: { role }, key: newKey() });
-      say(t("roleSet", { role: t(`role.${role}`) }));
+      showNotice(t("roleSet", { role: t(`role.${role}`) }));
       // An admin can also give up their own role.
       await loadMe();
       onDone();
     },
   });
-  const item = ([role, icon]) => role !== user.role && { icon, text: t(`role.${role}`), run: () => ask(role) };
+  const item = ([role, icon]) => role !== user.role && { icon, text: t(`role.${role}`), run: () => confirm(role) };
   showMenu(t("changeRole"), Object.entries(ROLES).map(item));
 }

@@ -1,6 +1,5 @@
 // The fields for a video's audience, comments and labels, at upload and later.
 import { me } from "../lib/me.js";
-import { has, site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { AUDIENCES } from "../lib/video.js";
@@ -18,8 +17,6 @@ export function accessOf({ audience, comments_enabled = true, labels = [] }) {
  * label. Renders nothing until all nodes support these fields.
  */
 export function AccessFields({ access, savedLabels = [], onChange, disabled }) {
-  useStore(site);
-  if (!has("privacy")) return null;
   const toggle = (name) => html`
     <${Switch} label=${t(`access.${name}`)} isOn=${access[name]} disabled=${disabled || savedLabels.includes(name)}
       onChange=${(isOn) => onChange({ [name]: isOn })} />

@@ -7,7 +7,6 @@ import { account, asUser, call } from "../lib/account.js";
 import { keepUser, nameOf, useRecords } from "../lib/records.js";
 import { closePanel } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
-import { useIsMissing } from "../lib/site.js";
 import { explain, short, t } from "../lib/texts.js";
 import { ago, moment } from "../lib/times.js";
 import { reloadVideo } from "../lib/video.js";
@@ -17,22 +16,22 @@ import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Linked } from "../ui/linked.js";
 import { Empty, ListEnd, joined, usePages } from "../ui/lists.js";
-import { askFirst, showMenu } from "../ui/menu.js";
+import { confirmFirst, showMenu } from "../ui/menu.js";
 import { isModerator } from "../ui/navigation.js";
-import { say } from "../ui/notice.js";
+import { showNotice } from "../ui/notice.js";
 
+/** @param {Props} props */
 export function Comments({ video }) {
-  const panel = useRef();
+  const panel = useRef(null);
   useRecords();
   const path = `videos/${video.id}/comments`;
   const comments = usePages(path, keepComment);
-  // While a reply is written: the `comment` that it answers, and the `add` function of its thread.
+  // While a reply is written: the `comment` that it responds, and the `add` function of its thread.
   const [target, setTarget] = useState(null);
-  const isReplyMissing = useIsMissing("replies");
   const recount = () => reloadVideo(video);
   useEffect(() => {
     recount();
-    const before = document.activeElement;
+    const before = /** @type {HTMLElement} */ (document.activeElement);
     panel.current.focus();
     return () => before?.focus?.({ preventScroll: true });
   }, []);
@@ -52,7 +51,7 @@ export function Comments({ video }) {
     setTarget(null);
     recount();
   };
-  const reply = (target) => (isReplyMissing ? say(t("upgrading")) : setTarget(target));
+  const reply = (target) => setTarget(target);
 
   return html`
     <div class="shade" onClick=${closePanel}></div>
@@ -77,6 +76,7 @@ export function Comments({ video }) {
   `;
 }
 
+/** @param {Props} props */
 function Writing({ video, target, send, onCancel }) {
   if (!video.comments_enabled) return html`<p class="footnote">${t("commentsOff")}</p>`;
   const draft = `comment.${video.id}${target ? `.${target.comment.id}` : ""}`;
@@ -93,6 +93,7 @@ function Writing({ video, target, send, onCancel }) {
   `;
 }
 
+/** @param {Props} props */
 function Thread({ comment, video, onReply, onGone }) {
   const replies = usePages(`videos/${video.id}/comments/${comment.id}/replies`, keepComment);
   // Replies written here follow the loaded ones until their page is loaded.
@@ -136,6 +137,7 @@ function Thread({ comment, video, onReply, onGone }) {
   `;
 }
 
+/** @param {Props} props */
 function Comment({ comment, video, onReply, onGone }) {
   const { author, text, created_at } = comment;
   return html`
@@ -171,14 +173,14 @@ function itemsOf(comment, video, onGone) {
       if (!failure.isNotFound) throw failure;
     }
     onGone();
-    say(t("deleted"));
+    showNotice(t("deleted"));
   };
-  const title = t(comment.reply_count ? "askDeleteThread" : "askDelete");
-  const askDelete = () => askFirst({ title, text: t("cannotUndo"), action: t("delete"), run });
+  const title = t(comment.reply_count ? "confirmDeleteThread" : "confirmDelete");
+  const confirmDelete = () => confirmFirst({ title, text: t("cannotUndo"), action: t("delete"), run });
   const moderate = () => showDecision({ target, user: author, kinds: ["take_down"], onDone: onGone });
   const isOthers = own !== author.id;
   return [
-    (!isOthers || own === video.author.id) && { icon: "trash", text: t("deleteComment"), run: askDelete, isGrave: true },
+    (!isOthers || own === video.author.id) && { icon: "trash", text: t("deleteComment"), run: confirmDelete, isGrave: true },
     isOthers && blockItem(author),
     isOthers && { icon: "flag", text: t("report.comment"), run: () => showReport("comment", target), isGrave: true },
     isOthers && isModerator.value && { icon: "shield", text: t("moderate"), run: moderate },

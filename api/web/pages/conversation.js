@@ -9,7 +9,6 @@ import { coalesced, onEvents } from "../lib/live.js";
 import { keepUser, keepVideo, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { goBack } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
-import { useIsMissing } from "../lib/site.js";
 import { explain, t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { isVeiled } from "../lib/video.js";
@@ -54,9 +53,9 @@ export function Conversation({ peer, own }) {
     showReport("message", { user_id: peer, message_id: id });
   };
   const lastRead = messages.findLast((message) => message.sender_id === own && Number(message.id) <= readUpTo);
-  // An answer implies that the messages before it were read.
-  const isAnswered = messages.at(-1)?.sender_id === peer;
-  const receiptOf = (message) => !isAnswered && (message === lastRead ? "seen" : message === messages.at(-1) && "sent");
+  // A response implies that the messages before it were read.
+  const hasResponse = messages.at(-1)?.sender_id === peer;
+  const receiptOf = (message) => !hasResponse && (message === lastRead ? "seen" : message === messages.at(-1) && "sent");
   const canPick = messages.some((message) => message.sender_id === peer);
   return html`
     <section class="conversation ${isPicking ? "is-picking" : ""}" aria-label=${t("conversation", { name })}>
@@ -90,6 +89,7 @@ export function Conversation({ peer, own }) {
   `;
 }
 
+/** @param {Props} props */
 function Head({ user, onPick }) {
   const openMenu = () => showMenu(nameOf(user), [
     ...userItems(user),
@@ -111,7 +111,10 @@ function Head({ user, onPick }) {
   `;
 }
 
-/** `receipt` is the text below it, if any. */
+/**
+ * `receipt` is the text below it, if any.
+ * @param {Props} props
+ */
 function Message({ text, video, video_id, created_at, isOwn, previous, receipt, onReport }) {
   const isAfterGap = !previous || Date.parse(created_at) - Date.parse(previous.created_at) > GAP_MS;
   return html`
@@ -149,9 +152,7 @@ function useMessages(path, peer, isBlocked) {
   const [loaded, setLoaded] = useState(null);
   const [readUpTo, setReadUpTo] = useState(0);
   const [failure, setFailure] = useState(null);
-  const [{ cursor, failure: olderFailure }, setOlder] = useState({});
-  const canMark = useRef();
-  canMark.current = !useIsMissing("conversations");
+  const [{ cursor, failure: olderFailure }, setOlder] = useState(/** @type {Props} */ ({}));
 
   useEffect(() => {
     let isClosed = false;
@@ -170,7 +171,7 @@ function useMessages(path, peer, isBlocked) {
       if (after && page.next_cursor && fresh.length > 0) update();
       after = fresh.at(-1)?.id ?? after ?? "0";
       if (fresh.some((message) => message.sender_id === peer)) unmarked = after;
-      if (unmarked && canMark.current && !document.hidden) {
+      if (unmarked && !document.hidden) {
         await markRead(peer, unmarked);
         unmarked = undefined;
       }
@@ -183,7 +184,7 @@ function useMessages(path, peer, isBlocked) {
       if (failure && !failure.isNotFound) timer = setTimeout(update, RETRY_MS);
     });
     // An event only triggers a load, so that there is one source of messages and of their order.
-    const stop = onEvents(["message", "read", "reset", "poll"], ({ user_id = peer }) => user_id === peer && update());
+    const stop = onEvents(["message", "read", "reset"], ({ user_id = peer }) => user_id === peer && update());
     update();
     return () => {
       isClosed = true;
@@ -205,7 +206,7 @@ function useMessages(path, peer, isBlocked) {
 
 /** Returns a reference for the log, and keeps the log at its end, or at the messages that the user is reading. */
 function useScrolling(messages, sentCount) {
-  const ref = useRef();
+  const ref = useRef(null);
   const log = ref.current;
   // Measured before this render changes the log.
   const fromEnd = log ? log.scrollHeight - log.scrollTop - log.clientHeight : 0;

@@ -1,7 +1,7 @@
 // The account's data: its storage and quotas, the export, and the deletion of the account.
 import { useEffect, useState } from "preact/hooks";
 
-import { PATIENT, call, deleteAccount } from "../lib/account.js";
+import { SLOW, call, deleteAccount } from "../lib/account.js";
 import { go } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { loadSite, site } from "../lib/site.js";
@@ -12,8 +12,8 @@ import { Form, PasswordField } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { ListEnd, useResource } from "../ui/lists.js";
-import { askFirst } from "../ui/menu.js";
-import { say } from "../ui/notice.js";
+import { confirmFirst } from "../ui/menu.js";
+import { showNotice } from "../ui/notice.js";
 
 const QUOTAS = ["stored_bytes", "uploads_per_day", "comments_per_day", "conversations_per_day"];
 
@@ -45,7 +45,7 @@ export function Usage() {
 
 export function Export() {
   const [ready, setReady] = useState(null);
-  const create = async ({ password }) => setReady(await call("POST", "me/exports", { body: { password }, ...PATIENT }));
+  const create = async ({ password }) => setReady(await call("POST", "me/exports", { body: { password }, ...SLOW }));
   // An expired link would lead to an error page, so the form returns instead.
   useEffect(() => {
     if (!ready) return;
@@ -62,24 +62,25 @@ export function Export() {
     `;
   }
   return html`
-    <${Form} action=${t("createExport")} feature="privacy" onSubmit=${create}>
+    <${Form} action=${t("createExport")} onSubmit=${create}>
       <p class="hint">${t("exportHint")}</p>
       <${PasswordField} />
     <//>
   `;
 }
 
+/** @param {Props} props */
 export function DeleteAccount({ me }) {
-  const ask = ({ password }) => askFirst({
-    title: t("askDeleteAccount", me), text: t("cannotUndo"), action: t("deleteForever"),
+  const confirm = ({ password }) => confirmFirst({
+    title: t("confirmDeleteAccount", me), text: t("cannotUndo"), action: t("deleteForever"),
     run: async () => {
       await deleteAccount(password);
       go("/", { isReplacing: true });
-      say(t("accountDeleted"));
+      showNotice(t("accountDeleted"));
     },
   });
   return html`
-    <${Form} action=${t("deleteAccount")} feature="deletion" onSubmit=${ask}>
+    <${Form} action=${t("deleteAccount")} onSubmit=${confirm}>
       <div class="warning"><${Icon} name="warning" /><p><b>${t("cannotUndo")}</b></p></div>
       <ul class="points">${["hidden", "removed", "name"].map((name) => html`<li>${t(`deletion.${name}`, me)}</li>`)}</ul>
       <p><a class="link" href="#/settings/export">${t("exportFirst")}</a></p>

@@ -1,7 +1,7 @@
 // The form for one's own display name, bio and avatar.
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
-import { PATIENT, call } from "../lib/account.js";
+import { SLOW, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { keepMe } from "../lib/me.js";
 import { goBack } from "../lib/route.js";
@@ -9,7 +9,7 @@ import { reachable } from "../lib/server.js";
 import { t } from "../lib/texts.js";
 import { Field, Form } from "../ui/form.js";
 import { html } from "../ui/html.js";
-import { say } from "../ui/notice.js";
+import { showNotice } from "../ui/notice.js";
 
 const DISPLAY_NAME_MAX = 50;
 const BIO_MAX = 300;
@@ -18,20 +18,21 @@ const AVATAR_PIXELS = 512;
 const JPEG_QUALITY = 0.9;
 const REMOVED = Symbol("removed");
 
+/** @param {Props} props */
 export function EditProfile({ me }) {
   // `null` if unchanged, `REMOVED`, or a promise of the result of `prepare`.
   const chosen = useRef(null);
   const save = async ({ display_name, bio }) => {
     const avatar = await chosen.current;
     if (avatar === REMOVED) await call("DELETE", "me/avatar", { key: newKey() });
-    else if (avatar) await call("PUT", "me/avatar", { body: avatar.blob, key: newKey(), ...PATIENT });
+    else if (avatar) await call("PUT", "me/avatar", { body: avatar.blob, key: newKey(), ...SLOW });
     const body = { display_name: display_name.trim(), bio: bio.trim() };
     keepMe(await call("PATCH", "me", { body, key: newKey() }));
-    say(t("saved"));
+    showNotice(t("saved"));
     goBack(`/user/${me.id}`);
   };
   return html`
-    <${Form} action=${t("save")} feature="accounts" onSubmit=${save}>
+    <${Form} action=${t("save")} onSubmit=${save}>
       <${Avatar} me=${me} onChange=${(avatar) => { chosen.current = avatar; }} />
       <${Field} label=${t("displayName")} name="display_name" maxlength=${DISPLAY_NAME_MAX} autocomplete="nickname"
         defaultValue=${me.display_name} placeholder=${me.name} hint=${t("displayNameHint", { name: me.name })} />
@@ -41,6 +42,7 @@ export function EditProfile({ me }) {
   `;
 }
 
+/** @param {Props} props */
 function Avatar({ me, onChange }) {
   const [avatar, setAvatar] = useState(null);
   const [isRejected, setRejected] = useState(false);
@@ -82,7 +84,7 @@ function Avatar({ me, onChange }) {
 
 /** Shows the canvas itself, because the Content Security Policy allows no `blob:` images. */
 function Preview({ canvas }) {
-  const place = useRef();
+  const place = useRef(null);
   useLayoutEffect(() => place.current.replaceChildren(canvas), [canvas]);
   return html`<div class="avatar" role="img" aria-label=${t("newPhoto")} ref=${place}></div>`;
 }

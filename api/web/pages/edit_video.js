@@ -13,10 +13,11 @@ import { Dialog } from "../ui/dialog.js";
 import { Field, Form } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { closeModal } from "../ui/modal.js";
-import { say } from "../ui/notice.js";
+import { showNotice } from "../ui/notice.js";
 
+/** @param {Props} props */
 export function EditVideo({ video }) {
-  const [changes, setChanges] = useState({});
+  const [changes, setChanges] = useState(/** @type {Props} */ ({}));
   useProcessing(video);
   const save = async (fields) => {
     const title = fields.title.replace(/\n/g, " ").trim();
@@ -28,11 +29,11 @@ export function EditVideo({ video }) {
     change(keepVideo(saved), Object.fromEntries(edited.map((name) => [name, saved[name]])));
     if (video.audience !== "public") removeFromFeeds((other) => other === video);
     closeModal();
-    say(t("saved"));
+    showNotice(t("saved"));
   };
   return html`
     <${Dialog} title=${t("editVideo")} isSheet>
-      <${Form} action=${t("save")} feature="video_editing" onSubmit=${save}>
+      <${Form} action=${t("save")} onSubmit=${save}>
         <${Field} label=${t("title")} name="title" rows="2" maxlength=${TITLE_MAX} required
           defaultValue=${video.title} />
         <${AccessFields} access=${{ ...accessOf(video), ...changes }} savedLabels=${video.labels}

@@ -5,7 +5,6 @@ import { Feed } from "../feed/feed.js";
 import { nameOf, useRecords } from "../lib/records.js";
 import { goBack, rename } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
-import { useIsMissing } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { AUDIENCES, STATUSES, isVeiled } from "../lib/video.js";
@@ -28,17 +27,17 @@ export function Grid({ list, to, hasTitles, children }) {
   `;
 }
 
+/** @param {Props} props */
 function Tile({ video, to, hasTitle }) {
   const [icon, text] = STATUSES[video.status] ?? (isVeiled(video) ? ["eyeOff", "badge.sensitive"] : []);
   const audience = video.audience !== "public" && AUDIENCES[video.audience];
-  const [sign, count] = useIsMissing("discovery") ? ["heart", video.like_count] : ["play", video.view_count ?? 0];
   return html`
     <li>
       <a href="#${to(video.id)}" class=${isVeiled(video) ? "is-veiled" : ""}>
         <${Cover} video=${video} alt=${video.title} loading="lazy" />
         ${text && html`<strong><${Icon} name=${icon} />${t(text)}</strong>`}
         <span>
-          <${Icon} name=${sign} />${short(count)}
+          <${Icon} name="play" />${short(video.view_count)}
           ${audience && html`<i role="img" aria-label=${t(`badge.${video.audience}`)}><${Icon} name=${audience} /></i>`}
         </span>
       </a>

@@ -12,7 +12,7 @@ import { Dialog } from "../ui/dialog.js";
 import { Field, Form, NameField, PasswordField } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { say } from "../ui/notice.js";
+import { showNotice } from "../ui/notice.js";
 
 /** Whether this is the link that `yin up` prints. The parameter changes only the texts; the invitation gives the role. */
 const isForAdmin = () => route.value[0] === "signup" && new URLSearchParams(query.value).has("admin");
@@ -53,7 +53,7 @@ export function Login() {
     const codes = await register(name.trim(), password, invite && codeOf(invite));
     // The user may have closed the dialog while waiting.
     if (codes.length > 0 && loginRequest.value) return setCodes(codes);
-    say(t("codesLater"));
+    showNotice(t("codesLater"));
     close();
   };
   const form = html`

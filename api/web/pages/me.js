@@ -14,7 +14,7 @@ export function Me() {
     if (own) go(`/user/${own}`, { isReplacing: true });
   }, [own]);
   if (own) return null;
-  // On phones, the menu has no room for the settings.
+  // On phones, the menu has no space for the settings.
   return html`
     <${Invitation} icon="person" text=${t("logInToSee")}>
       <a class="button" href="#/settings">${t("settings")}</a>

@@ -9,7 +9,6 @@ import { useEvents } from "../lib/live.js";
 import { notices, refreshNotices } from "../lib/notices.js";
 import { nameOf } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
-import { useIsMissing } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
@@ -49,13 +48,10 @@ function Frame({ current, isActivity, pane }) {
 function Notices({ isActivity }) {
   const { requests, decisions, unseen } = useStore(notices);
   const { notifications } = useStore(unread);
-  const hasActivity = !useIsMissing("notifications");
   useEffect(() => { refreshNotices(); }, []);
-  return (hasActivity || requests > 0 || decisions.length > 0) && html`
+  return html`
     <ul class="sheet menu">
-      ${hasActivity && html`
-        <${LinkRow} to="inbox" icon="bell" text=${t("activity")} count=${notifications} isCurrent=${isActivity} />
-      `}
+      <${LinkRow} to="inbox" icon="bell" text=${t("activity")} count=${notifications} isCurrent=${isActivity} />
       ${requests > 0 && html`
         <${LinkRow} to="settings/follow-requests" icon="people" text=${t("followRequests")} count=${requests} />
       `}
@@ -81,6 +77,7 @@ function Inbox({ current }) {
   `;
 }
 
+/** @param {Props} props */
 function Row({ user, last_message: message, unread_count: count, isCurrent }) {
   const { sender_id, created_at } = message;
   const text = message.text || t(message.video_id ? "sharedVideo" : "messageRemoved");

@@ -7,18 +7,18 @@ import { pushEndpoint, pushObstacle, setPush } from "../lib/push.js";
 import { keepUser, keepVideo, nameOf, useRecords } from "../lib/records.js";
 import { go, goBack, openPanel } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
-import { site, useIsMissing } from "../lib/site.js";
+import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { isVeiled } from "../lib/video.js";
 import { Cover } from "../ui/cover.js";
 import { FollowButton } from "../ui/follow_button.js";
-import { Switch, Upgrading } from "../ui/form.js";
+import { Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, joined, usePages } from "../ui/lists.js";
-import { say } from "../ui/notice.js";
+import { showNotice } from "../ui/notice.js";
 import { Preferences } from "../ui/preferences.js";
 
 /** The icon of each kind. Kinds that only a newer release knows are not shown. */
@@ -29,7 +29,6 @@ const KINDS = {
 const PREFERENCES = ["likes", "comments", "replies", "mentions", "follows", "uploads"];
 
 export function Activity() {
-  const isMissing = useIsMissing("notifications");
   return html`
     <section class="conversation activity" aria-labelledby="activity-title">
       <header class="bar">
@@ -41,7 +40,7 @@ export function Activity() {
           <${Icon} name="settings" />
         </a>
       </header>
-      <div class="scroll">${isMissing ? html`<${Upgrading} />` : html`<${List} />`}</div>
+      <div class="scroll"><${List} /></div>
     </section>
   `;
 }
@@ -110,7 +109,10 @@ function Row({ item, isFresh }) {
   `;
 }
 
-/** "Ann and 12 others liked your video." */
+/**
+ * "Ann and 12 others liked your video."
+ * @param {Props} props
+ */
 function Sentence({ kind, actor, actor_count, video }) {
   if (kind === "upload") return t(video?.status === "failed" ? "notified.failed" : "notified.upload");
   if (kind === "moderation") return t("notified.moderation");
@@ -133,7 +135,7 @@ export function NotificationSettings() {
   const change = async (isOn) => {
     setWanted(isOn);
     // The browser's own errors have no status.
-    await setPush(isOn).catch((failure) => say(failure.status === undefined ? t("pushFailed") : explain(failure)));
+    await setPush(isOn).catch((failure) => showNotice(failure.status === undefined ? t("pushFailed") : explain(failure)));
     setWanted(null);
   };
   return html`

@@ -1,7 +1,4 @@
 // All pages besides the feeds. They load together: see ui/later.js.
-import "../texts/community.js";
-import "../texts/discovery.js";
-import "../texts/moderation.js";
 import "../lib/nearest.js";
 import "../lib/unread.js";
 

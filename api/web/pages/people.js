@@ -1,5 +1,5 @@
 // The people that a user follows, or that follow them.
-import { askRemoveFollower } from "./relations.js";
+import { confirmRemoveFollower } from "./relations.js";
 import { account } from "../lib/account.js";
 import { change, keepUser, nameOf } from "../lib/records.js";
 import { short, t } from "../lib/texts.js";
@@ -10,12 +10,15 @@ import { Empty, ListEnd, usePages } from "../ui/lists.js";
 import { PersonRow } from "../ui/person.js";
 import { Subpage } from "../ui/subpage.js";
 
-/** `kind` is `"following"` or `"followers"`. */
+/**
+ * `kind` is `"following"` or `"followers"`.
+ * @param {Props} props
+ */
 export function People({ user, kind }) {
   const people = usePages(`users/${user.id}/${kind}`, keepUser);
   const title = `${t(kind === "following" ? "followedTitle" : "followersTitle")} · ${nameOf(user)}`;
   const own = account.value?.id;
-  const remove = (person) => askRemoveFollower(person, () => {
+  const remove = (person) => confirmRemoveFollower(person, () => {
     people.remove(person);
     change(user, { follower_count: Math.max(0, user.follower_count - 1) });
   });

@@ -14,8 +14,8 @@ import { t } from "../lib/texts.js";
 import { Select, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
-import { LinkRow, askFirst, attempt } from "../ui/menu.js";
-import { say } from "../ui/notice.js";
+import { LinkRow, confirmFirst, attempt } from "../ui/menu.js";
+import { showNotice } from "../ui/notice.js";
 import { PersonRow } from "../ui/person.js";
 
 const SENDERS = ["everyone", "following", "nobody"];
@@ -23,9 +23,10 @@ const SENDERS = ["everyone", "following", "nobody"];
 /** The last change while it is being sent. The next one waits for it, so that they arrive in order. */
 let saving = Promise.resolve();
 
+/** @param {Props} props */
 export function Privacy({ me }) {
   // Changes are shown at once, and reverted if the cluster rejects them.
-  const [unsaved, setUnsaved] = useState({});
+  const [unsaved, setUnsaved] = useState(/** @type {Props} */ ({}));
   const { requests } = useStore(notices);
   const privacy = { ...me.privacy, ...unsaved };
   const save = (body) => {
@@ -43,7 +44,7 @@ export function Privacy({ me }) {
     // Puts the switch back until the user confirms.
     setUnsaved({ ...unsaved });
     const run = () => save({ private: false });
-    askFirst({ title: t("askPublic"), text: t("askPublicHint"), action: t("makePublic"), run });
+    confirmFirst({ title: t("confirmPublic"), text: t("confirmPublicHint"), action: t("makePublic"), run });
   };
   const toggle = (name, onChange = (isOn) => save({ [name]: isOn })) => html`
     <${Switch} label=${t(`privacy.${name}`)} hint=${t(`privacyHint.${name}`)} isOn=${privacy[name]}
@@ -69,23 +70,23 @@ export function Privacy({ me }) {
 
 export function FollowRequests() {
   const people = usePages("me/follow-requests", keepUser);
-  const answer = (user, isAccepted) => attempt(async () => {
+  const response = (user, isAccepted) => attempt(async () => {
     try {
       await call(isAccepted ? "PUT" : "DELETE", `me/follow-requests/${user.id}`, { key: newKey() });
       change(user, { follows_you: isAccepted });
-      say(t(isAccepted ? "requestAccepted" : "requestDeclined", user));
+      showNotice(t(isAccepted ? "requestAccepted" : "requestDeclined", user));
     } catch (failure) {
       if (!failure.isNotFound) throw failure;
-      say(t("requestWithdrawn"));
+      showNotice(t("requestWithdrawn"));
     }
     people.remove(user);
     refreshNotices();
   });
   const buttons = (user) => html`
-    <button class="button main small" aria-label="${t("accept")} @${user.name}" onClick=${() => answer(user, true)}>
+    <button class="button main small" aria-label="${t("accept")} @${user.name}" onClick=${() => response(user, true)}>
       ${t("accept")}
     </button>
-    <button class="button small" aria-label="${t("decline")} @${user.name}" onClick=${() => answer(user, false)}>
+    <button class="button small" aria-label="${t("decline")} @${user.name}" onClick=${() => response(user, false)}>
       ${t("decline")}
     </button>
   `;

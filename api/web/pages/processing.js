@@ -12,7 +12,7 @@ import { t } from "../lib/texts.js";
 import { reloadVideo } from "../lib/video.js";
 import { Form } from "../ui/form.js";
 import { html } from "../ui/html.js";
-import { say } from "../ui/notice.js";
+import { showNotice } from "../ui/notice.js";
 
 const RELOAD_MS = 1_500;
 
@@ -29,7 +29,10 @@ export function useProcessing(video) {
   }, [video, video.status]);
 }
 
-/** Shows the progress of a video that is processing, or why it has failed. */
+/**
+ * Shows the progress of a video that is processing, or why it has failed.
+ * @param {Props} props
+ */
 export function Processing({ video }) {
   if (video.status === "failed") {
     return html`<p class="problem" role="alert">${t("processingFailed")}<br />${video.failure_reason}</p>`;
@@ -46,17 +49,20 @@ export function Processing({ video }) {
   `;
 }
 
-/** Lets the author choose a frame as the cover. */
+/**
+ * Lets the author choose a frame as the cover.
+ * @param {Props} props
+ */
 export function CoverChooser({ video }) {
   const [isOpen, setOpen] = useState(false);
-  const preview = useRef();
+  const preview = useRef(null);
   const isPossible = useStore(site)?.features.includes("transcoding");
   if (!isPossible || video.status !== "ready" || !video.duration_ms) return null;
   if (!isOpen) return html`<button class="button" onClick=${() => setOpen(true)}>${t("chooseCover")}</button>`;
   const save = async ({ time_ms }) => {
     const body = { time_ms: Number(time_ms) };
     if (!(await asUser(() => call("PUT", `videos/${video.id}/cover`, { body, key: newKey() })))) return;
-    say(t("coverChosen"));
+    showNotice(t("coverChosen"));
     setOpen(false);
   };
   return html`

@@ -22,6 +22,7 @@ import { share } from "../ui/share.js";
 
 const BIO_LINES_MAX = 6;
 
+/** @param {Props} props */
 export function Profile({ id, tab = "video" }) {
   const own = useStore(account)?.id;
   const [failure, setFailure] = useState(null);
@@ -49,7 +50,10 @@ export function Profile({ id, tab = "video" }) {
   `;
 }
 
-/** The grids, or the reason why the viewer cannot see them. */
+/**
+ * The grids, or the reason why the viewer cannot see them.
+ * @param {Props} props
+ */
 function Content({ user, tab, own }) {
   const { id } = user;
   if (user.blocked) return html`<${Empty} icon="ban" title=${t("youBlocked", user)} hint=${t("youBlockedHint")} />`;
@@ -91,6 +95,7 @@ function Placeholder({ failure, onRetry }) {
   return html`<div class="page"><${Empty} title=${title} hint=${hint}>${action}<//></div>`;
 }
 
+/** @param {Props} props */
 function Head({ user, isOwn }) {
   const tags = [
     user.suspended && "suspendedTag", user.private && "badge.private", user.follows_you && "followsYou",
@@ -107,9 +112,9 @@ function Head({ user, isOwn }) {
         <p class="handle">@${user.name}${tags.map((tag) => html` <span class="tag">${t(tag)}</span>`)}</p>
       </div>
       <ul class="figures">
-        <li><a href="#/user/${user.id}/following"><${Figure} name="followed" count=${user.following_count} /></a></li>
-        <li><a href="#/user/${user.id}/followers"><${Figure} name="followers" count=${user.follower_count} /></a></li>
-        <li><${Figure} name="likesReceived" count=${user.received_like_count} /></li>
+        <li><a href="#/user/${user.id}/following"><${Stat} name="followed" count=${user.following_count} /></a></li>
+        <li><a href="#/user/${user.id}/followers"><${Stat} name="followers" count=${user.follower_count} /></a></li>
+        <li><${Stat} name="likesReceived" count=${user.received_like_count} /></li>
       </ul>
       ${user.bio && html`<p class="bio">${compact(user.bio)}</p>`}
       <div class="buttons">
@@ -137,10 +142,11 @@ function compact(bio) {
   return bio.split("\n").reduce((text, line, at) => text + (at < BIO_LINES_MAX ? "\n" : " ") + line);
 }
 
-function Figure({ name, count }) {
+function Stat({ name, count }) {
   return html`<b>${short(count)}</b> ${t(name, { count })}`;
 }
 
+/** @param {Props} props */
 function Videos({ user, kind, isOwn }) {
   return html`
     <${Grid} ...${videosOf(user, kind)}>
@@ -151,7 +157,10 @@ function Videos({ user, kind, isOwn }) {
   `;
 }
 
-/** The videos of a profile as a feed, from `start` on. */
+/**
+ * The videos of a profile as a feed, from `start` on.
+ * @param {Props} props
+ */
 export function VideosOf({ user, kind, start }) {
   return html`<${Playlist} ...${videosOf(user, kind)} start=${start} parent="/user/${user}" />`;
 }

@@ -11,11 +11,12 @@ import { t } from "../lib/texts.js";
 import { Dialog } from "../ui/dialog.js";
 import { html } from "../ui/html.js";
 import { Empty } from "../ui/lists.js";
-import { Options, askFirst, attempt } from "../ui/menu.js";
+import { Options, confirmFirst, attempt } from "../ui/menu.js";
 import { modal } from "../ui/modal.js";
-import { say } from "../ui/notice.js";
+import { showNotice } from "../ui/notice.js";
 import { Preferences } from "../ui/preferences.js";
 
+/** @param {Props} props */
 export function WhyThisVideo({ video, reason }) {
   const manage = { icon: "settings", text: t("recommendations"), run: () => go("/settings/history") };
   return html`
@@ -38,7 +39,7 @@ function notInterestedItem(video) {
   const run = async () => {
     if (!(await send("PUT"))) return;
     forYou.remove((other) => other === video);
-    say(t("notInterestedDone"), undo);
+    showNotice(t("notInterestedDone"), undo);
   };
   return { icon: "eyeOff", text: t("notInterested"), run };
 }
@@ -56,14 +57,14 @@ export function History() {
     await call("DELETE", "me/history", { key: newKey() });
     list.restart();
     forYou.restart();
-    say(t("historyCleared"));
+    showNotice(t("historyCleared"));
   };
-  const askClear = () => askFirst({ title: t("askClearHistory"), text: t("clearHistoryHint"), action: t("clear"), run });
+  const confirmClear = () => confirmFirst({ title: t("confirmClearHistory"), text: t("clearHistoryHint"), action: t("clear"), run });
   return html`
     <${Preferences} path="me/feed-preferences" names=${["personalized"]} onSaved=${() => forYou.restart()} />
     <div class="heading">
       <h2>${t("watchHistory")}</h2>
-      ${list.videos.length > 0 && html`<button class="button small" onClick=${askClear}>${t("clearHistory")}</button>`}
+      ${list.videos.length > 0 && html`<button class="button small" onClick=${confirmClear}>${t("clearHistory")}</button>`}
     </div>
     <${Grid} list=${list} to=${to}><${Empty} icon="clock" title=${t("noHistory")} hint=${t("noHistoryHint")} /><//>
   `;

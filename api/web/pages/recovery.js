@@ -1,7 +1,7 @@
 // The pages that take a one-time code and need no login. Links in emails fill in their fields.
 import { useState } from "preact/hooks";
 
-import { PATIENT, account, resetPassword } from "../lib/account.js";
+import { SLOW, account, resetPassword } from "../lib/account.js";
 import { go, query } from "../lib/route.js";
 import { request } from "../lib/server.js";
 import { site } from "../lib/site.js";
@@ -10,32 +10,32 @@ import { t } from "../lib/texts.js";
 import { CodeField, Form, NameField, PasswordField } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { say } from "../ui/notice.js";
+import { showNotice } from "../ui/notice.js";
 import { Subpage } from "../ui/subpage.js";
 
 export function ResetPassword() {
   const link = linkParameters();
   const hasEmail = useStore(site)?.features.includes("email");
-  const [isAskingForMail, setAskingForMail] = useState(false);
+  const [wantsMail, setWantsMail] = useState(false);
   const [mailedName, setMailedName] = useState(null);
   const mail = async ({ name }) => {
-    await request("POST", "v1/password-reset-requests", { body: { name: name.trim() }, ...PATIENT });
+    await request("POST", "v1/password-reset-requests", { body: { name: name.trim() }, ...SLOW });
     setMailedName(name.trim());
-    setAskingForMail(false);
+    setWantsMail(false);
   };
   const reset = async ({ name, code, new_password }) => {
     await resetPassword(name.trim(), code.trim(), new_password);
-    say(t("passwordChanged"));
+    showNotice(t("passwordChanged"));
     go("/me", { isReplacing: true });
   };
   const byMail = html`
-    <${Form} action=${t("sendCode")} feature="accounts" onSubmit=${mail} key="mail">
+    <${Form} action=${t("sendCode")} onSubmit=${mail} key="mail">
       <p class="hint">${t("mailCodeHint")}</p>
       <${NameField} defaultValue=${link.name} />
     <//>
   `;
   const byCode = html`
-    <${Form} action=${t("resetPassword")} feature="accounts" onSubmit=${reset} key="code">
+    <${Form} action=${t("resetPassword")} onSubmit=${reset} key="code">
       ${mailedName
         ? html`<p class="note" role="status"><${Icon} name="mail" />${t("codeMailed")}</p>`
         : html`<p class="hint">${t(link.code ? "resetLinkHint" : "resetHint")}</p>`}
@@ -47,10 +47,10 @@ export function ResetPassword() {
   return html`
     <${Subpage} title=${t("resetPassword")} parent="/">
       <div class="stack">
-        ${isAskingForMail ? byMail : byCode}
+        ${wantsMail ? byMail : byCode}
         ${hasEmail && html`
-          <button class="link" onClick=${() => setAskingForMail(!isAskingForMail)}>
-            ${t(isAskingForMail ? "haveCode" : "mailCode")}
+          <button class="link" onClick=${() => setWantsMail(!wantsMail)}>
+            ${t(wantsMail ? "haveCode" : "mailCode")}
           </button>
         `}
         <small class="other">${t("noCodeHint")}</small>
@@ -68,7 +68,7 @@ export function VerifyEmail() {
   };
   return html`
     <${Subpage} title=${t("verifyEmail")} parent="/">
-      <${Form} action=${t("confirm")} feature="accounts" onSubmit=${verify}>
+      <${Form} action=${t("confirm")} onSubmit=${verify}>
         <p class="hint">${t("verifyHint")}</p>
         <${NameField} defaultValue=${link.name} />
         <${CodeField} defaultValue=${link.code} />
@@ -78,8 +78,8 @@ export function VerifyEmail() {
 }
 
 export async function verifyEmail(name, code) {
-  await request("POST", "v1/email-verifications", { body: { name, code: code.trim() }, ...PATIENT });
-  say(t("emailVerified"));
+  await request("POST", "v1/email-verifications", { body: { name, code: code.trim() }, ...SLOW });
+  showNotice(t("emailVerified"));
 }
 
 function linkParameters() {

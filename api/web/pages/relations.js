@@ -7,9 +7,9 @@ import { newKey } from "../lib/keys.js";
 import { change } from "../lib/records.js";
 import { go } from "../lib/route.js";
 import { t } from "../lib/texts.js";
-import { askFirst } from "../ui/menu.js";
+import { confirmFirst } from "../ui/menu.js";
 import { isModerator } from "../ui/navigation.js";
-import { say } from "../ui/notice.js";
+import { showNotice } from "../ui/notice.js";
 
 export function muteItem(user) {
   const text = t(user.muted ? "unmuteUser" : "muteUser", user);
@@ -18,8 +18,8 @@ export function muteItem(user) {
 
 export function blockItem(user) {
   if (user.blocked) return { icon: "ban", text: t("unblockUser", user), run: () => block(user, false) };
-  const run = async () => (await isLoggedIn()) && askFirst({
-    title: t("askBlock", user), text: t("blockHint"), action: t("block"), feature: "privacy",
+  const run = async () => (await isLoggedIn()) && confirmFirst({
+    title: t("confirmBlock", user), text: t("blockHint"), action: t("block"),
     run: () => block(user, true),
   });
   return { icon: "ban", text: t("blockUser", user), run, isGrave: true };
@@ -29,7 +29,7 @@ export function blockItem(user) {
 export function userItems(user) {
   return [
     muteItem(user),
-    user.follows_you && { icon: "personOff", text: t("removeFollower"), run: () => askRemoveFollower(user) },
+    user.follows_you && { icon: "personOff", text: t("removeFollower"), run: () => confirmRemoveFollower(user) },
     blockItem(user),
     { icon: "flag", text: t("report.user"), run: () => showReport("user", { user_id: user.id }), isGrave: true },
     isModerator.value && { icon: "shield", text: t("moderate"), run: () => go(`/moderation/user/${user.id}`) },
@@ -41,7 +41,7 @@ export async function mute(user, isOn) {
   change(user, { muted: isOn });
   if (isOn) removeFromFeeds((video) => video.author === user);
   else restartFeeds();
-  say(t(isOn ? "mutedUser" : "unmutedUser", user));
+  showNotice(t(isOn ? "mutedUser" : "unmutedUser", user));
 }
 
 export async function block(user, isOn) {
@@ -50,18 +50,18 @@ export async function block(user, isOn) {
   if (isOn) removeVideos((video) => video.author === user);
   else restartFeeds();
   refreshInbox();
-  say(t(isOn ? "blockedUser" : "unblockedUser", user));
+  showNotice(t(isOn ? "blockedUser" : "unblockedUser", user));
 }
 
-export function askRemoveFollower(user, onRemoved) {
+export function confirmRemoveFollower(user, onRemoved) {
   const run = async () => {
     if (!(await send(false, `me/followers/${user.id}`))) return;
     change(user, { follows_you: false });
     onRemoved?.();
-    say(t("followerRemoved", user));
+    showNotice(t("followerRemoved", user));
   };
-  const [title, text] = [t("askRemoveFollower", user), t("removeFollowerHint")];
-  askFirst({ title, text, action: t("remove"), feature: "privacy", run });
+  const [title, text] = [t("confirmRemoveFollower", user), t("removeFollowerHint")];
+  confirmFirst({ title, text, action: t("remove"), run });
 }
 
 /** Turns a relation on or off. Returns `undefined` if the user declines to log in. */

@@ -3,7 +3,7 @@ import { useMemo, useState } from "preact/hooks";
 
 import { account, call, linkKeys, read } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
-import { keep, readKept, useStore } from "../lib/store.js";
+import { keep, readStored, useStore } from "../lib/store.js";
 import { t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { Dialog } from "../ui/dialog.js";
@@ -35,7 +35,7 @@ function Report({ kind, target }) {
     const body = { ...target, key: linkKeys.get(target.video_id), category, text: text.trim() || undefined };
     const { id, receipt } = await call("POST", "reports", { body, key: requestKey });
     if (!account.value) {
-      const others = (readKept("receipts") ?? []).filter((other) => other.id !== id);
+      const others = (readStored("receipts") ?? []).filter((other) => other.id !== id);
       keep("receipts", [{ id, receipt }, ...others].slice(0, RECEIPTS_MAX));
     }
     setSent(true);
@@ -52,7 +52,7 @@ function Report({ kind, target }) {
   if (category) {
     return html`
       <${Dialog} title=${t(`report.${kind}`)} isSheet key="details">
-        <${Form} action=${t("sendReport")} feature="moderation" onSubmit=${send}>
+        <${Form} action=${t("sendReport")} onSubmit=${send}>
           <p class="chosen">
             <b>${t(`category.${category}`)}</b>
             <button type="button" class="link" onClick=${() => setCategory(null)}>${t("change")}</button>
@@ -93,12 +93,12 @@ function AccountReports() {
 }
 
 function GuestReports() {
-  const [state, setState] = useState({ items: [] });
+  const [state, setState] = useState(/** @type {Props} */ ({ items: [] }));
   // A report that has expired is left out.
   const load = ({ id, receipt }) => read(`reports/${id}`, { receipt }).catch((failure) => {
     if (!failure.isNotFound) throw failure;
   });
-  const more = () => Promise.all((readKept("receipts") ?? []).map(load)).then(
+  const more = () => Promise.all((readStored("receipts") ?? []).map(load)).then(
     (items) => setState({ items: items.filter(Boolean), isComplete: true, isEmpty: !items.some(Boolean) }),
     (failure) => setState({ items: [], failure }),
   );

@@ -4,11 +4,9 @@ import { videosAt } from "../feed/videos.js";
 import { account } from "../lib/account.js";
 import { keepUser, useRecords } from "../lib/records.js";
 import { decoded, go, goBack, query } from "../lib/route.js";
-import { useIsMissing } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { FollowButton } from "../ui/follow_button.js";
-import { Upgrading } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
@@ -21,7 +19,6 @@ const KINDS = { videos: Videos, users: Users, tags: Tags };
 export function Search({ id, tab: start }) {
   const kind = Object.hasOwn(KINDS, id) ? id : "videos";
   const q = new URLSearchParams(useStore(query)).get("q") ?? "";
-  if (useIsMissing("search")) return html`<div class="page narrow"><${Upgrading} /></div>`;
   if (start) return html`<${Playlist} ...${videosFor(q)} start=${start} parent=${routeOf(kind, q)} />`;
   const show = (kind, q) => go(routeOf(kind, q), { isReplacing: true });
   const onTab = (kind) => (event) => {
@@ -104,7 +101,6 @@ function NoResults({ q }) {
 /** `id` is the URL-encoded hashtag, and `tab` the video to play. */
 export function Tag({ id = "", tab: start }) {
   const name = decoded(id);
-  if (useIsMissing("search")) return html`<div class="page narrow"><${Upgrading} /></div>`;
   const videos = { list: videosAt(`tags/${encodeURIComponent(name)}/videos`), to: (video) => `/tag/${id}/${video}` };
   if (start) return html`<${Playlist} ...${videos} start=${start} parent="/tag/${id}" />`;
   return html`

@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 
 import { verifyEmail } from "./recovery.js";
-import { PATIENT, call, changePassword, newRecoveryCodes } from "../lib/account.js";
+import { SLOW, call, changePassword, newRecoveryCodes } from "../lib/account.js";
 import { keepMe, loadMe } from "../lib/me.js";
 import { goBack } from "../lib/route.js";
 import { t } from "../lib/texts.js";
@@ -10,17 +10,18 @@ import { Codes } from "../ui/codes.js";
 import { CodeField, Field, Form, PasswordField } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { say } from "../ui/notice.js";
+import { showNotice } from "../ui/notice.js";
 
+/** @param {Props} props */
 export function Password({ me }) {
   const save = async ({ old_password, new_password }) => {
     await changePassword(old_password, new_password);
-    say(t("passwordChanged"));
+    showNotice(t("passwordChanged"));
     goBack("/settings");
   };
   // The hidden name tells password managers which entry to update.
   return html`
-    <${Form} action=${t("changePassword")} feature="accounts" onSubmit=${save}>
+    <${Form} action=${t("changePassword")} onSubmit=${save}>
       <p class="hint">${t("changePasswordHint")}</p>
       <input hidden autocomplete="username" value=${me.name} />
       <${PasswordField} label=${t("currentPassword")} name="old_password" />
@@ -29,6 +30,7 @@ export function Password({ me }) {
   `;
 }
 
+/** @param {Props} props */
 export function RecoveryCodes({ me }) {
   const [codes, setCodes] = useState(null);
   if (codes) {
@@ -39,7 +41,7 @@ export function RecoveryCodes({ me }) {
   const count = me.recovery_code_count;
   const create = async ({ password }) => setCodes(await newRecoveryCodes(password));
   return html`
-    <${Form} action=${t("newCodes")} feature="accounts" onSubmit=${create}>
+    <${Form} action=${t("newCodes")} onSubmit=${create}>
       <p class="hint">${t("codesPurpose")}</p>
       <p class="note"><${Icon} name="key" />${count ? t("codesReplace", { count }) : t("noCodes")}</p>
       <${PasswordField} />
@@ -47,31 +49,32 @@ export function RecoveryCodes({ me }) {
   `;
 }
 
+/** @param {Props} props */
 export function Email({ me }) {
   const save = async ({ email, password }, form) => {
-    keepMe(await call("PUT", "me/email", { body: { email: email.trim(), password }, ...PATIENT }));
+    keepMe(await call("PUT", "me/email", { body: { email: email.trim(), password }, ...SLOW }));
     form.reset();
-    if (!email.trim()) say(t("emailRemoved"));
+    if (!email.trim()) showNotice(t("emailRemoved"));
   };
   const verify = async ({ code }) => {
     // A rejected code may have been used already: by the link in the email, or by an attempt without a response.
     await verifyEmail(me.name, code).finally(loadMe);
   };
   const hasAddress = Boolean(me.email ?? me.pending_email);
-  const page = useRef();
+  const page = useRef(null);
   useEffect(() => { page.current.querySelector("[name=code]")?.focus(); }, [me.pending_email]);
   return html`
     <div class="stack" ref=${page}>
       <p class="hint">${t("emailPurpose")}</p>
       ${me.email && html`<p class="note"><${Icon} name="check" />${t("emailIs", { email: me.email })}</p>`}
       ${me.pending_email && html`
-        <${Form} action=${t("confirm")} feature="accounts" onSubmit=${verify}>
+        <${Form} action=${t("confirm")} onSubmit=${verify}>
           <p class="note" role="status"><${Icon} name="mail" />${t("emailSent", { email: me.pending_email })}</p>
           <${CodeField} />
         <//>
         <hr />
       `}
-      <${Form} action=${t("save")} feature="accounts" onSubmit=${save} isSecondary=${me.pending_email}>
+      <${Form} action=${t("save")} onSubmit=${save} isSecondary=${me.pending_email}>
         <${Field} label=${t(hasAddress ? "newEmail" : "emailAddress")} name="email" type="email" autocomplete="email"
           required=${!hasAddress} hint=${hasAddress ? t("removeEmailHint") : undefined} />
         <${PasswordField} />

@@ -1,13 +1,11 @@
 // The devices on which the account is logged in.
 import { call, logOut } from "../lib/account.js";
-import { useIsMissing } from "../lib/site.js";
 import { explain, t } from "../lib/texts.js";
 import { day, moment } from "../lib/times.js";
-import { Upgrading } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { ListEnd, usePages } from "../ui/lists.js";
-import { say } from "../ui/notice.js";
+import { showNotice } from "../ui/notice.js";
 
 /** The first match counts, because user agents also name the products that they imitate. */
 const BROWSERS = {
@@ -20,24 +18,21 @@ const SYSTEMS = {
 
 export function Sessions() {
   const sessions = usePages("me/sessions");
-  const isMissing = useIsMissing("accounts");
   const end = async (session) => {
     try {
       await call("DELETE", `me/sessions/${session.id}`);
     } catch (failure) {
-      if (!failure.isNotFound) return say(explain(failure));
+      if (!failure.isNotFound) return showNotice(explain(failure));
     }
     sessions.setItems((items) => items.filter((item) => item !== session));
-    say(t("sessionRevoked"));
+    showNotice(t("sessionRevoked"));
   };
   return html`
     <div class="stack">
-      ${isMissing && html`<${Upgrading} />`}
       <p class="hint">${t("sessionsHint")}</p>
       <ul class="sessions">
         ${sessions.items.toSorted((one, other) => other.current - one.current).map((session) => html`
-          <${Session} key=${session.id} session=${session} canEnd=${session.current || !isMissing}
-            onEnd=${session.current ? logOut : () => end(session)} />
+          <${Session} key=${session.id} session=${session} onEnd=${session.current ? logOut : () => end(session)} />
         `)}
       </ul>
       <${ListEnd} ...${sessions} />
@@ -45,7 +40,7 @@ export function Sessions() {
   `;
 }
 
-function Session({ session: { user_agent = "", created_at, expires_at, current }, canEnd, onEnd }) {
+function Session({ session: { user_agent = "", created_at, expires_at, current }, onEnd }) {
   const device = deviceOf(user_agent);
   return html`
     <li>
@@ -57,7 +52,7 @@ function Session({ session: { user_agent = "", created_at, expires_at, current }
           ${created_at ? t("loggedInAt", { time: moment(created_at) }) : t("expiresAt", { time: day(expires_at) })}
         </small>
       </span>
-      <button class="button" aria-label="${t("logOut")}: ${device}" disabled=${!canEnd} onClick=${onEnd}>
+      <button class="button" aria-label="${t("logOut")}: ${device}" onClick=${onEnd}>
         ${t("logOut")}
       </button>
     </li>

@@ -14,10 +14,10 @@ import { useMe } from "../lib/me.js";
 import { notices } from "../lib/notices.js";
 import { nameOf } from "../lib/records.js";
 import { currentNode, reachable } from "../lib/server.js";
-import { site, siteName, useIsMissing } from "../lib/site.js";
+import { site, siteName } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
-import { chosenLanguage, t } from "../lib/texts.js";
-import { Switch, Upgrading } from "../ui/form.js";
+import { LANGUAGES, chosenLanguage, languageName, t } from "../lib/texts.js";
+import { Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
@@ -26,27 +26,26 @@ import { LinkRow } from "../ui/menu.js";
 import { Subpage } from "../ui/subpage.js";
 import { theme } from "../ui/theme.js";
 
-/** The component and the title of each page below `#/settings`, and the feature without which it cannot load. */
+/** The component and the title of each page below `#/settings`. */
 const SUBPAGES = new Map([
   ["profile", [EditProfile, "editProfile"]],
   ["password", [Password, "changePassword"]],
   ["recovery-codes", [RecoveryCodes, "recoveryCodes"]],
   ["email", [Email, "email"]],
   ["sessions", [Sessions, "sessions"]],
-  ["privacy", [Privacy, "privacy", "privacy"]],
-  ["notifications", [NotificationSettings, "notifications", "notifications"]],
-  ["history", [History, "recommendations", "discovery"]],
-  ["follow-requests", [FollowRequests, "followRequests", "privacy"]],
-  ["blocked", [Blocked, "blockedAccounts", "privacy"]],
-  ["muted", [Muted, "mutedAccounts", "privacy"]],
-  ["status", [Standing, "accountStatus", "moderation"]],
-  ["reports", [Reports, "yourReports", "moderation"]],
-  ["storage", [Usage, "storage", "moderation"]],
+  ["privacy", [Privacy, "privacy"]],
+  ["notifications", [NotificationSettings, "notifications"]],
+  ["history", [History, "recommendations"]],
+  ["follow-requests", [FollowRequests, "followRequests"]],
+  ["blocked", [Blocked, "blockedAccounts"]],
+  ["muted", [Muted, "mutedAccounts"]],
+  ["status", [Standing, "accountStatus"]],
+  ["reports", [Reports, "yourReports"]],
+  ["storage", [Usage, "storage"]],
   ["export", [Export, "exportData"]],
   ["delete", [DeleteAccount, "deleteAccount"]],
 ]);
-const THEMES = [[null, "system"], ["light", "light"], ["dark", "dark"]];
-const LANGUAGES = [[null, "system"], ["en", "english"], ["zh", "chinese"]];
+const THEMES = ["light", "dark"];
 
 export function Settings({ id, tab }) {
   const own = useStore(account);
@@ -58,12 +57,12 @@ export function Settings({ id, tab }) {
 }
 
 function AccountPage({ id }) {
-  const [Content, title, feature] = SUBPAGES.get(id);
+  const [Content, title] = SUBPAGES.get(id);
   const { me, failure, reload } = useMe();
   const content = me ? html`<${Content} me=${me} />` : html`<${ListEnd} failure=${failure} more=${reload} />`;
   return html`
     <${Subpage} title=${t(title)} parent="/settings">
-      ${useIsMissing(feature) ? html`<${Upgrading} />` : content}
+      ${content}
     <//>
   `;
 }
@@ -77,8 +76,8 @@ function Overview({ own }) {
       <${Suspension} />
       ${own && html`<${Account} name=${own.name} key=${own.token} />`}
       <div class="sheet">
-        <${Choice} title=${t("appearance")} store=${theme} options=${THEMES} />
-        <${Choice} title=${t("language")} store=${chosenLanguage} options=${LANGUAGES} />
+        <${Choice} title=${t("appearance")} store=${theme} options=${THEMES} nameOf=${t} />
+        <${Choice} title=${t("language")} store=${chosenLanguage} options=${LANGUAGES} nameOf=${languageName} />
         <${Switch} label=${t("autoplay")} isOn=${useStore(autoplay)} onChange=${(isOn) => { autoplay.value = isOn; }} />
       </div>
       <ul class="sheet menu">
@@ -133,16 +132,16 @@ function Entry({ to, ...row }) {
   return html`<${LinkRow} to="settings/${to}" text=${t(SUBPAGES.get(to)[1])} ...${row} />`;
 }
 
-function Choice({ title, store, options }) {
+function Choice({ title, store, options, nameOf }) {
   const chosen = useStore(store);
   return html`
     <fieldset class="setting">
       <legend>${title}</legend>
       <div class="choice">
-        ${options.map(([value, text]) => html`
+        ${[null, ...options].map((value) => html`
           <label>
             <input type="radio" name=${title} checked=${value === chosen} onChange=${() => { store.value = value; }} />
-            <span>${t(text)}</span>
+            <span>${value ? nameOf(value) : t("system")}</span>
           </label>
         `)}
       </div>

@@ -17,6 +17,7 @@ import { hasShareSheet, share } from "../ui/share.js";
 
 const PEOPLE = { limit: 20 };
 
+/** @param {Props} props */
 export function ShareVideo({ video }) {
   const [q, setQuery] = useState("");
   const link = { icon: "link", text: t(hasShareSheet() ? "shareLink" : "copyLink") };
@@ -30,8 +31,9 @@ export function ShareVideo({ video }) {
   `;
 }
 
+/** @param {Props} props */
 function Recipients({ video, q }) {
-  const [{ people, failure }, setResult] = useState({});
+  const [{ people, failure }, setResult] = useState(/** @type {Props} */ ({}));
   useEffect(() => { findPeople(q).then((people) => setResult({ people }), (failure) => setResult({ failure })); }, []);
   if (failure) return html`<p class="hint" role="alert">${explain(failure)}</p>`;
   if (!people) return html`<${Spinner} />`;
@@ -50,8 +52,9 @@ async function findPeople(q) {
   return people.filter((user) => user.id !== own && user.name && !user.blocked);
 }
 
+/** @param {Props} props */
 function Recipient({ user, video }) {
-  const [{ step = "send", failure }, setState] = useState({});
+  const [{ step = "send", failure }, setState] = useState(/** @type {Props} */ ({}));
   const key = useMemo(newKey, []);
   const send = async () => {
     if (step !== "send") return;

@@ -18,7 +18,7 @@ import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
 import { closeModal, modal } from "../ui/modal.js";
-import { say } from "../ui/notice.js";
+import { showNotice } from "../ui/notice.js";
 
 export function Standing() {
   const actions = usePages("me/actions");
@@ -63,11 +63,11 @@ function Appeal({ action, onSent }) {
     await call("POST", "appeals", { body: { action_id: action.id, text: text.trim() }, key });
     onSent(text.trim());
     closeModal();
-    say(t("appealSent"));
+    showNotice(t("appealSent"));
   };
   return html`
     <${Dialog} title=${t("appealTitle")} isSheet isSticky>
-      <${Form} action=${t("sendAppeal")} feature="moderation" onSubmit=${send}>
+      <${Form} action=${t("sendAppeal")} onSubmit=${send}>
         <blockquote>${action.reason}</blockquote>
         <${Field} label=${t("appealText")} name="text" rows="4" maxlength=${TEXT_MAX} required autofocus
           hint=${t("appealHint")} value=${text} onInput=${(event) => setText(event.target.value)} />
@@ -95,7 +95,7 @@ export function Suspension({ hasLink = true }) {
 
 /** Tells the user about a suspension once, wherever they are in the app. */
 let wasSuspended = false;
-me.follow((loaded) => {
+me.subscribe((loaded) => {
   const isNews = loaded?.suspended && !wasSuspended;
   wasSuspended = Boolean(loaded?.suspended);
   if (!isNews || route.value[0] === "settings") return;

@@ -1,17 +1,16 @@
 // The upload page: file selection, preview, title, audience and progress.
 import { useEffect, useMemo, useState } from "preact/hooks";
 
-import "../texts/upload.js";
 import { AccessFields, accessOf } from "./access.js";
 import { CoverChooser, Processing, useProcessing } from "./processing.js";
 import { Suspension } from "./standing.js";
 import { newest } from "../feed/videos.js";
 import { account } from "../lib/account.js";
 import { useMe } from "../lib/me.js";
-import { has, site } from "../lib/site.js";
+import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, sizeOf, t } from "../lib/texts.js";
-import { NOT_A_VIDEO, cancel, choose, discard, edit, publish, startAnew, upload } from "../lib/uploads.js";
+import { NOT_A_VIDEO, cancel, choose, discard, edit, publish, resetUpload, upload } from "../lib/uploads.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
@@ -146,7 +145,7 @@ function Form({ file, title, access, step, failure }) {
   const audience = useMe().me?.privacy?.default_audience;
   const submit = async (event) => {
     event.preventDefault();
-    await publish(audience && has("privacy") ? { audience } : {});
+    await publish(audience ? { audience } : {});
     if (upload.value.step === "done") newest.refresh();
   };
   const problem = isTooLarge
@@ -174,12 +173,13 @@ function Form({ file, title, access, step, failure }) {
   `;
 }
 
+/** @param {Props} props */
 function Done({ video }) {
   useProcessing(video);
   const isReady = !["processing", "failed"].includes(video.status);
   // Once the user has seen the outcome, the next visit begins with an empty form.
   useEffect(() => () => {
-    if (upload.value.video === video && video.status !== "processing") startAnew();
+    if (upload.value.video === video && video.status !== "processing") resetUpload();
   }, [video]);
   const [icon, title, hint] = OUTCOMES[video.status] ?? ["check", "published", `audienceHint.${video.audience}`];
   return html`
@@ -189,11 +189,11 @@ function Done({ video }) {
       ${hint && hint !== "audienceHint.public" && html`<p>${t(hint)}</p>`}
       <${Processing} video=${video} />
       <div class="buttons">
-        ${isReady && html`<a class="button main" href="#/video/${video.id}" onClick=${startAnew}>${t("watchIt")}</a>`}
+        ${isReady && html`<a class="button main" href="#/video/${video.id}" onClick=${resetUpload}>${t("watchIt")}</a>`}
         ${video.audience === "unlisted" && html`
           <button class="button" onClick=${() => share(video.title, video.share_url)}>${t("shareLink")}</button>
         `}
-        <button class="button" onClick=${startAnew}>${t("anotherUpload")}</button>
+        <button class="button" onClick=${resetUpload}>${t("anotherUpload")}</button>
       </div>
       <${CoverChooser} video=${video} />
     </div>

@@ -11,12 +11,15 @@ import { t } from "../lib/texts.js";
 import { isOwn } from "../lib/video.js";
 import { showDecision, videoKinds } from "../moderation/decision.js";
 import { html } from "../ui/html.js";
-import { Menu, askFirst } from "../ui/menu.js";
+import { Menu, confirmFirst } from "../ui/menu.js";
 import { modal } from "../ui/modal.js";
 import { isModerator } from "../ui/navigation.js";
-import { say } from "../ui/notice.js";
+import { showNotice } from "../ui/notice.js";
 
-/** `reason` says why the video is recommended, if it is. */
+/**
+ * `reason` reports why the video is recommended, if it is.
+ * @param {Props} props
+ */
 export function VideoMenu({ video, reason }) {
   return html`<${Menu} title=${video.title} items=${isOwn(video) ? ownItems(video) : otherItems(video, reason)} />`;
 }
@@ -26,7 +29,7 @@ function ownItems(video) {
   return [
     video.status === "taken_down" && { icon: "info", text: t("seeWhy"), run: () => go("/settings/status") },
     { icon: "pencil", text: t("editVideoAndPrivacy"), run: edit },
-    { icon: "trash", text: t("deleteVideo"), run: () => askDelete(video), isGrave: true },
+    { icon: "trash", text: t("deleteVideo"), run: () => confirmDelete(video), isGrave: true },
   ];
 }
 
@@ -43,7 +46,7 @@ function otherItems(video, reason) {
   ];
 }
 
-function askDelete(video) {
+function confirmDelete(video) {
   const run = async () => {
     try {
       if (!(await asUser(() => call("DELETE", `videos/${video.id}`, { key: newKey() })))) return;
@@ -55,7 +58,7 @@ function askDelete(video) {
     if (route.value[0] === "user") goBack(profile);
     else if (route.value[0] === "video") go(profile, { isReplacing: true });
     removeVideos((other) => other === video);
-    say(t("videoDeleted"));
+    showNotice(t("videoDeleted"));
   };
-  askFirst({ title: t("askDeleteVideo"), text: t("deleteVideoHint"), action: t("delete"), feature: "deletion", run });
+  confirmFirst({ title: t("confirmDeleteVideo"), text: t("deleteVideoHint"), action: t("delete"), run });
 }

@@ -6,7 +6,7 @@ import { html } from "./html.js";
 import { Icon } from "./icon.js";
 import { account } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
-import { Store, keep, readKept } from "../lib/store.js";
+import { Store, keep, readStored } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
 
 const CHARACTERS_MAX = 500;
@@ -24,7 +24,7 @@ export function Composer({ name, label, send, quota, isFocused, children }) {
   const [text, setText] = useState(draft.current.text);
   const [isSending, setSending] = useState(false);
   const [failure, setFailure] = useState(null);
-  const field = useRef();
+  const field = useRef(null);
 
   const change = (text, key) => {
     draft.current = { text, key, writer: account.value?.id };
@@ -32,7 +32,7 @@ export function Composer({ name, label, send, quota, isFocused, children }) {
     setText(text);
   };
   // This field may be a new one: its page was left and opened again while the text was being sent.
-  useLayoutEffect(() => sentKey.follow((key) => { if (draft.current.key === key) change(""); }), []);
+  useLayoutEffect(() => sentKey.subscribe((key) => { if (draft.current.key === key) change(""); }), []);
   useLayoutEffect(() => { if (isFocused) field.current.focus(); }, [isFocused]);
   const submit = async (event) => {
     event.preventDefault();
@@ -43,7 +43,7 @@ export function Composer({ name, label, send, quota, isFocused, children }) {
     setFailure(null);
     try {
       if (await send(text.trim(), key)) {
-        if (readKept(`draft.${name}`)?.key === key) keep(`draft.${name}`, null);
+        if (readStored(`draft.${name}`)?.key === key) keep(`draft.${name}`, null);
         sentKey.value = key;
       }
     } catch (error) {
@@ -75,6 +75,6 @@ export function Composer({ name, label, send, quota, isFocused, children }) {
 
 /** Returns what was written before, but not to another person at this browser. */
 function keptDraft(name) {
-  const draft = readKept(`draft.${name}`);
+  const draft = readStored(`draft.${name}`);
   return draft?.writer && draft.writer !== account.value?.id ? null : draft;
 }

@@ -8,6 +8,7 @@ import { isWithheld, reloadVideo } from "../lib/video.js";
 /**
  * If the image fails to load, its URL may have expired, so the video is reloaded. A placeholder is shown until the
  * URL changes; the parent must call `useRecords` to notice that.
+ * @param {Props} props
  */
 export function Cover({ video, alt = "", ...image }) {
   const [failed, setFailed] = useState(null);

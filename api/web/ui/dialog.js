@@ -8,8 +8,8 @@ import { t } from "../lib/texts.js";
 
 /** `isSticky`: a click outside does not close it. `isSheet`: on a phone, it rises from the bottom edge. */
 export function Dialog({ title, icon, onClose = closeModal, isSticky, isSheet, children }) {
-  const dialog = useRef();
-  const pressed = useRef();
+  const dialog = useRef(null);
+  const pressed = useRef(null);
   useLayoutEffect(() => {
     const element = dialog.current;
     element.showModal();

@@ -3,6 +3,7 @@ import { html } from "./html.js";
 import { follow } from "../lib/reactions.js";
 import { t } from "../lib/texts.js";
 
+/** @param {Props} props */
 export function FollowButton({ user }) {
   const isOn = user.followed || user.requested;
   return html`

@@ -3,7 +3,7 @@ import { useEffect, useId, useState } from "preact/hooks";
 
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
-import { site, useIsMissing } from "../lib/site.js";
+import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
 
@@ -12,12 +12,11 @@ const PASSWORD_MAX = 128;
 
 /**
  * Calls `onSubmit(values, form)`, and shows the failure that it throws. Fields are named as in the API, so that a
- * rejected one gets the focus. The form is disabled while the site lacks `feature`.
+ * rejected one gets the focus.
  */
-export function Form({ action, feature, onSubmit, isSecondary, children }) {
+export function Form({ action, onSubmit, isSecondary, children }) {
   const [isWaiting, setWaiting] = useState(false);
   const [failure, setFailure] = useState(null);
-  const isMissing = useIsMissing(feature);
   // The login form turns into the sign-up form, and keeps what was typed.
   useEffect(() => setFailure(null), [action]);
   const submit = async (event) => {
@@ -35,17 +34,11 @@ export function Form({ action, feature, onSubmit, isSecondary, children }) {
   };
   return html`
     <form class="stack" onSubmit=${submit} aria-busy=${isWaiting}>
-      ${isMissing && html`<${Upgrading} />`}
       ${children}
       ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
-      <button class="button ${isSecondary ? "" : "main"}" disabled=${isWaiting || isMissing}>${action}</button>
+      <button class="button ${isSecondary ? "" : "main"}" disabled=${isWaiting}>${action}</button>
     </form>
   `;
-}
-
-/** Says that a feature is unavailable during a rolling upgrade. */
-export function Upgrading() {
-  return html`<p class="note" role="status"><${Icon} name="clock" />${t("upgrading")}</p>`;
 }
 
 /** An input with a label. `rows` makes it a text area. `children` are placed inside its right edge. */

@@ -3,11 +3,11 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { html } from "./html.js";
-import { askNodes, currentNode, home } from "../lib/server.js";
+import { withFailover, currentNode, home } from "../lib/server.js";
 import { t } from "../lib/texts.js";
 
-/** After this time without the pages, a sentence says so. */
-const SILENCE_MS = 5_000;
+/** After this time without the pages, a sentence reports it. */
+const HEDGE_MS = 5_000;
 
 let pages = null;
 
@@ -22,7 +22,7 @@ export function Later({ page, ...properties }) {
   const [isMissing, setMissing] = useState(false);
   useEffect(() => {
     let isGone = false;
-    const timer = setTimeout(() => setMissing(true), SILENCE_MS);
+    const timer = setTimeout(() => setMissing(true), HEDGE_MS);
     loadPages().then((pages) => {
       if (isGone) return;
       if (pages) clearTimeout(timer);
@@ -43,11 +43,11 @@ export function Later({ page, ...properties }) {
   `;
 }
 
-/** Opens the app anew, if need be at another node: this page's policy allows no scripts from there. */
+/** Opens the app again, if need be at another node: this page's policy allows no scripts from there. */
 async function reload() {
   // First here, where the person is logged in.
   currentNode.value = home;
-  await askNodes((node, signal) => fetch(`${node}healthz`, { signal, cache: "no-store" })).catch(() => {});
+  await withFailover((node, signal) => fetch(`${node}healthz`, { signal, cache: "no-store" })).catch(() => {});
   if (currentNode.value === home) location.reload();
   else location.href = currentNode.value + location.hash;
 }

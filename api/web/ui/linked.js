@@ -3,7 +3,7 @@ import { html } from "./html.js";
 
 /** `tags` and `mentions` are those that the server found in `text`, without their `#` or `@`. */
 export function Linked({ text, tags = [], mentions = [] }) {
-  const patterns = [["[#＃]", tags], ["[@＠]", mentions]].flatMap(([sign, names]) => (
+  const patterns = Object.entries({ "[#＃]": tags, "[@＠]": mentions }).flatMap(([sign, names]) => (
     names.toSorted((one, other) => other.length - one.length).map((name) => sign + escaped(name))
   ));
   if (patterns.length === 0) return text;

@@ -11,7 +11,7 @@ export function usePages(path, keep = (item) => item, query = {}) {
   const [items, setItems] = useState([]);
   const [isComplete, setComplete] = useState(false);
   const [failure, setFailure] = useState(null);
-  const cursor = useRef();
+  const cursor = useRef(null);
   const more = async () => {
     setFailure(null);
     try {
@@ -28,9 +28,13 @@ export function usePages(path, keep = (item) => item, query = {}) {
   return { items, setItems, remove, isComplete, isEmpty: isComplete && items.length === 0, failure, more };
 }
 
-/** Loads one resource when the component appears. Until there is a `value`, the result suits `ListEnd`. */
+/**
+ * Loads one resource when the component appears. Until there is a `value`, the result suits `ListEnd`.
+ * @type {<P extends string>(path: P, keep?: Function)
+ *   => { value?: ApiResponse<"GET", `v1/${P}`>, failure?: any, more: Function }}
+ */
 export function useResource(path, keep = (value) => value) {
-  const [state, setState] = useState({});
+  const [state, setState] = useState(/** @type {Props} */ ({}));
   const more = () => read(path).then((value) => setState({ value: keep(value) }), (failure) => setState({ failure }));
   useEffect(() => { more(); }, [path]);
   return { ...state, more };
@@ -44,8 +48,8 @@ export function joined(first, second) {
 
 /** The end of a list. Calls `more` when it comes into view. */
 export function ListEnd({ isComplete, failure, more }) {
-  const place = useRef();
-  const latest = useRef();
+  const place = useRef(null);
+  const latest = useRef(null);
   latest.current = more;
   const isWaiting = !isComplete && !failure;
   useEffect(() => {

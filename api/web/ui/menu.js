@@ -4,7 +4,7 @@ import { Form } from "./form.js";
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
 import { closeModal, modal } from "./modal.js";
-import { say } from "./notice.js";
+import { showNotice } from "./notice.js";
 import { explain, t } from "../lib/texts.js";
 
 export function Menu({ title, items }) {
@@ -39,15 +39,15 @@ export async function attempt(run) {
   try {
     await run();
   } catch (failure) {
-    say(explain(failure));
+    showNotice(explain(failure));
   }
 }
 
-/** Asks before calling `run`. `action` is the text of its button. If `run` fails, the dialog stays and says why. */
-export function askFirst({ title, text, action, feature, run }) {
+/** Asks before calling `run`. `action` is the text of its button. If `run` fails, the dialog stays and reports why. */
+export function confirmFirst({ title, text, action, run }) {
   const dialog = html`
     <${Dialog} title=${title} key="question">
-      <${Form} action=${action} feature=${feature} onSubmit=${() => confirmed()}>
+      <${Form} action=${action} onSubmit=${() => confirmed()}>
         ${text && html`<p class="hint">${text}</p>`}
       <//>
       <button class="button cancel" autofocus onClick=${closeModal}>${t("cancel")}</button>

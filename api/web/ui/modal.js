@@ -13,5 +13,5 @@ export function Modal() {
   return useStore(modal);
 }
 
-route.follow(closeModal);
-panel.follow(closeModal);
+route.subscribe(closeModal);
+panel.subscribe(closeModal);

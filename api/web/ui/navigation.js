@@ -2,7 +2,7 @@
 import { FEEDS, forYou } from "../feed/videos.js";
 import { account } from "../lib/account.js";
 import { route } from "../lib/route.js";
-import { siteName, useIsMissing } from "../lib/site.js";
+import { siteName } from "../lib/site.js";
 import { Store, useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { html } from "./html.js";
@@ -25,9 +25,7 @@ export function Navigation() {
       <${Entry} icon="home" to="" isHere=${FEEDS.has(page)} onClick=${() => !page && forYou.restart()}>
         ${t("home")}
       <//>
-      ${!useIsMissing("search") && html`
-        <${Entry} icon="search" to="search" isHere=${page === "search" || page === "tag"}>${t("search")}<//>
-      `}
+      <${Entry} icon="search" to="search" isHere=${page === "search" || page === "tag"}>${t("search")}<//>
       <${Entry} icon="plus" to="upload" isHere=${page === "upload"}>${t("upload")}<//>
       <${Entry} icon="messages" to="messages" isHere=${page === "messages" || page === "inbox"} count=${count}>
         ${t("inbox")}

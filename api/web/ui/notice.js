@@ -10,7 +10,7 @@ const notice = new Store(null);
 let timer;
 
 /** `undo` adds a button that calls it. */
-export function say(text, undo) {
+export function showNotice(text, undo) {
   notice.value = { text, undo };
   clearTimeout(timer);
   timer = setTimeout(() => { notice.value = null; }, undo ? 2 * SHOWN_MS : SHOWN_MS);
@@ -27,4 +27,4 @@ export function Notice() {
 }
 
 // What could be undone is no longer on the screen.
-route.follow(() => { if (notice.value?.undo) notice.value = null; });
+route.subscribe(() => { if (notice.value?.undo) notice.value = null; });

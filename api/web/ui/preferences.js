@@ -14,7 +14,7 @@ export function Preferences({ path, names, onSaved }) {
   const loaded = useResource(path);
   const [saved, setSaved] = useState(null);
   // Changes are shown at once, and reverted if the cluster rejects them.
-  const [unsaved, setUnsaved] = useState({});
+  const [unsaved, setUnsaved] = useState(/** @type {Props} */ ({}));
   // Each request waits for the previous one, so that they arrive in order.
   const saving = useRef(Promise.resolve());
   if (!loaded.value) return html`<${ListEnd} ...${loaded} />`;

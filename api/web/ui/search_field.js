@@ -13,10 +13,10 @@ const CHARACTERS_MAX = 64;
 /** Calls `onSearch` with the trimmed text after a pause in typing. `value` is the text that was searched for last. */
 export function SearchField({ label, value, onSearch }) {
   const [text, setText] = useState(value);
-  const field = useRef();
-  const timer = useRef();
+  const field = useRef(null);
+  const timer = useRef(null);
   const searched = useRef(value);
-  const latest = useRef();
+  const latest = useRef(null);
   latest.current = onSearch;
   useEffect(() => {
     // Not the echo of a search: the user may have typed more since.

@@ -1,5 +1,5 @@
 // Shares links and copies text.
-import { say } from "./notice.js";
+import { showNotice } from "./notice.js";
 import { reachable } from "../lib/server.js";
 import { t } from "../lib/texts.js";
 
@@ -14,7 +14,7 @@ export async function share(title, link) {
     const isHandled = await navigator.share({ title, url }).then(() => true, (error) => error.name === "AbortError");
     if (isHandled) return;
   }
-  say((await copy(url)) ? t("copied") : url);
+  showNotice((await copy(url)) ? t("copied") : url);
 }
 
 /** Returns whether the text was copied. Over plain HTTP, browsers have no `navigator.clipboard`. */
@@ -24,7 +24,7 @@ export async function copy(text) {
 }
 
 function copyBySelection(text) {
-  const focused = document.activeElement;
+  const focused = /** @type {HTMLElement} */ (document.activeElement);
   const field = Object.assign(document.createElement("textarea"), { value: text, className: "off-screen" });
   // Nothing outside of a modal dialog can be selected.
   (document.querySelector("dialog[open]") ?? document.body).append(field);

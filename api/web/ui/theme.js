@@ -1,8 +1,8 @@
 // The light or dark theme, as chosen by the user or the system.
-import { keptStore } from "../lib/store.js";
+import { persistentStore } from "../lib/store.js";
 
 /** `"light"`, `"dark"`, or `null` for the system's. */
-export const theme = keptStore("theme", null);
+export const theme = persistentStore("theme", null);
 
 function applyTheme() {
   const root = document.documentElement;
@@ -10,5 +10,5 @@ function applyTheme() {
   else delete root.dataset.theme;
 }
 
-theme.follow(applyTheme);
+theme.subscribe(applyTheme);
 applyTheme();
