@@ -17,7 +17,6 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use clap::Parser as _;
 
 use crate::cli::{Cli, CliCommand, InternalCommand, Next};
 use crate::data::permissions;
@@ -32,7 +31,7 @@ const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
     permissions::restrict_new_files();
-    let cli = match Cli::try_parse() {
+    let cli = match Cli::from_arguments() {
         Ok(cli) => cli,
         Err(error) => return explain_usage(&error),
     };

@@ -1,47 +1,25 @@
 //! The router of the admin socket and the admin port.
-use std::net::SocketAddr;
-use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use api::import::Importer;
-use api::sweeper::Sweeper;
 use axum::extract::connect_info::{ConnectInfo, Connected};
-use axum::extract::{FromRequestParts, Request, State};
+use axum::extract::{Request, State};
 use axum::http::StatusCode;
-use axum::http::request::Parts;
 use axum::middleware::{self, Next};
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use axum::routing::{get, post};
 use axum::serve::IncomingStream;
 use axum::{Json, Router};
-use gossip::members::MemberList;
-use metrics_exporter_prometheus::PrometheusHandle;
-use model::engine::command::{Operation, Reply};
-use model::id::NodeId;
 use raft::interface::Consistency;
-use raft::replica::Replica;
-use storage::breaker::CircuitBreaker;
-use storage::free_space::Reserve;
 use tokio::net::UnixListener;
-use tokio::sync::{RwLock, watch};
 use tokio_util::sync::CancellationToken;
-use transport::network::{Network, PeerId};
+use transport::network::Network;
 
 use crate::admin::context::{AdminState, ReadyNode, failure, unavailable};
-use crate::admin::protocol::{DifferenceInfo, ErrorResponse, PageInfo, VerifyResponse};
+use crate::admin::protocol::{DifferenceInfo, VerifyResponse};
 use crate::admin::{
     backups, blobs, clocks, community, drain, health, imports, limits, logs, page, retire, revoke,
     settings, show, status, tokens, traces, traffic, transfer, users,
 };
-use crate::backup::job::Backups;
-use crate::backup::scrub::Scrub;
-use crate::data::bucket::MonitoredBucket;
-use crate::data::cluster_settings::ClusterSettings;
-use crate::data::directory::DataDirectory;
-use crate::data::disk_space::UploadDisks;
-use crate::membership::observer::Observer;
-use crate::telemetry::traces::cluster::ClusterTraces;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The grace period for requests in flight at shutdown.

@@ -5,14 +5,12 @@
 //! another, or that can be capped or overridden, needs a rule in [`obstacle`].
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::Result;
 use api::WordAction;
 use model::cluster::setting;
 use model::engine::record::Setting;
 use model::id::NodeId;
-use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::context::NodeLimits;

@@ -115,7 +115,7 @@ pub(crate) async fn withdraw(
     let Some(ticket) = tickets.iter().find(|ticket| id(&ticket.token) == wanted) else {
         return Err(failure(
             StatusCode::NOT_FOUND,
-            format!("{wanted} is not a valid join token: `yin tokens` lists the valid ones"),
+            format!("{wanted} is not a valid join token: `yin token list` lists the valid ones"),
         ));
     };
     let token = ticket.token;

@@ -9,6 +9,7 @@ mod clock;
 mod config;
 mod dev;
 mod drain;
+mod help;
 mod import;
 mod init;
 mod invite;
@@ -29,7 +30,6 @@ mod revoke;
 mod show;
 mod status;
 mod token;
-mod tokens;
 mod trace;
 mod traffic;
 mod transfer;
@@ -42,14 +42,14 @@ mod webhook;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::cli::client::AdminArgs;
 use crate::config::flags::ServeArgs;
 use crate::config::settings::Config;
 use crate::serve::node::{self, ExitReason};
 
-/// A short-video social backend in one binary.
+/// A short-video social service in one binary.
 #[derive(Debug, Parser)]
 #[command(name = "yin", version = crate::version::VERSION.as_str(), propagate_version = true)]
 pub(crate) struct Cli {
@@ -59,43 +59,55 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CliCommand {
-    /// Runs a site on this machine, and creates it on first use: videos on the local disk, registration by
-    /// invitation, and a link for the first admin.
+    /// Runs a site on this machine, and creates it on first use.
+    ///
+    /// A new site has videos on the local disk, registration by invitation, and a link for the first admin.
     Up(Box<up::UpArgs>),
-    /// Creates a cluster: its CA, the first node's identity, and a join token.
+    /// Creates a cluster: its CA, its first node and a join token.
     Init(init::InitArgs),
-    /// Runs a node: one created by `init`, an existing member, or a new one with `--join`.
+    /// Runs a node of a cluster.
+    ///
+    /// The node was created by `init`, is an existing member, or is a new one with `--join`.
     Serve(Box<ServeArgs>),
-    /// Creates a join token for adding nodes.
+    /// Creates, lists and withdraws the tokens with which nodes join.
     Token(token::TokenArgs),
-    /// Lists the valid join tokens, or withdraws tokens.
-    Tokens(tokens::TokensArgs),
-    /// Manages the accounts of users.
+    /// The former spelling of `yin token list` and `yin token withdraw`.
+    #[command(hide = true)]
+    Tokens(token::ListArgs),
+    /// Manages accounts: roles, suspensions, passwords and deletion.
     #[command(subcommand)]
     User(user::UserCommand),
-    /// Creates an invitation, with which users can register while the setting `registration` is `invite`.
+    /// Creates an invitation to register.
+    ///
+    /// Users need one while the setting `registration` is `invite`.
     Invite(invite::InviteArgs),
     /// Manages the webhooks for moderation and for purging a CDN.
     #[command(subcommand)]
     Webhook(webhook::WebhookCommand),
-    /// Manages videos.
+    /// Takes down, restores and deletes videos.
     #[command(subcommand)]
     Video(video::VideoCommand),
-    /// Shows the state of this node and the cluster. Exits with 3 if there is a warning.
+    /// Shows the health of this node and the cluster.
+    ///
+    /// Exits with 3 if there is a warning.
     Status(status::StatusArgs),
-    /// Lists the members as this node sees them.
+    /// Lists the nodes of the cluster, as this node sees them.
     Members(AdminArgs),
-    /// Lists the background jobs of this node, with their last success and last error, and the cluster's media jobs.
+    /// Lists background jobs and media jobs.
+    ///
+    /// Shows the last success and the last error of each job on this node.
     Jobs(jobs::JobsArgs),
     /// Prints the logs of all nodes, merged by time.
     Logs(logs::LogsArgs),
-    /// Shows this node's log filter, or changes it until the node restarts.
+    /// Shows this node's log filter, or changes it until a restart.
     LogLevel(log_level::LogLevelArgs),
-    /// Shows traces of the slow and failed requests on all nodes in the last ten minutes.
+    /// Shows the slow and failed requests of the last ten minutes.
     Trace(AdminArgs),
-    /// Shows feed requests by hour and location, summed over all nodes.
+    /// Shows feed requests by hour and location, for all nodes.
     Traffic(traffic::TrafficArgs),
-    /// Recounts every counter and index on this node. Exits with 1 if any differs.
+    /// Recounts every counter and index on this node.
+    ///
+    /// Exits with 1 if any differs.
     Verify(verify::VerifyArgs),
     /// Shows a stored user, video or conversation, or records by key.
     #[command(subcommand)]
@@ -103,40 +115,55 @@ pub(crate) enum CliCommand {
     /// Manages the bucket that stores the videos.
     #[command(subcommand)]
     Bucket(bucket::BucketCommand),
-    /// Transfers leadership to another voter, after checking that it can take over.
+    /// Transfers leadership to another voter.
+    ///
+    /// First checks that the voter can take over.
     Transfer(transfer::TransferArgs),
-    /// Stops this node gracefully: it reports "not ready", transfers leadership and exits. Fails if the remaining
-    /// voters would have no quorum.
+    /// Stops this node gracefully.
+    ///
+    /// It reports "not ready", transfers leadership and exits. Fails if the remaining voters would have no quorum.
     Drain(drain::DrainArgs),
     /// Permanently removes a node from the cluster.
     Retire(retire::RetireArgs),
-    /// Immediately revokes the certificate of a compromised node, withdraws all join tokens, and lists the
-    /// remaining steps. Exits with 3 if the machine may still have access.
+    /// Immediately revokes the certificate of a compromised node.
+    ///
+    /// Also withdraws all join tokens, and lists the remaining steps. Exits with 3 if the machine may still have access.
     Revoke(revoke::RevokeArgs),
-    /// Creates an online backup, or lists backups with `yin backup list`.
+    /// Creates an online backup, or lists backups.
     Backup(backup::BackupArgs),
-    /// Creates a new cluster from a backup, or from the data directory of a stopped node.
+    /// Creates a new cluster from a backup or a stopped node's data.
     Restore(Box<restore::RestoreArgs>),
-    /// Rebuilds a stopped single node with corrupt data from its intact state, log, snapshot or backup. Shows the plan
-    /// and any loss first, and deletes nothing. Exits with 3 if the plan was not carried out.
+    /// Rebuilds a stopped single node that has corrupt data.
+    ///
+    /// Uses its intact state, log, snapshot or backup. Shows the plan and any loss first, and deletes nothing. Exits
+    /// with 3 if the plan was not carried out.
     Repair(repair::RepairArgs),
-    /// Recovers from the permanent loss of a quorum by making one stopped node the only voter.
+    /// Makes one stopped node the only voter after a quorum is lost.
+    ///
+    /// Use it only if the loss is permanent.
     Recover(recover::RecoverArgs),
-    /// Shows the members' clock offsets, and whether cluster time is in sync with their clocks.
+    /// Compares the clocks of the nodes with cluster time.
     Clock(clock::ClockArgs),
-    /// Shows the clients that this node has rate-limited most, or tightens its rate limits.
+    /// Shows rate-limited clients, or tightens this node's limits.
     Limits(limits::LimitsArgs),
-    /// Shows and changes cluster settings. Changes take effect within 2 s, without a restart.
+    /// Shows and changes cluster settings.
+    ///
+    /// Changes take effect within 2 s, without a restart.
     #[command(subcommand)]
     Config(config::ConfigCommand),
     /// Imports data from another system.
     #[command(subcommand)]
     Import(import::ImportCommand),
-    /// Measures the throughput and latency of a cluster through its public API. Writes test data to the cluster.
+    /// Measures throughput and latency; writes test data to the cluster.
     Bench(bench::BenchArgs),
-    /// Development tools.
+    /// Runs an S3 server for development.
     #[command(subcommand)]
     Dev(dev::DevCommand),
+    /// Prints a completion script for a shell.
+    ///
+    /// For bash, add `source <(yin completion bash)` to ~/.bashrc; likewise for zsh, after `compinit`. For fish, run
+    /// `yin completion fish > ~/.config/fish/completions/yin.fish`.
+    Completion { shell: clap_complete::Shell },
     /// Internal commands.
     #[command(subcommand, hide = true)]
     Internal(InternalCommand),
@@ -158,16 +185,23 @@ pub(crate) enum Next {
     Restart,
 }
 
+impl Cli {
+    /// Parses the arguments of this process. The error may also be the requested help.
+    pub(crate) fn from_arguments() -> Result<Self, clap::Error> {
+        Self::from_arg_matches(&help::grouped(Self::command()).try_get_matches()?)
+    }
+}
+
 /// Runs a command that needs the async runtime.
 pub(crate) async fn run(command: CliCommand) -> Result<Next> {
     match command {
         CliCommand::Init(flags) => init::run(&flags)?,
         CliCommand::Up(flags) => return serve(up::prepare(*flags)?).await,
         CliCommand::Serve(flags) => return serve(Config::load(&flags)?).await,
-        CliCommand::Token(flags) => token::run(&flags).await?,
+        CliCommand::Token(flags) => token::run(flags).await?,
         CliCommand::User(command) => user::run(&command).await?,
         CliCommand::Video(command) => video::run(&command).await?,
-        CliCommand::Tokens(flags) => tokens::run(&flags).await?,
+        CliCommand::Tokens(flags) => token::list(&flags).await?,
         CliCommand::Status(flags) => return status::run(&flags).await.map(Next::Exit),
         CliCommand::Invite(flags) => invite::run(&flags).await?,
         CliCommand::Webhook(command) => webhook::run(command).await?,
@@ -193,6 +227,7 @@ pub(crate) async fn run(command: CliCommand) -> Result<Next> {
         CliCommand::Config(flags) => config::run(&flags).await?,
         CliCommand::Import(import::ImportCommand::Goyin(flags)) => import::run(&flags).await?,
         CliCommand::Dev(dev::DevCommand::S3(flags)) => dev::run_s3(&flags).await?,
+        CliCommand::Completion { shell } => help::print_completion(Cli::command(), shell)?,
         CliCommand::Bench(_) | CliCommand::Internal(InternalCommand::Cover { .. }) => {
             unreachable!("handled before the runtime")
         }

@@ -4,7 +4,7 @@
 use clap::{Arg, Command, CommandFactory as _};
 use expect_test::expect_file;
 
-use crate::cli::Cli;
+use crate::cli::{Cli, help};
 use crate::config::cluster_options::ClusterOptions;
 use crate::config::cluster_settings::{SETTINGS, specs};
 
@@ -14,7 +14,6 @@ const CLI_HEAD: &str = "\
 <!-- Generated from the command definitions by `make reference`. Do not edit. -->
 
 Every command also accepts `--help` and `--version`. [Administration](../guides/administration.md) explains how commands reach a running node.
-
 ";
 
 const SETTINGS_HEAD: &str = "\
@@ -102,13 +101,26 @@ fn push_section(page: &mut String, parents: &str, command: &Command) {
 }
 
 #[test]
+fn the_help_has_one_short_line_for_each_command() {
+    let text = help::grouped(Cli::command()).render_long_help().to_string();
+    for command in subcommands(&Cli::command()) {
+        let start = format!("\n  {} ", command.get_name());
+        assert_eq!(text.matches(&start).count(), 1, "{start}");
+    }
+    assert!(text.lines().all(|line| line.len() <= 80), "{text}");
+}
+
+#[test]
 fn the_command_line_page_is_current() {
     let mut yin = Cli::command();
     yin.build();
-    let mut page = format!("{CLI_HEAD}| Command | Description |\n|---|---|\n");
-    for command in subcommands(&yin) {
-        let (name, about) = (command.get_name(), cell(&about(command)));
-        page.push_str(&format!("| [`yin {name}`](#yin-{name}) | {about} |\n"));
+    let mut page = CLI_HEAD.to_owned();
+    for (heading, commands) in help::groups(&yin) {
+        page.push_str(&format!("\n| {heading} | |\n|---|---|\n"));
+        for command in commands {
+            let (name, about) = (command.get_name(), command.get_about().unwrap());
+            page.push_str(&format!("| [`yin {name}`](#yin-{name}) | {about} |\n"));
+        }
     }
     for command in subcommands(&yin) {
         push_section(&mut page, "yin", command);

@@ -52,7 +52,7 @@ fn describe(node: u64, done: &RevokeResponse) -> String {
         )
     }));
     lines.extend(done.valid_tokens.iter().map(|id| {
-        format!("- A join token still admits nodes. If the machine had it, run `yin tokens --withdraw {id}`")
+        format!("- A join token still admits nodes. If the machine had it, run `yin token withdraw {id}`")
     }));
     lines.extend(done.unreached.iter().map(|other| {
         format!("- Node {other} did not respond. It accepts the certificate until it has caught up")

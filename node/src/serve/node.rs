@@ -24,6 +24,7 @@ use transport::endpoint::Endpoint;
 use transport::network::{Handler, Network, Service};
 
 use crate::admin::context::AdminState;
+use crate::admin::context::Departure;
 use crate::admin::page::report;
 use crate::admin::{checkup, drain};
 use crate::backup::job::Backups;
@@ -145,7 +146,7 @@ struct NodeTasks {
     /// Cancelled when this node's name leads to another address.
     moved: CancellationToken,
     /// Set when an operator drains this node.
-    leave: watch::Sender<Option<drain::Departure>>,
+    leave: watch::Sender<Option<Departure>>,
     /// Why the cluster does not accept this node at its address.
     misplaced: watch::Sender<Option<String>>,
     backups: Backups,

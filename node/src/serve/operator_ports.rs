@@ -8,8 +8,8 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::admin::context::AdminState;
 use crate::admin::context::NodeLimits;
-use crate::admin::context::{self, AdminState};
 use crate::admin::port::OperatorPort;
 use crate::admin::server;
 use crate::admin::socket;

@@ -5,7 +5,6 @@
 //! depend on the number of viewers.
 use std::collections::BTreeMap;
 use std::io::Write as _;
-use std::sync::Arc;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
@@ -37,7 +36,6 @@ use crate::admin::{status, traces};
 use crate::backup::create::BackupProgress;
 use crate::backup::health::{BackupRecord, Restorable};
 use crate::telemetry::logs::summary::{self, ProblemCount};
-use crate::telemetry::logs::tally::LogTally;
 use crate::telemetry::traces::cluster::RecentTraces;
 
 /// Requests within this time share a response.
