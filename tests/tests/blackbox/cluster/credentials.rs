@@ -205,7 +205,7 @@ async fn join_tokens_admit_one_node_are_listed_and_withdrawn() {
     assert!(is_done && !output.contains(id), "{output}");
     assert_eq!(listed(&cluster).len(), others);
     let (is_done, output) = command(&cluster.nodes[0], &["tokens", "--withdraw", id]);
-    assert!(!is_done && output.contains("yin tokens"), "{output}");
+    assert!(!is_done && output.contains("yin token list"), "{output}");
     let second = cluster.nodes[0].admin("token").expect("a token");
     let second = second["id"].as_str().expect("an id");
     let both = ["tokens", "--withdraw", "mistyped", "--withdraw", second];

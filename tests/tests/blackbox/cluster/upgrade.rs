@@ -1,17 +1,29 @@
 //! Upgrades from the previous release: its data directory, its backup, and a running cluster.
-use std::path::PathBuf;
-use std::time::Duration;
+use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, UNIX_EPOCH};
 
+use harness::client::{expect_response, login_of};
+use harness::clock::Clock;
 use harness::cluster::Node;
-use harness::process::{path, words};
+use harness::process::{hide_settings, path, words, yin};
 use harness::wait::{self, TIMEOUT};
+use model::engine::key;
 use model::engine::level::LATEST;
 use serde_json::Value;
+use storage::state::StateStore as _;
+use tempfile::TempDir;
 use tests::cluster::Cluster;
-use tests::process::{fatal, run, run_program};
+use tests::process::{run, run_program};
 
+use crate::durability::verify::open_state;
 use crate::http::contract;
 use crate::load::Load;
+
+/// The kinds of keys that a restore or a repair changes.
+const VOLATILE: &str = "ClusterIdentity Member Watermarks Erasure";
 
 /// Returns release 0.9.0, which `make test-long` compiles (`tests/scripts/old-yin.sh`).
 fn old_yin() -> PathBuf {
@@ -19,7 +31,7 @@ fn old_yin() -> PathBuf {
     old.expect("set YIN_OLD=$(tests/scripts/old-yin.sh)").into()
 }
 
-pub(crate) async fn restart(cluster: &mut Cluster, n: usize, program: Option<PathBuf>) {
+async fn restart(cluster: &mut Cluster, n: usize, program: Option<PathBuf>) {
     let process = cluster.nodes[n].process.take().expect("it runs");
     let ended = process.terminate(TIMEOUT).await.expect("it stops");
     assert!(ended.success(), "{ended}");
@@ -56,7 +68,6 @@ async fn the_douyin_contract_holds_at_every_step_of_an_upgrade() {
     for (run, (n, program)) in (1..).zip(steps) {
         restart(&mut cluster, n, program).await;
         contract::check(&cluster, run).await;
-        // Old and new nodes must have stored the same bytes.
         cluster.verify().await;
     }
     for node in &cluster.nodes {
@@ -75,11 +86,11 @@ async fn the_douyin_contract_holds_at_every_step_of_an_upgrade() {
     }
     println!("{} writes", load.ledger.lock().acknowledged_at.len());
     cluster.verify().await;
-    the_way_back_is_closed(&mut cluster, old).await;
+    rollback_is_rejected(&mut cluster, old).await;
 }
 
 /// Checks that an older build now refuses to start, and to join.
-async fn the_way_back_is_closed(cluster: &mut Cluster, old: PathBuf) {
+async fn rollback_is_rejected(cluster: &mut Cluster, old: PathBuf) {
     let noted = || std::fs::read_to_string(cluster.nodes[2].data.join("identity.json"));
     wait::until("the level to be noted", TIMEOUT, || async {
         noted()
@@ -121,32 +132,147 @@ async fn the_way_back_is_closed(cluster: &mut Cluster, old: PathBuf) {
     cluster.verify().await;
 }
 
-/// A newer build has used the data directory.
+/// Unpacks the site that `tests/fixtures/make-site.py` made with release 0.9.0.
+fn old_site() -> TempDir {
+    let dir = tempfile::tempdir().expect("a directory");
+    let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/site-0.9.0.tar.gz");
+    let mut tar = Command::new("tar");
+    tar.args(["-xzf", fixture, "-C", path(dir.path())]);
+    harness::process::run(tar).expect("unpacked");
+    dir
+}
+
+/// Returns the stored pairs, except those that a restore changes.
+fn pairs(data: &Path) -> BTreeSet<(String, Vec<u8>)> {
+    let state = open_state(data);
+    let view = state.read().expect("readable").view;
+    let rows = key::TABLE
+        .iter()
+        .filter(|row| !VOLATILE.split(' ').any(|it| it == row.name));
+    let all = rows.flat_map(|row| view.scan(&[row.tag], &[]).collect::<Vec<_>>());
+    all.map(|it| it.expect("readable"))
+        .map(|(key, value)| (key::describe(&key), value.to_vec()))
+        .collect()
+}
+
 #[tokio::test]
-async fn a_build_that_is_too_old_reports_it_before_it_starts() {
-    let mut cluster = Cluster::start(1).await;
-    let process = cluster.nodes[0].process.take().expect("it runs");
-    process.terminate(TIMEOUT).await.expect("it stops");
-    let file = cluster.nodes[0].data.join("identity.json");
-    let text = std::fs::read_to_string(&file).expect("an identity");
-    let mut identity: Value = serde_json::from_str(&text).expect("JSON");
-    identity["level"] = 99.into();
-    identity
-        .as_object_mut()
-        .expect("an object")
-        .remove("checksum");
-    std::fs::write(&file, identity.to_string()).expect("written");
-    let serve = words(&[
-        "serve",
+async fn a_site_of_0_9_opens_and_its_backup_and_log_replay_to_the_same_bytes() {
+    let sites = [old_site(), old_site()];
+    let [data, repaired] = sites.each_ref().map(|it| it.path().join("data"));
+    let [backups, restored, config] =
+        ["backups", "restored", "yin.toml"].map(|it| sites[0].path().join(it));
+    // The certificates of the fixture expire, so these processes run on the day when it was made.
+    let clock = Clock::build(sites[0].path()).expect("a clock");
+    let made = config.metadata().expect("a file").mtime();
+    let now = UNIX_EPOCH
+        .elapsed()
+        .expect("a time")
+        .as_secs()
+        .cast_signed();
+    clock.set_ahead(made + 600 - now).expect("set");
+    let command = |arguments: &str, data: &Path| {
+        let mut command = Command::new(yin());
+        hide_settings(&mut command);
+        command.args(arguments.split(' ')).arg("--data").arg(data);
+        command
+            .current_dir(sites[0].path())
+            .envs(clock.environment());
+        command
+    };
+    let execute = |arguments: &str, data: &Path| {
+        harness::process::run(command(arguments, data)).expect(arguments)
+    };
+
+    let (_, list, _) = run(&words(&[
+        "backup",
+        "list",
+        "--output=json",
+        "--from",
+        path(&backups),
+    ]));
+    let list: Value = serde_json::from_str(&list).expect("JSON");
+    let first = list[0]["name"].as_str().expect("a name");
+    execute("restore --from backups --with-blobs", &restored);
+    let replayed = sites[0].path().join("replayed");
+    execute(
+        &format!("restore --from backups --with-blobs --latest --backup {first}"),
+        &replayed,
+    );
+    std::fs::remove_dir_all(repaired.join("state")).expect("removed");
+    execute("repair --yes", &repaired);
+    for (old, new) in [(&restored, &replayed), (&data, &repaired)] {
+        let (old, new) = (pairs(old), pairs(new));
+        let different: Vec<_> = old.symmetric_difference(&new).map(|it| &it.0).collect();
+        assert!(old.len() > 300 && different.is_empty(), "{different:#?}");
+    }
+
+    for data in [data, restored] {
+        let mut node = Node::new(data.clone(), data.with_extension("log")).expect("ports");
+        let (http, cluster) = (node.http, node.cluster);
+        let up = format!("up --config yin.toml --http-listen {http} --cluster-listen {cluster}");
+        node.start(command(&up, &data)).expect("started");
+        node.ready().await;
+        level_when(&node, "the new level", |it| it["level"] == LATEST).await;
+        execute("verify --blobs", &data);
+        let client = node.client();
+        let credentials = [("username", "ben ali"), ("password", "correct horse")];
+        let ben = login_of(&client.post("/douyin/user/login/", &credentials).await);
+        let feed = client.get("/douyin/feed/", &[]).await;
+        let video = &feed["video_list"][0];
+        assert_eq!(video["title"], "Paper lanterns #night");
+        contract::media_is_reachable(video).await;
+        // The setting has the old value `refuse`.
+        let comment = client.comment(&ben, video["id"].as_u64().expect("an id"), "forbidden");
+        assert_eq!(
+            expect_response("comment", comment.await)["status_code"],
+            1010
+        );
+    }
+}
+
+#[test]
+fn data_of_an_unsupported_level_is_rejected_and_unchanged() {
+    let site = old_site();
+    let [data, backups, new] = ["data", "backups", "new"].map(|it| site.path().join(it));
+    let file = data.join("identity.json");
+    let contents = || {
+        Command::new("tar")
+            .args(["-c", "--mtime=@0", path(&data)])
+            .output()
+            .expect("tar")
+            .stdout
+    };
+    for (level, advice) in [
+        (Some(99), "start the newer build"),
+        (Some(9), "with yin 0.9.0"),
+        (None, "with yin 0.9.0"),
+    ] {
+        let mut identity: serde_json::Map<_, _> =
+            serde_json::from_slice(&std::fs::read(&file).expect("read")).expect("JSON");
+        identity.retain(|name, _| name != "checksum" && name != "level");
+        identity.extend(level.map(|level| ("level".to_owned(), level.into())));
+        std::fs::write(&file, Value::from(identity).to_string()).expect("written");
+        let before = contents();
+        for command in [
+            "serve --http-listen=127.0.0.1:0",
+            "up --http-listen=127.0.0.1:0",
+            "repair --yes",
+        ] {
+            let arguments: Vec<_> = command.split(' ').chain(["--data", path(&data)]).collect();
+            let (status, _, errors) = run(&words(&arguments));
+            assert!(!status.success() && errors.contains(advice), "{errors}");
+            assert!(contents() == before, "{command} changed the data");
+        }
+    }
+    let old = backups.join("old").join("a".repeat(32)).join("backups");
+    std::fs::create_dir_all(&old).expect("created");
+    std::fs::write(old.join("20261226T230141Z-9-1"), "{}").expect("written");
+    let (_, _, errors) = run(&words(&[
+        "restore",
+        "--from",
+        path(&backups.join("old")),
         "--data",
-        path(&cluster.nodes[0].data),
-        "--http-listen",
-        "127.0.0.1:0",
-    ]);
-    let (status, _, errors) = run(&serve);
-    assert!(!status.success());
-    let expected =
-        format!("the cluster is at feature level 99 and this build of yin knows {LATEST} at most");
-    let reason = fatal(&errors).unwrap_or_default();
-    assert!(reason.starts_with(&expected), "{errors}");
+        path(&new),
+    ]));
+    assert!(errors.contains("with yin 0.9.0"), "{errors}");
 }
