@@ -122,7 +122,7 @@ impl Edge {
         NonZeroU32::new(living).unwrap_or(NonZeroU32::MIN)
     }
 
-    /// Can a node be clearly nearer to a client than this one? No while all nodes are in one place.
+    /// Returns whether any node can be clearly nearer to a client than this one. No while all nodes are in one place.
     pub(crate) fn is_spread(&self) -> bool {
         self.0.is_spread.load(Ordering::Relaxed)
     }
@@ -142,7 +142,7 @@ impl Edge {
         self.0.hints.lock().reconsider(client, Instant::now());
     }
 
-    /// Estimates how far each node is from a client of this node, `me`. A node without any sign is left out.
+    /// Estimates how far each node is from a client of this node, `me`. A node without any sign is omitted.
     pub(crate) fn estimates(
         &self,
         me: NodeId,

@@ -95,7 +95,7 @@ impl NodeReport {
     }
 }
 
-/// Maximum number of round trips that a node reports. In a larger cluster, the longest are left out.
+/// Maximum number of round trips that a node reports. In a larger cluster, the longest are omitted.
 pub const ROUND_TRIPS_MAX: usize = 40;
 
 /// Writes `node:microseconds`, separated by commas, e.g. `2:410,5:82000`. Two digits of each time count, so
@@ -123,7 +123,7 @@ fn two_digits(number: u128) -> u128 {
     number / unit * unit
 }
 
-/// Reads what [`write_round_trips`] wrote. Parts that this release does not understand are left out.
+/// Reads what [`write_round_trips`] wrote. Parts that this release does not understand are omitted.
 fn read_round_trips(text: &str) -> BTreeMap<PeerId, Duration> {
     let parts = text.split(',').take(ROUND_TRIPS_MAX);
     let pairs = parts.filter_map(|part| {
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_reported_is_read() {
+    fn a_report_round_trips() {
         assert_eq!(read(&report().keys()), report());
         assert_eq!(read(&[]), NodeReport::default());
     }

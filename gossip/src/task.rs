@@ -23,7 +23,7 @@ use crate::members::{MemberList, MemberView, NodeReport};
 
 /// A node is dead when its heartbeat has not grown for this many rounds.
 const ROUNDS_MISSED: u32 = 6;
-/// Shortest silence of a dead node. A busy machine may stand still for a second.
+/// Shortest silence of a dead node. A busy machine may stall for a second.
 const DEAD_AFTER_MIN: Duration = Duration::from_secs(2);
 /// chitchat's own detector only chooses the nodes to gossip with, so it may be slow.
 const PHI: f64 = 24.0;

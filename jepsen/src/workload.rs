@@ -68,7 +68,7 @@ trait Workload: Send + Sync + 'static {
     async fn last_reads(&self, client: &mut Client) -> bool;
 }
 
-/// Makes a workload with its own users and videos.
+/// Creates a workload with its own users and videos.
 type Factory = for<'a> fn(&'a WorkloadContext) -> client::Boxed<'a, Result<Arc<dyn Workload>>>;
 
 struct Kind {
@@ -230,7 +230,7 @@ impl Load {
         }
     }
 
-    /// Reads everything from every node, until each has responded or `timeout` is over. Returns the
+    /// Reads everything from every node, until each has responded or `timeout` has ended. Returns the
     /// histories. Call it after healing.
     pub(crate) async fn finish(self, timeout: Duration) -> BTreeMap<String, Vec<Event>> {
         self.stop().await;

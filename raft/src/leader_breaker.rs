@@ -35,7 +35,7 @@ impl LeaderBreaker {
         }
     }
 
-    /// Returns the breaker for the present leader. What the one before did tells nothing about it.
+    /// Returns the breaker for the current leader. What the one before did tells nothing about it.
     pub(crate) fn of(&self, Leadership { term, leader }: Leadership) -> &CircuitBreaker {
         if leader.is_some() && self.term.fetch_max(term, Ordering::Relaxed) < term {
             self.breaker.reset();

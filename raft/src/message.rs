@@ -184,7 +184,7 @@ pub(crate) struct SnapshotRest<'a> {
     pub(crate) head: SnapshotHead<'a>,
     /// Names these bytes: another snapshot of the same state has another id.
     pub(crate) id: String,
-    /// So many bytes have arrived before, and are left out.
+    /// This many bytes have arrived before, and are omitted.
     pub(crate) skipped: u64,
 }
 
@@ -273,10 +273,10 @@ pub(crate) enum SessionResponse {
 /// What a node may do in one session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum SessionGrant {
-    /// Read without asking, until this is revoked or the node's lease is over. `number`: the leader's
+    /// Read without asking, until this is revoked or the node's lease has ended. `number`: the leader's
     /// decision.
     Holder { number: u64 },
-    /// Response the reads that were waiting when it asked.
+    /// Responds to the reads that were waiting when it asked.
     Once,
     /// Nothing yet: another node can still read there. Ask again.
     Later,

@@ -161,7 +161,7 @@ impl ServiceHandler {
         body: &[u8],
     ) -> Result<Bytes, HandlerError> {
         let request: WireVoteRequest = codec::decode(self.service.name, body)?;
-        in_own_name(from, request.vote.node())?;
+        check_sender(from, request.vote.node())?;
         let raft = running(core)?;
         voter_check::check(core, &raft, from).await?;
         stale_copy::before_voting(core, from).await?;
@@ -185,7 +185,7 @@ impl ServiceHandler {
         body: &Bytes,
     ) -> Result<Bytes, HandlerError> {
         let append = decode_append(body)?;
-        in_own_name(from, append.leader)?;
+        check_sender(from, append.leader)?;
         let term = append.request.vote.leader_id.term;
         core.sessions.hear(term);
         if core.is_disk_low() && has_new_commands(core, &append.request.entries)? {
@@ -239,7 +239,7 @@ impl ServiceHandler {
         body: &[u8],
     ) -> Result<Bytes, HandlerError> {
         let transfer: Transfer = codec::decode(self.service.name, body)?;
-        in_own_name(from, transfer.from.node())?;
+        check_sender(from, transfer.from.node())?;
         let request = TransferLeaderRequest::new(
             Vote::from(transfer.from),
             transfer.to,
@@ -291,7 +291,7 @@ fn has_new_commands(core: &Core, entries: &[Entry]) -> Result<bool, HandlerError
     Ok(ours.map_err(|error| HandlerError(error.to_string()))? != Some(last.log_id))
 }
 
-fn in_own_name(from: PeerId, name: u64) -> Result<(), HandlerError> {
+fn check_sender(from: PeerId, name: u64) -> Result<(), HandlerError> {
     if from.0 == name {
         return Ok(());
     }
@@ -330,7 +330,7 @@ impl SnapshotHandler {
     ) -> Result<Bytes, HandlerError> {
         let rest: SnapshotRest<'_> = codec::decode(service::SNAPSHOT_REST.name, &head)?;
         let announced: &SnapshotHead<'_> = &rest.head;
-        in_own_name(from, announced.vote.node())?;
+        check_sender(from, announced.vote.node())?;
         let core = there(&self.core)?;
         if core.is_disk_low() {
             return Err(HandlerError("the disk is nearly full".to_owned()));

@@ -240,7 +240,7 @@ async fn joined_after(make: fn(model::id::NodeId) -> Options) -> [u64; 2] {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_would_apply_much_after_a_snapshot_gets_a_new_one() {
+async fn a_follower_that_would_apply_much_after_a_snapshot_gets_a_new_one() {
     let [old, got] = joined_after(short_log).await;
     assert_eq!(got, old, "little was written since");
     let [old, got] = joined_after(soon_stale).await;

@@ -55,7 +55,7 @@ async fn reads_of_a_client_that_stays_contact_no_other_node() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_written_here_is_read_there() {
+async fn a_write_is_read_at_another_node() {
     let cluster = Cluster::raised(3).await;
     for number in 0..120_u64 {
         // Sometimes the client stays for a while, sometimes it changes its node for each request.
@@ -185,7 +185,7 @@ async fn a_hand_over_delays_no_write_even_while_a_node_is_dead() {
         if is_dead {
             stay(&cluster, old).await;
             cluster.isolate(holder);
-            // Its lease is over, and the old leader knows it.
+            // Its lease has ended, and the old leader knows it.
             sleep(Duration::from_secs(3)).await;
         } else {
             stay(&cluster, holder).await;

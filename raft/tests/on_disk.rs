@@ -99,7 +99,7 @@ async fn a_cluster_on_disk_writes_restarts_and_continues() {
         .unwrap();
     let mut users = Vec::new();
     for operation in [
-        commands::found(),
+        commands::bootstrap(),
         commands::register("ann"),
         commands::register("bob"),
     ] {

@@ -11,7 +11,7 @@ use transport::memory::address_of;
 use transport::network::PeerId;
 
 use crate::interface::{Consistency, Role};
-use crate::recovery::rebootstrap::{Replay, ReplayTarget, found};
+use crate::recovery::rebootstrap::{Replay, ReplayTarget, bootstrap};
 use crate::tests::support::cluster::Cluster;
 use crate::tests::support::wait::until;
 
@@ -39,7 +39,7 @@ async fn a_new_cluster_begins_at_the_chosen_entry_of_the_old_log() {
     assert_eq!((replay.index(), left_out), (places[1], Some(places[1] + 1)));
 
     let log = MemoryLog::new(Syncing::AtOnce);
-    let bootstrapped = found(NodeId(1), Changes::new(), &state, &log).await;
+    let bootstrapped = bootstrap(NodeId(1), Changes::new(), &state, &log).await;
     bootstrapped.unwrap();
     cluster.start_again(old, log, copy).await;
     let replica = &cluster.node(1).replica;

@@ -17,7 +17,7 @@ async fn one_node_is_a_cluster() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_written_anywhere_is_read_there_and_everywhere() {
+async fn a_write_at_any_node_is_read_at_all_nodes() {
     let cluster = Cluster::of(3).await;
     let mut expected = Vec::new();
     for id in [1, 2, 3, 2, 1] {

@@ -76,7 +76,7 @@ async fn current(durability: &Arc<Durability>) -> Option<LogId> {
 }
 
 /// The log behind the newer one is gone. With the older one, openraft would not start again, and a
-/// leader would send it for ever to a follower that lacks entries after it.
+/// leader would send it forever to a follower that lacks entries after it.
 #[tokio::test]
 async fn a_snapshot_that_was_long_in_progress_does_not_replace_a_newer_one() {
     let state: Arc<dyn StateStore> = Arc::new(MemoryState::new());
@@ -109,7 +109,7 @@ async fn a_snapshot_that_is_coming_in_outlives_one_that_is_built_behind_it() {
 /// For example, the first sender's vote was rejected. The second snapshot does not reach as far, and
 /// is about to be installed.
 #[tokio::test]
-async fn what_is_about_to_be_installed_stays_beside_what_reaches_further() {
+async fn a_pending_snapshot_is_kept_beside_a_newer_one() {
     let state: Arc<dyn StateStore> = Arc::new(MemoryState::new());
     let disk = durability(&state);
     apply(&*state, log_id(1, 10));
@@ -213,7 +213,7 @@ async fn a_transfer_that_was_interrupted_continues_where_it_ended() {
     assert_eq!(incoming.kept_bytes(&sent.id), 0);
 }
 
-/// Nothing is kept for a peer that makes no progress for so long.
+/// Nothing is kept for a peer that makes no progress for this long.
 const TIMEOUT: Duration = Duration::from_secs(600);
 
 #[tokio::test(start_paused = true)]
@@ -244,7 +244,7 @@ async fn a_snapshot_is_kept_for_a_peer_until_it_has_caught_up() {
     assert!(!is_needed(0), "node 5 is no member any more");
 }
 
-/// Returns how many snapshots a learner got over a slow line while `count` messages were written, and by how
+/// Returns how many snapshots a learner got over a slow link while `count` messages were written, and by how
 /// many entries the leader's latest snapshot moved before the learner had the first one.
 async fn snapshots_over_a_slow_line(count: usize) -> (usize, u64) {
     let mut cluster = Cluster::with(3, |node| Options {

@@ -8,7 +8,7 @@ use crate::members::plan::{self, Standing, Step};
 use crate::members::role_reason::explain;
 use crate::tests::support::standing::cluster;
 
-/// The most steps from any voters to the best ones.
+/// The maximum number of steps from any voters to the best ones.
 const STEPS_MAX: usize = 6;
 
 fn ids(ids: &[u64]) -> BTreeSet<NodeId> {

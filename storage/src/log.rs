@@ -69,7 +69,7 @@ pub trait LogStore: Send + Sync + 'static {
     /// Returns the current contents, including unsynced entries.
     fn status(&self) -> LogStatus;
 
-    /// Returns the total size of the present entries in `range`.
+    /// Returns the total size of the current entries in `range`.
     fn bytes(&self, range: Range<u64>) -> u64;
 
     /// Appends contiguous entries. They are readable when this returns; `done` is called when they are

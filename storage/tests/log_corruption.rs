@@ -165,7 +165,7 @@ fn an_older_copy_of_a_segment_is_corruption() {
 }
 
 #[test]
-fn what_recycled_files_held_never_returns() {
+fn the_content_of_recycled_files_never_returns() {
     let dir = tempfile::tempdir().unwrap();
     let log = create(dir.path(), SEGMENT);
     for round in 0..12_u64 {

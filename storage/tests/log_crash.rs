@@ -136,7 +136,7 @@ fn a_hole_in_the_last_batch_is_a_torn_tail_too() {
 /// Two torn writes at the same place. The first frame of the second write must not continue with old
 /// frames of the first one.
 #[test]
-fn what_was_cut_off_never_completes_another_batch() {
+fn a_truncated_tail_never_completes_another_batch() {
     let batch = last_batch();
     let whole = batch.new_bytes();
     let mut torn = whole.clone();
@@ -152,7 +152,7 @@ fn what_was_cut_off_never_completes_another_batch() {
 }
 
 #[test]
-fn what_was_synced_is_never_a_torn_tail() {
+fn synced_data_is_never_a_torn_tail() {
     let batch = last_batch();
     let whole = batch.new_bytes();
     for cut in batch.begin..batch.end {

@@ -47,7 +47,7 @@ fn corrupt(dir: &Path) -> Option<PathBuf> {
 }
 
 /// Corrupts the state until `is_met`. A merge may have read a table before the bit flipped. Then it replaces
-/// the table by a good one, which is corrupt next.
+/// the table by a good one, which is corrupted next.
 fn corrupt_until(dir: &Path, mut is_met: impl FnMut() -> bool) {
     let begun = Instant::now();
     let mut corrupted = corrupt(dir);
@@ -60,7 +60,7 @@ fn corrupt_until(dir: &Path, mut is_met: impl FnMut() -> bool) {
 }
 
 /// Checks that all calls fail now, and that the next opening fails, too.
-fn is_given_up(state: RocksState, dir: &Path) {
+fn assert_unusable(state: RocksState, dir: &Path) {
     assert!(state.read().is_err());
     assert!(commit(&state, 9_000..9_001).is_err());
     assert!(state.make_durable().is_err());
@@ -88,7 +88,7 @@ fn a_flipped_bit_is_detected_by_compaction() {
         number += 10;
         state.corruption().is_some()
     });
-    is_given_up(state, dir.path());
+    assert_unusable(state, dir.path());
 }
 
 /// Replaces one file of each kind by a link to itself, which cannot be opened.

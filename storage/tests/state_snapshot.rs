@@ -351,7 +351,7 @@ fn snapshots_stay_until_they_are_dropped_and_nobody_reads_them() {
 }
 
 #[test]
-fn what_is_unfinished_is_removed_when_the_state_is_opened() {
+fn unfinished_files_are_removed_when_the_state_is_opened() {
     let dir = tempfile::tempdir().unwrap();
     let state = RocksState::create(dir.path(), &owner(1), options()).unwrap();
     fill(&state, 1, 500);

@@ -156,8 +156,8 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     // Her name is filled in.
     await fay.submit({ Password: FOURTH });
     await fay.sees("No conversations yet");
-    fay.hasNoFaults(400, 401, 403, 404, 409);
-    away.hasNoFaults();
+    fay.hasNoErrors(400, 401, 403, 404, 409);
+    away.hasNoErrors();
     for (const { context } of [fay, away]) await context.close();
   });
 }
@@ -181,7 +181,7 @@ export function upgradeStory({ browser, home, out, step }) {
     await noa.submit({ Bio: "Hello" });
     await noa.reads("This feature will be available");
     await lookAt(noa, "upgrade", out);
-    noa.hasNoFaults(404, 503);
+    noa.hasNoErrors(404, 503);
     await noa.context.close();
   });
 }

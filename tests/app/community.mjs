@@ -34,7 +34,7 @@ export async function communityStory({ browser, home, second, third, out, step }
   await keepPrivate(cast, video);
   await leave(cast, video);
   for (const person of [mira, guest, theo]) {
-    person.hasNoFaults(403, 404, 429);
+    person.hasNoErrors(403, 404, 429);
     await person.context.close();
   }
 }

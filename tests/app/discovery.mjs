@@ -74,6 +74,6 @@ export async function discoveryStory({ browser, home, third, out, step }) {
     assert.deepEqual(await items("me/history"), []);
     await until(() => client.call("GET", "me/feed-preferences"), ({ personalized }) => !personalized);
   });
-  gil.hasNoFaults();
+  gil.hasNoErrors();
   await gil.context.close();
 }

@@ -1,4 +1,4 @@
-// Measures how soon a picture moves after the page is opened on a slow line. Exits with 1 if it takes too long.
+// Measures how soon a picture moves after the page is opened on a slow link. Exits with 1 if it takes too long.
 //
 //   node first-picture.mjs CHROMIUM OUT URL=PID
 //

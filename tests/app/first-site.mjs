@@ -108,7 +108,7 @@ const theo = await signUp(invitation, PHONE, "theo", "Join yin");
 await theo.sees("From my new phone");
 await theo.watches();
 report("the second user watches it");
-for (const person of [ada, theo]) person.hasNoFaults();
+for (const person of [ada, theo]) person.hasNoErrors();
 await browser.close();
 site.kill();
 assert.deepEqual(await once(site, "exit"), [0, null]);

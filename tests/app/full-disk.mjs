@@ -40,5 +40,5 @@ await ada.reads("Storage is running low");
 await ada.open("#/upload");
 await ada.button("Post").click();
 await ada.sees("Your video is published.");
-ada.hasNoFaults(404);
+ada.hasNoErrors(404);
 await browser.close();

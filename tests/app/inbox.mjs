@@ -43,7 +43,7 @@ export async function inboxStory({ browser, home, third, out, sample, step }) {
     await dora.page.getByRole("navigation").getByLabel("1 unread", { exact: true }).waitFor();
     const { items } = await elsewhere.call("GET", "conversations");
     assert.deepEqual(items.map((item) => item.unread_count), [0, 1], "her other devices know what she has read");
-    dora.hasNoFaults();
+    dora.hasNoErrors();
     await dora.context.close();
   });
 

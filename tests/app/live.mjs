@@ -75,7 +75,7 @@ export async function liveStory({ browser, home, out, sample, step }) {
     if (!lin.usesFirefox) await receivePush(lin, home.url);
     await glanceAt(lin, "notification-settings", out);
   });
-  lin.hasNoFaults();
+  lin.hasNoErrors();
   await lin.context.close();
 }
 

@@ -129,6 +129,6 @@ export async function meetingStory({ browser, home, second, out, step }) {
     assert.equal(await ada.page.getByRole("textbox", { name: "Add a comment…" }).inputValue(), "I was about to say");
   });
 
-  ada.hasNoFaults();
-  ben.hasNoFaults();
+  ada.hasNoErrors();
+  ben.hasNoErrors();
 }

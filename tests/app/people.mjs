@@ -198,7 +198,7 @@ export class Person {
   }
 
   /** `statuses` are the HTTP errors that the story has provoked. Browsers log each as an error. */
-  hasNoFaults(...statuses) {
+  hasNoErrors(...statuses) {
     const isProvoked = (fault) => statuses.some((status) => fault.includes(`status of ${status}`));
     assert.deepEqual(this.faults.filter((fault) => !isProvoked(fault)), []);
   }

@@ -56,7 +56,7 @@ export async function processingStory({ browser, home, out, sample, step }) {
     const size = await ada.video.locator("video").evaluate((video) => Math.min(video.videoWidth, video.videoHeight));
     assert.equal(size, 360);
   });
-  ada.hasNoFaults();
+  ada.hasNoErrors();
   await ada.context.close();
 }
 

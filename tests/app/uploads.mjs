@@ -42,7 +42,7 @@ async function relay(pick, passes) {
   return `http://127.0.0.1:${server.address().port}`;
 }
 
-/** The app enters a tunnel after so many more bytes of an upload. */
+/** The app enters a tunnel after this many more bytes of an upload. */
 let untilTunnel = buffer.length / 4;
 const patches = [];
 traceFailures(out);
@@ -169,7 +169,7 @@ await ada.button("Post another one").waitFor();
 const own = await call(survivor.url, token, "GET", `users/${id}/videos`);
 assert.equal(own.items.filter((it) => it.title === "Only once").length, 1);
 
-ada.hasNoFaults(400, 409, 413, 423);
+ada.hasNoErrors(400, 409, 413, 423);
 await browser.close();
 // The relays still have silent connections.
 process.exit();

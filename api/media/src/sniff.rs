@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_instead_is_named() {
+    fn an_unexpected_value_is_named() {
         let mut stream = [0; 400];
         for packet in [0, 188, 376] {
             stream[packet] = b'G';

@@ -83,7 +83,7 @@ pub struct CoverWorker {
 }
 
 impl CoverWorker {
-    /// Makes a worker with a limit of ten seconds and without ffmpeg.
+    /// Creates a worker with a limit of ten seconds and without ffmpeg.
     pub fn new(
         program: impl Into<PathBuf>,
         args: impl IntoIterator<Item = impl Into<OsString>>,

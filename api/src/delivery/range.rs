@@ -20,7 +20,7 @@ pub(crate) enum RequestedBytes {
 impl RequestedBytes {
     /// `etag` is strong and quoted; `bytes` is the file's size. Ranges are defined for GET only.
     pub(crate) fn of(method: &Method, headers: &HeaderMap, etag: &str, bytes: u64) -> Self {
-        if has_already(headers, etag) {
+        if is_cached_by_client(headers, etag) {
             return Self::NotModified;
         }
         let range = headers.get(RANGE).and_then(|value| value.to_str().ok());
@@ -40,7 +40,7 @@ impl RequestedBytes {
     }
 }
 
-fn has_already(headers: &HeaderMap, etag: &str) -> bool {
+fn is_cached_by_client(headers: &HeaderMap, etag: &str) -> bool {
     let tags = headers.get_all(IF_NONE_MATCH);
     tags.iter()
         .filter_map(|value| value.to_str().ok())
@@ -49,7 +49,7 @@ fn has_already(headers: &HeaderMap, etag: &str) -> bool {
         .any(|tag| tag == "*" || tag.strip_prefix("W/").unwrap_or(tag) == etag)
 }
 
-/// Is this the version that the client has a part of? A date never reports it: files here have none.
+/// Returns whether the client has a part of this version. A date never matches: files here have none.
 fn is_same(headers: &HeaderMap, etag: &str) -> bool {
     headers.get(IF_RANGE).is_none_or(|value| value == etag)
 }
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_single_range_gets_everything() {
+    fn an_unsupported_range_gets_the_whole_file() {
         for odd in [
             "",
             "bytes",
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_client_has_is_not_sent_again() {
+    fn a_cached_version_is_not_sent_again() {
         for has in ["\"e\"", "W/\"e\"", "*", "\"a\", \"e\""] {
             assert_eq!(
                 requested(&[("if-none-match", has), ("range", "bytes=0-1")], 100),

@@ -18,7 +18,7 @@ use crate::http::response::json;
 use crate::service::session::Reader;
 
 const VIDEOS_MAX: usize = 30;
-/// A request for the present second may arrive this much after its end.
+/// A request for the current second may arrive this much after its end.
 const TRAVEL_MS: u64 = 200;
 
 /// `GET /douyin/feed/`: at most 30 videos, strictly older than `latest_time`.
@@ -63,7 +63,7 @@ async fn settle(
     Ok((reader, bound))
 }
 
-/// Are all videos older than `bound`?
+/// Returns whether all videos are older than `bound`.
 fn is_beyond(reader: &Reader, bound: Timestamp) -> Result<bool, ApiError> {
     let newest = feed::newest(&reader.view)?;
     Ok(newest.is_none_or(|newest| newest < bound))
@@ -72,7 +72,7 @@ fn is_beyond(reader: &Reader, bound: Timestamp) -> Result<bool, ApiError> {
 /// Returns the `next_time` for a client that pages in seconds, unless the time of the last video will do.
 ///
 /// Such a client asks again for the second of its last video. If a page has nothing older than that second,
-/// the client would ask the same for ever. So its next page begins before the second, unless that is the
+/// the client would ask the same forever. So its next page begins before the second, unless that is the
 /// present one, in which more videos may come.
 fn behind_second(
     call: &DouyinCall,

@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_whole_number_is_rejected() {
+    fn a_non_integer_is_rejected() {
         for text in [
             "", " ", ".", "-", "e5", "1e", "1e+", "1.5", "1e-1", "0x10", "1_000", "1,000", "NaN",
             "inf", "--1", "+-1", "1e5.0", "1 2", "٣", "1e1e1", "null", "1e٣",

@@ -180,7 +180,7 @@ impl Params {
         Moment::parse(self.text(name).ok().flatten())
     }
 
-    /// Is `action_type` 1 (and not 2)?
+    /// Returns whether `action_type` is 1 (and not 2).
     pub(crate) fn is_first_action(&self) -> Result<bool, ApiError> {
         match self.number("action_type")? {
             Some(1) => Ok(true),
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_not_utf8_is_reported_when_it_is_requested() {
+    async fn invalid_utf8_is_reported_when_it_is_requested() {
         let params = params("a=%ff&b=1", FORM, b"").await.unwrap();
         assert_eq!(params.text("b"), Ok(Some("1")));
         assert_eq!(params.text("a").unwrap_err().code, Code::ParameterNotUtf8);

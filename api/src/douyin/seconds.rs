@@ -48,7 +48,7 @@ pub(crate) struct WholeSeconds {
 }
 
 impl LeaderTime {
-    /// Returns the present time by this node's clock, which is `ahead_ms` ahead of the majority's. If the stamps
+    /// Returns the current time by this node's clock, which is `ahead_ms` ahead of the majority's. If the stamps
     /// in `view` show that this is wrong, they count.
     pub(crate) fn now(
         &self,

@@ -54,7 +54,7 @@ impl Estimate {
     }
 }
 
-/// Estimates the round trip between a client and each node. A node without any sign is left out.
+/// Estimates the round trip between a client and each node. A node without any sign is omitted.
 ///
 /// `own` has what was measured for the client itself, and `neighbours` the same for other clients of its
 /// network prefix.

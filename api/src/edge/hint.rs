@@ -89,7 +89,7 @@ pub(crate) fn choose(
     is_nearer(nearest, here, MARGIN, 4).then_some(node)
 }
 
-/// Is one round trip shorter than another by `margin`, and by a part of it? `part`: 4 is a quarter.
+/// Returns whether one round trip is shorter than another by `margin`, and by a fraction of it. `part`: 4 is a quarter.
 fn is_nearer(one: Duration, other: Duration, margin: Duration, part: u32) -> bool {
     one + margin.max(other / part) <= other
 }

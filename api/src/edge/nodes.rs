@@ -106,7 +106,7 @@ impl NodeMap {
     }
 
     /// Returns the addresses of the other living nodes, for a client that reached this one at `own`. Addresses
-    /// that the client cannot use are left out.
+    /// that the client cannot use are omitted.
     pub(crate) fn others(&self, own: &str) -> Vec<String> {
         let usable = self.usable_sources(own);
         let own = plain(own);

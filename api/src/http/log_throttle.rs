@@ -12,7 +12,7 @@ use tokio::time::{self, Instant};
 
 const EVERY: Duration = Duration::from_secs(60);
 
-/// The causes that were logged lately. Causes are logged where they are turned into an error, without
+/// The causes that were logged recently. Causes are logged where they are turned into an error, without
 /// access to the state of a node.
 static CAUSES: LazyLock<LogThrottle> = LazyLock::new(LogThrottle::default);
 
@@ -24,7 +24,7 @@ pub(crate) fn is_new_cause(what: &'static str) -> bool {
 /// What failed, and its code.
 type FailureKind = (&'static str, u16);
 
-/// The kinds that failed lately: at most each route with each code.
+/// The kinds that failed recently: at most each route with each code.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LogThrottle(Arc<Mutex<HashMap<FailureKind, Repeated>>>);
 

@@ -145,7 +145,7 @@ where
         Ok(())
     }
 
-    /// Was that the closing boundary?
+    /// Returns whether that was the closing boundary.
     async fn is_last(&mut self) -> Result<bool, Error<E>> {
         while self.buffer.len() < 2 {
             self.fill().await?;

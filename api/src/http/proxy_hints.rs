@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use crate::http::address::{ConnectionInfo, Origin};
 use crate::http::forwarded;
 
-/// The most lines. Clients can also send these headers.
+/// The maximum number of lines. Clients can also send these headers.
 const HINTS_MAX: usize = 16;
 
 /// The hints that were logged.

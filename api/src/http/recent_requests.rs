@@ -7,7 +7,7 @@ use model::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 const MINUTE_MS: u64 = 60_000;
-/// How many minutes are kept, the present one included.
+/// How many minutes are kept, the current one included.
 const MINUTES: usize = 60;
 
 /// Counts this node's completed requests of the last hour. Clones share the counts.

@@ -13,15 +13,15 @@ use crate::traces::{TimedStep, TraceOrigin};
 
 /// Shorter waits for a read are not noted. Most reads need none.
 const WAIT_MIN: Duration = Duration::from_micros(100);
-/// Later steps of a request are left out.
+/// Later steps of a request are omitted.
 const STEPS_MAX: usize = 32;
 
 tokio::task_local! {
-    /// The request for which the present task works.
+    /// The request for which the current task works.
     static CURRENT: RequestTrace;
 }
 
-/// Returns the id of the trace of the request for which the present task works. `None` also in a panic, which may
+/// Returns the id of the trace of the request for which the current task works. `None` also in a panic, which may
 /// have come while the id was made.
 pub(crate) fn current_id() -> Option<u128> {
     if std::thread::panicking() {
@@ -103,7 +103,7 @@ impl RequestTrace {
         }))
     }
 
-    /// Returns the trace of the request for which the present task works; a new one outside of requests.
+    /// Returns the trace of the request for which the current task works; a new one outside of requests.
     pub(crate) fn current() -> Self {
         CURRENT.try_with(Self::clone).unwrap_or_default()
     }
@@ -190,7 +190,7 @@ impl RequestTrace {
         }
     }
 
-    /// Notes a read, if it had to wait.
+    /// Records a read, if it had to wait.
     pub(crate) fn read(&self, began: Instant, is_failed: bool) {
         let step = self.step_since("read", began, is_failed);
         if step.took >= WAIT_MIN {

@@ -232,7 +232,7 @@ impl SharedConnections {
 }
 
 impl OpenConnections {
-    /// Is a connection still open that was told to end?
+    /// Returns whether a connection that was asked to close is still open.
     fn is_ending(&self) -> bool {
         let mut connections = self.connections.values();
         connections.any(|connection| connection.usage.cut.is_cancelled())
@@ -340,7 +340,7 @@ impl Usage {
         self.begun.elapsed().saturating_sub(last)
     }
 
-    /// May it be closed at a stop? Yes with only videos in flight: players fetch the rest elsewhere. With
+    /// Returns whether it may be closed at shutdown. Yes with only videos in flight: players fetch the rest elsewhere. With
     /// nothing in flight, its last response may still be in transit.
     pub(crate) fn can_be_cut(&self) -> bool {
         let videos = self.videos.load(Ordering::Relaxed);

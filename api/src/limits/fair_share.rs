@@ -94,7 +94,7 @@ impl<K: Hash + Eq + Clone> Pool<K> {
         held.all <= held.most / 2
     }
 
-    /// Changes the limit. What is held above a lower one stays until it is given back.
+    /// Changes the limit. What is held above a lower one stays until it is released.
     pub(crate) fn resize(&self, most: u64) {
         self.held().most = most;
         self.0.given_back.notify_waiters();

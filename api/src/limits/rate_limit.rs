@@ -85,7 +85,7 @@ pub(crate) struct Allowance {
     pub(crate) limit: &'static str,
     /// The maximum burst of requests.
     burst: u32,
-    /// After so many seconds without a request, all of them are allowed again.
+    /// After this many seconds without a request, all of them are allowed again.
     window_s: u32,
     left: u32,
     /// How long the client has to wait for its next request.
@@ -317,7 +317,7 @@ impl KeyedLimit {
 }
 
 impl Allowance {
-    /// Should the client be told? Most never come near a limit, and need no further headers.
+    /// Returns whether to inform the client. Most never come near a limit, and need no further headers.
     pub(crate) fn is_low(&self) -> bool {
         self.left <= self.burst / 4
     }

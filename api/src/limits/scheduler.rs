@@ -19,7 +19,7 @@ const HALF_LIFE: Duration = Duration::from_secs(30);
 /// Counts below this are forgotten.
 const FORGOTTEN: f64 = 0.01;
 
-/// Hands out a limited number of permits. Clones share them.
+/// Issues a limited number of permits. Clones share them.
 #[derive(Clone)]
 pub(crate) struct FairScheduler(Arc<SchedulerInner>);
 
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_had_the_most_makes_space() {
+    async fn the_heaviest_client_is_evicted() {
         let scheduler = FairScheduler::new(1, 1);
         let busy = address("10.0.0.1");
         let at_work = scheduler.next(busy, LONG).await.unwrap();

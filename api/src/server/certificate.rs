@@ -129,7 +129,7 @@ impl UsedCertificate {
         }))
     }
 
-    /// Takes new certificates from the files, for ever.
+    /// Takes new certificates from the files, forever.
     pub(crate) async fn follow(self: Arc<Self>) {
         let mut ticks = time::interval(LOOK_EVERY);
         ticks.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
@@ -188,7 +188,7 @@ impl UsedCertificate {
         seen
     }
 
-    /// Returns the certificate in `texts`, unless it is the present one.
+    /// Returns the certificate in `texts`, unless it is the current one.
     ///
     /// # Errors
     /// When it is unusable, or worse than a present one that is still valid.
@@ -213,7 +213,7 @@ impl UsedCertificate {
         if let Some(reason) = newer.outdated(now) {
             return Err(rejected(reason));
         }
-        // Clients evidently tolerate the defects of the present certificate.
+        // Clients evidently tolerate the defects of the current certificate.
         let is_new = |defect: &&Defect| used.defects.iter().all(|old| old.kind != defect.kind);
         let defect = newer.defects.iter().find(is_new);
         match defect.map(|defect| defect.reason.clone()).or(loss) {

@@ -77,7 +77,7 @@ impl Https {
         Ok(certificate.map(|it| Self::new(it.clone(), Source::Files(it))))
     }
 
-    /// Serves whatever is installed in `certificate`, and responses ACME challenges.
+    /// Serves whatever is installed in `certificate`, and serves ACME challenges.
     #[must_use]
     pub fn automatic(certificate: Arc<AcmeCertificate>) -> Self {
         Self::new(certificate.clone(), Source::Acme(certificate))
@@ -105,7 +105,7 @@ impl Https {
         }
     }
 
-    /// Returns the router for a second, plain port, which only responses challenges and redirects.
+    /// Returns the router for a second, plain port, which only serves challenges and redirects.
     ///
     /// Redirects lead to `public_url` if it uses HTTPS, and otherwise to the requested host. A port in the
     /// request is replaced by `port`; a request to port 80 leads to port 443.
@@ -140,7 +140,7 @@ impl Https {
         }
     }
 
-    /// Takes new certificates from the files, if there are any, for ever.
+    /// Takes new certificates from the files, if there are any, forever.
     pub(crate) async fn follow_files(self) {
         if let Source::Files(certificate) = self.source {
             certificate.follow().await;
@@ -165,7 +165,7 @@ impl Https {
     }
 }
 
-/// Responses ACME challenges, and redirects other plain requests to `https://`, except health checks and those of
+/// Serves ACME challenges, and redirects other plain requests to `https://`, except health checks and those of
 /// trusted proxies.
 async fn send_on(State(plain): State<PlainRequests>, request: Request, next: Next) -> Response {
     let token = request.uri().path().strip_prefix(CHALLENGES);

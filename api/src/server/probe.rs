@@ -19,7 +19,7 @@ use crate::service::call::Call;
 /// Lets scripts of any origin read the exact times of their request.
 const TIMING_ALLOW_ORIGIN: HeaderName = HeaderName::from_static("timing-allow-origin");
 
-/// The most nodes in one report, and the bytes that they need.
+/// The maximum number of nodes in one report, and the bytes that they need.
 const NODES_MAX: usize = 64;
 const REPORT_BYTES_MAX: usize = 16 << 10;
 

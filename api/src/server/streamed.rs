@@ -83,7 +83,7 @@ impl Drop for StreamedBody {
             ..
         } = &self.request;
         let (route, is_media) = (self.request.route.path, self.request.route.is(Tag::Media));
-        // A chat poll waits on purpose.
+        // A chat poll waits deliberately.
         let has_starved = is_media && self.waiting_since.is_some_and(|it| it.elapsed() >= STARVED);
         let starved = has_starved.then_some("the client gave up waiting for the bucket");
         let failure = self.failure.as_deref().or(starved);

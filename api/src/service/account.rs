@@ -73,7 +73,7 @@ pub(crate) async fn delete(
     Ok(())
 }
 
-/// Mails a verification code to a new address. An empty address removes the present one.
+/// Mails a verification code to a new address. An empty address removes the current one.
 pub(crate) async fn set_email(
     call: &Call,
     caller: Caller,

@@ -140,7 +140,7 @@ pub(crate) struct AppState {
     /// The id of this node, for every response.
     pub(crate) node_header: HeaderValue,
     pub(crate) hasher: Hasher,
-    /// `connections_max` of the present options.
+    /// `connections_max` of the current options.
     pub(crate) connections_max: Arc<AtomicUsize>,
     /// Requests that are being handled, by client.
     slots: Pool<IpAddr>,
@@ -239,7 +239,7 @@ impl App {
         })))
     }
 
-    /// Returns the present options. Do not keep them over an `.await`: take the value out first.
+    /// Returns the current options. Do not keep them over an `.await`: take the value out first.
     pub(crate) fn options(&self) -> Guard<Arc<LiveOptions>> {
         self.live.load()
     }

@@ -22,7 +22,7 @@ use crate::runtime::{self, BlockingExecutor};
 pub(crate) const NAMES: [&str; 2] = ["feed", "search"];
 /// How long a reader waits for the index.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// The most events that are queued during a rebuild or a slow update: about 60 MB.
+/// The maximum number of events that are queued during a rebuild or a slow update: about 60 MB.
 const BACKLOG_MAX: usize = 1 << 20;
 /// An update with more events counts as slow.
 const INLINE_MAX: usize = 1_024;

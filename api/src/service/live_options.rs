@@ -14,7 +14,7 @@ use crate::options::{InvalidSetting, Options, WordAction};
 use crate::service::password::Hasher;
 use crate::words::WordFilter;
 
-/// The present options, and what is derived from them.
+/// The current options, and what is derived from them.
 pub(crate) struct LiveOptions {
     options: Options,
     pub(crate) cdn: Option<BaseUrl>,

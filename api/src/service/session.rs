@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_token_is_none() {
+    fn a_malformed_token_is_not_parsed() {
         let good = "yin1.77.AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE";
         for wrong in [
             "",

@@ -17,10 +17,10 @@ use crate::service::app::{App, NodeParts};
 use crate::service::call::Call;
 use crate::service::indexes::Followed;
 
-/// The most signals that wait for the next flush, in all and per user.
+/// The maximum number of signals that wait for the next flush, in all and per user.
 const WAITING_MAX: usize = 20 * BATCH_MAX;
 const USER_WAITING_MAX: usize = 1_000;
-/// The most commands in one run of the counting job.
+/// The maximum number of commands in one run of the counting job.
 const COUNTS_MAX: usize = 10;
 const TIMEOUT: Duration = Duration::from_secs(5);
 

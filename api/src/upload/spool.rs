@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_comes_in_is_counted_and_hashed_and_goes_away() {
+    async fn spooled_bytes_are_counted_hashed_and_removed() {
         let directory = tempfile::tempdir().unwrap();
         let spool = Spool::open(directory.path()).unwrap();
         let mut incoming = spool.create().unwrap();
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_crash_left_is_removed_and_nothing_else() {
+    fn files_left_by_a_crash_are_removed_and_nothing_else() {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("a.upload"), "x").unwrap();
         std::fs::write(directory.path().join("a.upload.cube"), "x").unwrap();

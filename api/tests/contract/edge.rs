@@ -70,7 +70,7 @@ async fn a_probe_needs_no_login_and_any_script_can_time_it() {
 }
 
 #[tokio::test]
-async fn what_a_client_measures_decides_its_order() {
+async fn client_measurements_decide_the_order() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     assert!(

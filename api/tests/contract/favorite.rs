@@ -107,7 +107,7 @@ async fn the_list_shows_the_most_recent_like_first_with_the_viewers_flags() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_liked_is_reported() {
+async fn an_invalid_like_is_reported() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let anna = client.register("anna").await;

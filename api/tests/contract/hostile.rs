@@ -39,7 +39,7 @@ async fn out_of_range_numbers_are_rejected_everywhere() {
 }
 
 #[tokio::test]
-async fn what_is_not_utf8_is_reported() {
+async fn invalid_utf8_is_reported() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let user = client.register("anna").await;

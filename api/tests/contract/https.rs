@@ -116,7 +116,7 @@ async fn a_handshake_that_stalls_is_cut_off() {
     }
 }
 
-/// There are more handshakes that stand still than places.
+/// There are more handshakes that stall than places.
 #[tokio::test]
 async fn handshakes_that_stall_block_no_client() {
     let server = Server::start(api::starting(), &options(), 8).await;

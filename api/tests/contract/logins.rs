@@ -41,7 +41,7 @@ async fn wrong_passwords_make_outsiders_wait_and_not_the_owner() {
     // An unknown name behaves like a known one.
     for name in ["anna", "nobody"] {
         let (checked, rejected) = guess(&outsider, name).await;
-        // If the machine stands still for a second, one more try passes.
+        // If the machine stalls for a second, one more try passes.
         assert!((10..13).contains(&checked), "{checked}");
         assert_eq!(rejected.header("x-yin-outcome"), Some("not_applied"));
         let body = rejected.json();

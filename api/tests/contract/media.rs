@@ -88,7 +88,7 @@ async fn a_video_is_sent_whole_or_in_parts() {
 }
 
 #[tokio::test]
-async fn what_a_client_has_is_not_sent_again() {
+async fn a_cached_file_is_not_sent_again() {
     let cluster = Cluster::one().await;
     let url = video(&cluster).await;
     let etag = header(&send_request(Method::GET, &url, &[]).await, "etag").to_owned();

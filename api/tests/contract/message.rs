@@ -109,7 +109,7 @@ async fn a_poll_in_seconds_brings_each_message_once() {
     let sent: Vec<_> = (0..COUNT).map(|number| number.to_string()).collect();
     assert_eq!(seen, sent);
 
-    // A poll that waits gets the message when its second is over, and not when its time is up.
+    // A poll that waits gets the message when its second has ended, and not when its time is up.
     let poll = waiting_poll(cluster.first(), &berta, anna.id, after, LONG_MS);
     until_in_flight(cluster.first(), 1).await;
     client.send_message(&anna, berta.id, "last").await.ok();

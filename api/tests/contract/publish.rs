@@ -73,7 +73,7 @@ async fn a_video_is_in_the_lists_on_return_with_a_real_cover() {
 }
 
 #[tokio::test]
-async fn what_it_is_counts_and_not_its_name() {
+async fn the_type_comes_from_the_content() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let user = client.register("anna").await;
@@ -138,7 +138,7 @@ async fn fields_come_in_any_order_and_the_token_from_anywhere() {
 }
 
 #[tokio::test]
-async fn what_is_rejected_leaves_nothing_behind() {
+async fn a_rejected_upload_leaves_nothing_behind() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let user = client.register("anna").await;
@@ -244,7 +244,7 @@ async fn too_large(client: &Client, request: reqwest::RequestBuilder) -> TestRes
 }
 
 #[tokio::test]
-async fn what_is_too_large_is_rejected_with_or_without_content_length() {
+async fn an_oversized_upload_is_rejected_with_or_without_content_length() {
     let mut options = options();
     options.upload.bytes_max = 100_000;
     let cluster = Cluster::with(1, options).await;

@@ -138,7 +138,7 @@ async fn tokens_come_from_query_form_or_header() {
 }
 
 #[tokio::test]
-async fn what_was_written_here_is_read_there() {
+async fn a_write_is_read_at_another_node() {
     let cluster = Cluster::with(3, options()).await;
     let clients: Vec<_> = cluster
         .nodes
@@ -264,7 +264,7 @@ async fn every_response_reports_how_old_it_can_be() {
             .send(request.header("X-Yin-Consistency", level))
             .await
     };
-    // If this machine stands still, a response may be older when it arrives, but not each time.
+    // If this machine stalls, a response may be older when it arrives, but not each time.
     let young = async {
         loop {
             let newest = send("linearizable").await;

@@ -35,7 +35,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) const CONNECTIONS_MAX: usize = 256;
 const GRACE: Duration = Duration::from_secs(10);
 
-/// Settings for tests: cheap hashes, and timeouts that a machine which stands still for some seconds does not use
+/// Settings for tests: cheap hashes, and timeouts that a machine which stalls for some seconds does not use
 /// up. Tests that wait for a timeout set a shorter one.
 pub(crate) fn options() -> api::Options {
     api::Options {
@@ -116,7 +116,7 @@ impl Cluster {
         let cluster = Self { hub, blobs, nodes };
         let first = &cluster.nodes[0].replica;
         first.bootstrap(address_of(PeerId(1))).await.unwrap();
-        cluster.propose(found()).await;
+        cluster.propose(bootstrap()).await;
         for id in 2..=count {
             first
                 .add_learner(NodeId(id), address_of(PeerId(id)))
@@ -306,7 +306,7 @@ async fn start_replica(
     replica
 }
 
-fn found() -> Operation {
+fn bootstrap() -> Operation {
     Operation::Bootstrap(Bootstrap {
         identity: Identity {
             cluster_id: CLUSTER.to_owned(),

@@ -16,7 +16,7 @@ const FORMAT = "videoFormat";
 export const GONE = "videoGone";
 export const UNREACHABLE = "videoUnreachable";
 
-/** Starts as it was left. But without a tap, a browser may reject sound. */
+/** Starts as it was left. But without a tap, a browser may block sound. */
 export const isLoud = new Store(readStored("sound") ?? false);
 export const autoplay = persistentStore("autoplay", !matchMedia("(prefers-reduced-motion: reduce)").matches);
 
@@ -153,7 +153,7 @@ class Player {
       .catch(() => {});
   }
 
-  /** Measures only the start of a download: later, the browser slows it down on purpose. */
+  /** Measures only the start of a download: later, the browser slows it down deliberately. */
   #measureBandwidth() {
     const { buffered, duration } = this.element;
     if (this.#loadedAt === null || !buffered.length || !this.#source.bytes) return;

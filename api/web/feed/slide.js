@@ -58,7 +58,7 @@ export function Slide({ video, player, screen, isCurrent, reason }) {
       </div>
       <div class="overlay">
         ${hasVeil
-          ? html`<${Veil} video=${video} player=${player} />`
+          ? html`<${SensitiveOverlay} video=${video} player=${player} />`
           : html`<${State} name=${isCurrent ? state : "playing"} video=${video} player=${player} />`}
         <${Caption} video=${video} reason=${reason} />
         <${Actions} video=${video} reason=${reason} />
@@ -96,7 +96,7 @@ function useRenewal(video, player, isCurrent) {
   return hasFailed && !isFinal ? "loading" : state;
 }
 
-/** Pauses the element whenever something starts it. Returns a function that ends this. */
+/** Pauses the element whenever something starts it. Returns a function that cancels it. */
 function keepPaused(element) {
   const pause = () => element.pause();
   pause();
@@ -108,7 +108,7 @@ function keepPaused(element) {
  * The warning in front of a sensitive video.
  * @param {Props} props
  */
-function Veil({ video, player }) {
+function SensitiveOverlay({ video, player }) {
   const reveal = () => {
     change(video, { isRevealed: true });
     // The `play` event follows in a later task, when the video is no longer kept paused.

@@ -1,7 +1,7 @@
 // Paginated lists of videos. A list outlives its page, so Back returns to the same position.
 import { reportViews } from "./views.js";
 import { account, linkKeys, read, readPage } from "../lib/account.js";
-import { keepVideo } from "../lib/records.js";
+import { cacheVideo } from "../lib/records.js";
 import { HEDGE_MS } from "../lib/server.js";
 import { Store } from "../lib/store.js";
 import { isPublic, reloadVideo } from "../lib/video.js";
@@ -162,7 +162,7 @@ export function videosAt(path, query) {
 export function startingWith(id, key) {
   const first = async () => {
     const video = (await takeFirst(`videos/${id}`)) ?? (await read(`videos/${id}`));
-    return { videos: [keepVideo(video)], next: latest };
+    return { videos: [cacheVideo(video)], next: latest };
   };
   if (shared?.id !== id || shared.key !== key) {
     if (key) linkKeys.set(id, key);
@@ -200,7 +200,7 @@ async function pageOf(path, query, cursor) {
   if (path === "feeds/for-you" || path === "me/history") await reportViews();
   const first = cursor ? null : await takeFirst(path);
   const { items, next_cursor: after } = first?.items.length ? first : await readPage(path, cursor, query);
-  return { videos: items.map(keepVideo), next: after && (() => pageOf(path, query, after)) };
+  return { videos: items.map(cacheVideo), next: after && (() => pageOf(path, query, after)) };
 }
 
 /** boot.js sends the first request while the modules load. Returns its body once, if it succeeds in time. */

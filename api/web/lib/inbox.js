@@ -1,7 +1,7 @@
 // The conversations of the account.
 import { account, call, readPage } from "./account.js";
 import { coalesced } from "./live.js";
-import { keepUser } from "./records.js";
+import { cacheUser } from "./records.js";
 import { Store } from "./store.js";
 
 const PAGE = { limit: 50 };
@@ -45,7 +45,7 @@ function withFirstPage(page) {
 }
 
 function kept(page) {
-  return page.items.map((item) => ({ ...item, user: keepUser(item.user) }));
+  return page.items.map((item) => ({ ...item, user: cacheUser(item.user) }));
 }
 
 function merged(first, second) {

@@ -17,7 +17,7 @@ let position;
 let attempt = new AbortController();
 let isReading = false;
 
-/** Calls `listener` with each event of these `kinds`. Returns a function that ends this. */
+/** Calls `listener` with each event of these `kinds`. Returns a function that cancels it. */
 export function onEvents(kinds, listener) {
   return latest.subscribe((event) => kinds.includes(event.kind) && listener(event));
 }

@@ -2,7 +2,7 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { account, call } from "./account.js";
-import { keepUser } from "./records.js";
+import { cacheUser } from "./records.js";
 import { Store, useStore } from "./store.js";
 import { isModerator } from "../ui/navigation.js";
 
@@ -10,14 +10,14 @@ import { isModerator } from "../ui/navigation.js";
 export const me = new Store(null);
 
 /** Stores a response that has the whole private profile. */
-export function keepMe(loaded) {
+export function cacheMe(loaded) {
   if (loaded.id !== account.value?.id) return;
-  keepUser(loaded);
+  cacheUser(loaded);
   me.value = loaded;
 }
 
 export async function loadMe() {
-  keepMe(await call("GET", "me"));
+  cacheMe(await call("GET", "me"));
 }
 
 /** Returns the last known profile (or `null`) and reloads it when the component appears. */

@@ -45,14 +45,14 @@ export function nameOf(user) {
 }
 
 /** Stores a loaded user and returns the shared record. Without a login, responses omit the relations to the viewer. */
-export function keepUser(user) {
+export function cacheUser(user) {
   return merged(users, { ...UNRELATED, ...user });
 }
 
-export function keepVideo(video) {
+export function cacheVideo(video) {
   const key = new URL(video.share_url).searchParams.get("key");
   if (key) linkKeys.set(video.id, key);
-  return merged(videos, { ...PLAIN_VIDEO, ...video, author: keepUser(video.author) });
+  return merged(videos, { ...PLAIN_VIDEO, ...video, author: cacheUser(video.author) });
 }
 
 function merged(records, loaded) {

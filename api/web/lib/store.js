@@ -21,7 +21,7 @@ export class Store {
     for (const subscriber of [...this.#subscribers]) subscriber(value);
   }
 
-  /** Calls `subscriber` with each new value. Returns a function that ends this. */
+  /** Calls `subscriber` with each new value. Returns a function that cancels it. */
   subscribe(subscriber) {
     this.#subscribers.add(subscriber);
     return () => this.#subscribers.delete(subscriber);

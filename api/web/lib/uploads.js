@@ -1,7 +1,7 @@
 // The current upload. It begins when a file is chosen, continues while other pages are open, and resumes after a
 // reload when the same file is chosen again.
 import { account, asUser, endedName } from "./account.js";
-import { keepVideo } from "./records.js";
+import { cacheVideo } from "./records.js";
 import { site } from "./site.js";
 import { Store, keep, readStored } from "./store.js";
 import { t } from "./texts.js";
@@ -64,7 +64,7 @@ export async function publish(defaults) {
     transferring = null;
     store(null);
     for (const draft of ["title", "access"]) keep(`draft.${draft}.${owner}`, null);
-    set({ step: "done", video: keepVideo(posted.response) });
+    set({ step: "done", video: cacheVideo(posted.response) });
     announce(t("uploaded"));
   } catch (failure) {
     if (signal.aborted) return;

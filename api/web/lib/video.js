@@ -1,6 +1,6 @@
 // What follows from a video's audience, status and labels.
 import { account, read } from "./account.js";
-import { keepVideo } from "./records.js";
+import { cacheVideo } from "./records.js";
 
 /** The audiences, from the widest to the narrowest, and their icons. */
 export const AUDIENCES = { public: "globe", unlisted: "link", followers: "people", private: "lock" };
@@ -33,5 +33,5 @@ export function isPublic(video) {
 
 /** Loads a video again, because signed media URLs expire. After a failure, the record is unchanged. */
 export function reloadVideo(video) {
-  return read(`videos/${video.id}`).then(keepVideo, () => {});
+  return read(`videos/${video.id}`).then(cacheVideo, () => {});
 }

@@ -2,7 +2,7 @@
 import { useEffect } from "preact/hooks";
 
 import { read } from "../lib/account.js";
-import { keepUser, keepVideo, knownUser, knownVideo, useRecords } from "../lib/records.js";
+import { cacheUser, cacheVideo, knownUser, knownVideo, useRecords } from "../lib/records.js";
 import { t, term } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { Cover } from "../ui/cover.js";
@@ -38,7 +38,7 @@ export function ActionCard({ action, title, byline, children }) {
 }
 
 export function VideoLink({ id, isComment }) {
-  const video = useLoaded(`videos/${id}`, () => knownVideo(id), keepVideo);
+  const video = useLoaded(`videos/${id}`, () => knownVideo(id), cacheVideo);
   if (!video) return html`<small>${t("videoNumber", { id })}</small>`;
   return html`
     <a class="video-link" href="#/video/${id}">
@@ -50,7 +50,7 @@ export function VideoLink({ id, isComment }) {
 
 /** A link to a user's page in the console. Decisions name users only by id. */
 export function UserLink({ id }) {
-  const user = useLoaded(`users/${id}`, () => knownUser(id), keepUser);
+  const user = useLoaded(`users/${id}`, () => knownUser(id), cacheUser);
   return html`<a href="#/moderation/user/${id}">${user ? `@${user.name}` : t("userNumber", { id })}</a>`;
 }
 

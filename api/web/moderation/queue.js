@@ -6,7 +6,7 @@ import { DAY_MS, accountKinds, decide, showDecision, suggestReason, videoKinds }
 import { History } from "./log.js";
 import { Badges } from "../feed/slide.js";
 import { newKey } from "../lib/keys.js";
-import { keepUser, keepVideo, useRecords } from "../lib/records.js";
+import { cacheUser, cacheVideo, useRecords } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
 import { explain, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
@@ -50,7 +50,7 @@ function Cases({ queue, onChange, reload }) {
 }
 
 function keepCase(item) {
-  return { ...item, user: keepUser(item.user), video: item.video && keepVideo(item.video) };
+  return { ...item, user: cacheUser(item.user), video: item.video && cacheVideo(item.video) };
 }
 
 function Case({ item, ...choices }) {

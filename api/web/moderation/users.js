@@ -6,7 +6,7 @@ import { Log } from "./log.js";
 import { call, read } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { loadMe } from "../lib/me.js";
-import { keepUser } from "../lib/records.js";
+import { cacheUser } from "../lib/records.js";
 import { go } from "../lib/route.js";
 import { Failure } from "../lib/server.js";
 import { t } from "../lib/texts.js";
@@ -48,7 +48,7 @@ export function UserPage({ id, me }) {
 
 function Account({ id, isAdmin, onDone }) {
   const standing = useResource(`moderation/users/${id}`);
-  const profile = useResource(`users/${id}`, keepUser);
+  const profile = useResource(`users/${id}`, cacheUser);
   if (!standing.value) return html`<${ListEnd} ...${standing} />`;
   if (!profile.value && !profile.failure?.isNotFound) return html`<${ListEnd} ...${profile} />`;
   const { role, suspended, legal_hold } = standing.value;

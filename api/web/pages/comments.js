@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { blockItem } from "./relations.js";
 import { showReport } from "./report.js";
 import { account, asUser, call } from "../lib/account.js";
-import { keepUser, nameOf, useRecords } from "../lib/records.js";
+import { cacheUser, nameOf, useRecords } from "../lib/records.js";
 import { closePanel } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { explain, short, t } from "../lib/texts.js";
@@ -193,5 +193,5 @@ function isShown(comment) {
 }
 
 function keepComment(comment) {
-  return { ...comment, author: keepUser(comment.author) };
+  return { ...comment, author: cacheUser(comment.author) };
 }

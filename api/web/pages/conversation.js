@@ -6,7 +6,7 @@ import { showReport } from "./report.js";
 import { asUser, call, read, readPage } from "../lib/account.js";
 import { markRead, refreshInbox } from "../lib/inbox.js";
 import { coalesced, onEvents } from "../lib/live.js";
-import { keepUser, keepVideo, knownUser, nameOf, useRecords } from "../lib/records.js";
+import { cacheUser, cacheVideo, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { goBack } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { explain, t } from "../lib/texts.js";
@@ -38,7 +38,7 @@ export function Conversation({ peer, own }) {
   const [isPicking, setPicking] = useState(false);
   useRecords();
   // If the user does not exist, loading the messages reports it. One who blocks the viewer is known from the inbox.
-  useEffect(() => { read(`users/${peer}`).then(keepUser, () => {}); }, []);
+  useEffect(() => { read(`users/${peer}`).then(cacheUser, () => {}); }, []);
 
   const send = async (text, key) => {
     const message = await asUser(() => call("POST", path, { body: { text }, key }));
@@ -136,7 +136,7 @@ function Message({ text, video, video_id, created_at, isOwn, previous, receipt, 
 
 /** `loaded` is missing if the viewer may not see the video. */
 function SharedVideo({ loaded }) {
-  const video = useMemo(() => loaded && keepVideo(loaded), [loaded]);
+  const video = useMemo(() => loaded && cacheVideo(loaded), [loaded]);
   if (!video) return html`<p class="shared is-gone"><${Icon} name="eyeOff" />${t("videoGone")}</p>`;
   return html`
     <a class="shared ${isVeiled(video) ? "is-veiled" : ""}" href="#/video/${video.id}">

@@ -3,7 +3,7 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { SLOW, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
-import { keepMe } from "../lib/me.js";
+import { cacheMe } from "../lib/me.js";
 import { goBack } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { t } from "../lib/texts.js";
@@ -27,7 +27,7 @@ export function EditProfile({ me }) {
     if (avatar === REMOVED) await call("DELETE", "me/avatar", { key: newKey() });
     else if (avatar) await call("PUT", "me/avatar", { body: avatar.blob, key: newKey(), ...SLOW });
     const body = { display_name: display_name.trim(), bio: bio.trim() };
-    keepMe(await call("PATCH", "me", { body, key: newKey() }));
+    cacheMe(await call("PATCH", "me", { body, key: newKey() }));
     showNotice(t("saved"));
     goBack(`/user/${me.id}`);
   };

@@ -7,7 +7,7 @@ import { TITLE_MAX } from "./upload.js";
 import { removeFromFeeds } from "../feed/videos.js";
 import { asUser, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
-import { change, keepVideo } from "../lib/records.js";
+import { change, cacheVideo } from "../lib/records.js";
 import { t } from "../lib/texts.js";
 import { Dialog } from "../ui/dialog.js";
 import { Field, Form } from "../ui/form.js";
@@ -26,7 +26,7 @@ export function EditVideo({ video }) {
     const saved = await asUser(() => call("PATCH", `videos/${video.id}`, { body, key: newKey() }));
     if (!saved) return;
     const edited = ["title", "audience", "comments_enabled", "labels", "share_url"].filter((name) => name in saved);
-    change(keepVideo(saved), Object.fromEntries(edited.map((name) => [name, saved[name]])));
+    change(cacheVideo(saved), Object.fromEntries(edited.map((name) => [name, saved[name]])));
     if (video.audience !== "public") removeFromFeeds((other) => other === video);
     closeModal();
     showNotice(t("saved"));

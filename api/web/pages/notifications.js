@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { account, call, readPage } from "../lib/account.js";
 import { coalesced, useEvents } from "../lib/live.js";
 import { pushEndpoint, pushObstacle, setPush } from "../lib/push.js";
-import { keepUser, keepVideo, nameOf, useRecords } from "../lib/records.js";
+import { cacheUser, cacheVideo, nameOf, useRecords } from "../lib/records.js";
 import { go, goBack, openPanel } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { site } from "../lib/site.js";
@@ -75,7 +75,7 @@ function List() {
 }
 
 function kept(item) {
-  return { ...item, actor: item.actor && keepUser(item.actor), video: item.video && keepVideo(item.video) };
+  return { ...item, actor: item.actor && cacheUser(item.actor), video: item.video && cacheVideo(item.video) };
 }
 
 function Row({ item, isFresh }) {

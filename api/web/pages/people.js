@@ -1,7 +1,7 @@
 // The people that a user follows, or that follow them.
 import { confirmRemoveFollower } from "./relations.js";
 import { account } from "../lib/account.js";
-import { change, keepUser, nameOf } from "../lib/records.js";
+import { change, cacheUser, nameOf } from "../lib/records.js";
 import { short, t } from "../lib/texts.js";
 import { FollowButton } from "../ui/follow_button.js";
 import { html } from "../ui/html.js";
@@ -15,7 +15,7 @@ import { Subpage } from "../ui/subpage.js";
  * @param {Props} props
  */
 export function People({ user, kind }) {
-  const people = usePages(`users/${user.id}/${kind}`, keepUser);
+  const people = usePages(`users/${user.id}/${kind}`, cacheUser);
   const title = `${t(kind === "following" ? "followedTitle" : "followersTitle")} · ${nameOf(user)}`;
   const own = account.value?.id;
   const remove = (person) => confirmRemoveFollower(person, () => {

@@ -6,9 +6,9 @@ import { block, mute } from "./relations.js";
 import { restartFeeds } from "../feed/videos.js";
 import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
-import { keepMe } from "../lib/me.js";
+import { cacheMe } from "../lib/me.js";
 import { notices, refreshNotices } from "../lib/notices.js";
-import { change, keepUser, useRecords } from "../lib/records.js";
+import { change, cacheUser, useRecords } from "../lib/records.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { Select, Switch } from "../ui/form.js";
@@ -33,7 +33,7 @@ export function Privacy({ me }) {
     setUnsaved((unsaved) => ({ ...unsaved, ...body }));
     const request = saving.then(() => attempt(async () => {
       const saved = await call("PATCH", "me/privacy", { body, key: newKey() });
-      keepMe({ ...me, private: saved.private, privacy: saved });
+      cacheMe({ ...me, private: saved.private, privacy: saved });
       restartFeeds();
     }));
     saving = request;
@@ -69,7 +69,7 @@ export function Privacy({ me }) {
 }
 
 export function FollowRequests() {
-  const people = usePages("me/follow-requests", keepUser);
+  const people = usePages("me/follow-requests", cacheUser);
   const response = (user, isAccepted) => attempt(async () => {
     try {
       await call(isAccepted ? "PUT" : "DELETE", `me/follow-requests/${user.id}`, { key: newKey() });
@@ -96,7 +96,7 @@ export function FollowRequests() {
 }
 
 export function Blocked() {
-  const people = usePages("me/blocks", keepUser);
+  const people = usePages("me/blocks", cacheUser);
   const buttons = (user) => undoButton("unblock", user, () => block(user, false).then(() => people.remove(user)));
   return html`
     <${Accounts} people=${people} icon="ban" empty=${t("noBlocks")} hint=${t("blocksHint")} buttons=${buttons} />
@@ -104,7 +104,7 @@ export function Blocked() {
 }
 
 export function Muted() {
-  const people = usePages("me/mutes", keepUser);
+  const people = usePages("me/mutes", cacheUser);
   const buttons = (user) => undoButton("unmute", user, () => mute(user, false).then(() => people.remove(user)));
   return html`
     <${Accounts} people=${people} icon="soundOff" empty=${t("noMutes")} hint=${t("mutesHint")} buttons=${buttons} />

@@ -8,7 +8,7 @@ import { Suspension } from "./standing.js";
 import { videosAt } from "../feed/videos.js";
 import { account, read } from "../lib/account.js";
 import { notices } from "../lib/notices.js";
-import { keepUser, knownUser, nameOf, useRecords } from "../lib/records.js";
+import { cacheUser, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { decoded, go } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { useStore } from "../lib/store.js";
@@ -29,7 +29,7 @@ export function Profile({ id, tab = "video" }) {
   useRecords();
   const load = () => {
     setFailure(null);
-    read(`users/${id}`).then(keepUser, setFailure);
+    read(`users/${id}`).then(cacheUser, setFailure);
   };
   const user = knownUser(id);
   const { requests } = useStore(notices);
@@ -75,7 +75,7 @@ export function NamedProfile({ id = "" }) {
   const [failure, setFailure] = useState(null);
   const open = async () => {
     const { items: [user] } = await read("users", { name: decoded(id) });
-    if (user) go(`/user/${keepUser(user).id}`, { isReplacing: true });
+    if (user) go(`/user/${cacheUser(user).id}`, { isReplacing: true });
     else setFailure({ isNotFound: true });
   };
   const load = () => {

@@ -94,7 +94,7 @@ function AccountReports() {
 
 function GuestReports() {
   const [state, setState] = useState(/** @type {Props} */ ({ items: [] }));
-  // A report that has expired is left out.
+  // A report that has expired is omitted.
   const load = ({ id, receipt }) => read(`reports/${id}`, { receipt }).catch((failure) => {
     if (!failure.isNotFound) throw failure;
   });

@@ -2,7 +2,7 @@
 import { Grid, Playlist } from "./grid.js";
 import { videosAt } from "../feed/videos.js";
 import { account } from "../lib/account.js";
-import { keepUser, useRecords } from "../lib/records.js";
+import { cacheUser, useRecords } from "../lib/records.js";
 import { decoded, go, goBack, query } from "../lib/route.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
@@ -63,7 +63,7 @@ function Videos({ q }) {
 }
 
 function Users({ q }) {
-  const people = usePages("search/users", keepUser, { q });
+  const people = usePages("search/users", cacheUser, { q });
   useRecords();
   return html`
     <${Results} q=${q} list=${people} row=${(user) => html`

@@ -3,7 +3,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 
 import { verifyEmail } from "./recovery.js";
 import { SLOW, call, changePassword, newRecoveryCodes } from "../lib/account.js";
-import { keepMe, loadMe } from "../lib/me.js";
+import { cacheMe, loadMe } from "../lib/me.js";
 import { goBack } from "../lib/route.js";
 import { t } from "../lib/texts.js";
 import { Codes } from "../ui/codes.js";
@@ -52,7 +52,7 @@ export function RecoveryCodes({ me }) {
 /** @param {Props} props */
 export function Email({ me }) {
   const save = async ({ email, password }, form) => {
-    keepMe(await call("PUT", "me/email", { body: { email: email.trim(), password }, ...SLOW }));
+    cacheMe(await call("PUT", "me/email", { body: { email: email.trim(), password }, ...SLOW }));
     form.reset();
     if (!email.trim()) showNotice(t("emailRemoved"));
   };

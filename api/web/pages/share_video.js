@@ -3,7 +3,7 @@ import { useEffect, useMemo, useState } from "preact/hooks";
 
 import { account, call, linkKeys, readPage } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
-import { keepUser, nameOf } from "../lib/records.js";
+import { cacheUser, nameOf } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
 import { explain, t } from "../lib/texts.js";
 import { isPublic } from "../lib/video.js";
@@ -48,7 +48,7 @@ async function findPeople(q) {
   const [recent, others] = await Promise.all(
     q ? [[], load("search/users", { q })] : [load("conversations"), load(`users/${own}/following`)],
   );
-  const people = joined(recent.map((item) => item.user), others).map(keepUser);
+  const people = joined(recent.map((item) => item.user), others).map(cacheUser);
   return people.filter((user) => user.id !== own && user.name && !user.blocked);
 }
 

@@ -76,7 +76,7 @@ function Appeal({ action, onSent }) {
   `;
 }
 
-/** Says that the account is suspended. Renders nothing if it is not. */
+/** Reports that the account is suspended. Renders nothing if it is not. */
 export function Suspension({ hasLink = true }) {
   const isSuspended = useStore(me)?.suspended;
   const until = useStore(notices).decisions.find(({ kind }) => kind === "suspend")?.expires_at;

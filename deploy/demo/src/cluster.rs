@@ -101,7 +101,7 @@ impl Cluster {
         }
         self.save()?;
         self.start_s3().await?;
-        self.found().await?;
+        self.bootstrap().await?;
         // Start them together, because they need each other for a majority.
         let members: Vec<usize> = (0..NODES).filter(|&node| self.has_identity(node)).collect();
         for &node in &members {
@@ -292,7 +292,7 @@ impl Cluster {
     }
 
     /// Makes the first node's identity, once per cluster.
-    async fn found(&self) -> anyhow::Result<()> {
+    async fn bootstrap(&self) -> anyhow::Result<()> {
         if self.has_identity(0) {
             return Ok(());
         }
@@ -391,7 +391,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Repeats `is_there` until it succeeds, the process ends, or the time is over.
+    /// Repeats `is_there` until it succeeds, the process ends, or the time has ended.
     async fn wait_for<F>(&self, part: Part, is_there: impl Fn() -> F) -> anyhow::Result<()>
     where
         F: Future<Output = Result<(), String>>,

@@ -218,7 +218,7 @@ async fn a_dead_node_is_detected_in_time_and_its_next_start_too() {
     let two = cluster.node(2, &[&one]).await;
     let mut three = cluster.node(3, &[&one]).await;
     let mut took = Vec::new();
-    // A machine that stands still may delay the news, but not each time.
+    // A machine that stalls may delay the news, but not each time.
     for generation in 2..7 {
         three.gossip.report(report(7));
         for node in [&one, &two] {
@@ -410,7 +410,7 @@ async fn junk_messages_are_ignored() {
     }
 }
 
-/// Makes a digest with its sender and `count` nodes that do not exist.
+/// Creates a digest with its sender and `count` nodes that do not exist.
 fn crowd(sender: &Endpoint, first: u64, count: u64) -> Bytes {
     let mut body = vec![0x53, 0xb0, 0, 0];
     let ids = std::iter::once((sender.me().0, sender.local_addr()))

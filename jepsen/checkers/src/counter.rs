@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_progress_may_or_may_not_count() {
+    fn a_pending_write_may_or_may_not_count() {
         for (seen, is_fine) in [(0, true), (1, true), (2, false), (-1, false)] {
             let history = Builder::default()
                 .event(1, Kind::Invoke, add("a"))
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_failed_does_not_count() {
+    fn a_failed_write_does_not_count() {
         let history = Builder::default()
             .event(1, Kind::Invoke, add("a"))
             .event(1, Kind::Fail, add("a"))
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_and_goes_counts_once() {
+    fn a_toggled_element_counts_once() {
         let base = || {
             Builder::default()
                 .ok(1, add("a"))

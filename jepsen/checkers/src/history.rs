@@ -31,7 +31,7 @@ pub enum Action {
         key: String,
         elements: Option<Vec<String>>,
     },
-    /// Asks whether one element is in the set `key`.
+    /// Queries whether one element is in the set `key`.
     ReadMember {
         key: String,
         element: String,
@@ -138,7 +138,7 @@ pub enum Action {
         by: Restriction,
         is_on: bool,
     },
-    /// Asks whether `route` returns a video, to its one viewer or to a guest. The read must see all acknowledged
+    /// Queries whether `route` returns a video, to its one viewer or to a guest. The read must see all acknowledged
     /// writes. `is_shown` stays `None` if the response allows no conclusion.
     ReadVideo {
         video: String,

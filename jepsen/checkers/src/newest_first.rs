@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn those_that_were_sent_at_the_same_time_stand_as_they_like() {
+    fn concurrent_elements_may_have_any_order() {
         let history = || {
             Builder::default()
                 .event(1, Kind::Invoke, add("a"))

@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn what_failed_is_not_shown_and_order_is_kept() {
+    fn a_failed_write_is_not_shown_and_order_is_kept() {
         let failed = Builder::default()
             .event(1, Kind::Invoke, add("a"))
             .event(1, Kind::Fail, add("a"))

@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_writer_knew_its_readers_must_be_shown() {
+    fn writes_follow_reads() {
         let base = || {
             Builder::default()
                 .ok(1, append("s", "x", "a"))

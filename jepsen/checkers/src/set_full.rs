@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_acknowledged_must_be_read() {
+    fn an_acknowledged_write_must_be_read() {
         let history = Builder::default().ok(1, add("a"));
         assert!(evaluate(&history.ok(2, read(&["a"])).build()).is_valid());
         let lost = Builder::default().ok(1, add("a")).ok(2, read(&[])).build();
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_known_may_be_there_or_not() {
+    fn an_indeterminate_write_is_optional() {
         for seen in [&["a"][..], &[]] {
             let history = Builder::default()
                 .event(1, Kind::Invoke, add("a"))
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn what_failed_must_not_be_there() {
+    fn a_failed_write_must_not_be_there() {
         let history = Builder::default()
             .event(1, Kind::Invoke, add("a"))
             .event(1, Kind::Fail, add("a"))

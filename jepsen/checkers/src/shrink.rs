@@ -4,7 +4,7 @@
 //! a write whose value no read returns, and a write that was certainly overwritten before any read.
 use crate::register::{NEVER, Operation, is_linearizable};
 
-/// After so many tries, the smallest history so far is the result.
+/// After this many tries, the smallest history so far is the result.
 const TRIES_MAX: usize = 600;
 
 /// Returns a small part of a history that has no order. The whole history must have none.

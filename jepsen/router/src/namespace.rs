@@ -20,14 +20,14 @@ use crate::system;
 const ORDERS_MAX: usize = 16;
 
 /// A process to start, and the channel for the result.
-struct Order {
+struct SpawnRequest {
     command: Command,
     response: SyncSender<io::Result<Child>>,
 }
 
 /// The namespace of one member. Dropping it kills the processes in it.
 pub(crate) struct Namespace {
-    orders: Option<SyncSender<Order>>,
+    orders: Option<SyncSender<SpawnRequest>>,
     /// Keeps the namespace alive, and lets other threads enter it.
     door: OwnedFd,
     thread: Option<JoinHandle<()>>,
@@ -35,7 +35,7 @@ pub(crate) struct Namespace {
 
 /// Starts processes in a namespace, without keeping it alive.
 #[derive(Clone)]
-pub(crate) struct Spawner(SyncSender<Order>);
+pub(crate) struct Spawner(SyncSender<SpawnRequest>);
 
 impl Namespace {
     /// Makes a namespace and a TUN device. The second value is the descriptor of the device.
@@ -89,7 +89,7 @@ impl Spawner {
     pub(crate) fn spawn(self, command: Command) -> io::Result<Child> {
         let is_over = || io::Error::other("the network has ended");
         let (response, responded) = sync_channel(1);
-        let order = Order { command, response };
+        let order = SpawnRequest { command, response };
         self.0.send(order).map_err(|_| is_over())?;
         responded.recv().map_err(|_| is_over())?
     }
@@ -110,7 +110,7 @@ fn report(ready: &SyncSender<Created>, made: Created) {
     ready.send(made).expect("`start` waits for it");
 }
 
-fn serve(inbox: &Receiver<Order>) {
+fn serve(inbox: &Receiver<SpawnRequest>) {
     for mut order in inbox {
         system::die_with_this_thread(&mut order.command);
         let started = order.command.spawn();

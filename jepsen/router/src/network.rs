@@ -51,7 +51,7 @@ pub struct Network {
 }
 
 impl Network {
-    /// Makes a network of `nodes` nodes and the clients. `seed` decides which packets are lost.
+    /// Creates a network of `nodes` nodes and the clients. `seed` decides which packets are lost.
     /// Needs root and `/dev/net/tun`.
     ///
     /// Moves the CALLING THREAD into the clients' namespace. Call it on the main thread before any

@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_is_bounded_and_the_rest_counted() {
+    fn the_queue_is_bounded_and_the_rest_counted() {
         let mut switch = switch(Link {
             delay: ms(60_000),
             ..Link::default()

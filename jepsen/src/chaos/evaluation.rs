@@ -36,7 +36,7 @@ impl Running {
             .iter()
             .map(|node| (node.name.clone(), logs::read(&node.log)))
             .collect();
-        found.extend(CHECKS.map(|check| self.found_violation(check)));
+        found.extend(CHECKS.map(|check| self.violation_of(check)));
         found.push(panics(&logs));
         let (events, links) = (self.journal.events(), self.links());
         let coverage = coverage::gates(&Seen {
@@ -97,15 +97,15 @@ impl Running {
         }
     }
 
-    fn found_violation(&self, check: &'static str) -> CheckResult {
+    fn violation_of(&self, check: &'static str) -> CheckResult {
         let violations = self.journal.violations().into_iter();
         let verdict = violations
-            .filter(|found_violation| found_violation.check == check)
-            .map(|found_violation| {
+            .filter(|violation_of| violation_of.check == check)
+            .map(|violation_of| {
                 let stalled_ms = self
                     .probe
-                    .worst_ms(found_violation.from_ns, found_violation.until_ns);
-                weigh(&found_violation, stalled_ms, self.stall_max_ms())
+                    .worst_ms(violation_of.from_ns, violation_of.until_ns);
+                weigh(&violation_of, stalled_ms, self.stall_max_ms())
             })
             .fold(Verdict::Valid, Verdict::and);
         CheckResult {
@@ -159,21 +159,21 @@ fn panics(logs: &BTreeMap<String, Log>) -> CheckResult {
 }
 
 /// Slowness is no violation if this machine was stalled at that time.
-fn weigh(found_violation: &HarnessViolation, stalled_ms: u64, stall_max_ms: u64) -> Verdict {
-    let is_slowness = matches!(found_violation.check, "liveness" | "stderr");
+fn weigh(violation_of: &HarnessViolation, stalled_ms: u64, stall_max_ms: u64) -> Verdict {
+    let is_slowness = matches!(violation_of.check, "liveness" | "stderr");
     if is_slowness && stalled_ms > stall_max_ms {
         return Verdict::Unknown {
             reason: format!(
                 "{}; but this machine stalled for {stalled_ms} ms",
-                found_violation.reason
+                violation_of.reason
             ),
         };
     }
     Verdict::Invalid {
         reason: format!(
             "at {:.1} s: {}",
-            std::time::Duration::from_nanos(found_violation.from_ns).as_secs_f64(),
-            found_violation.reason
+            std::time::Duration::from_nanos(violation_of.from_ns).as_secs_f64(),
+            violation_of.reason
         ),
         operations: vec![],
     }
@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn a_stalled_machine_excuses_slowness_and_nothing_else() {
-        let found_violation = |check| HarnessViolation {
+        let violation_of = |check| HarnessViolation {
             check,
             node: None,
             reason: "n3".to_owned(),
@@ -193,13 +193,13 @@ mod tests {
             until_ns: 31_000_000_000,
         };
         for slow in ["liveness", "stderr"] {
-            let verdict = weigh(&found_violation(slow), 501, 500);
+            let verdict = weigh(&violation_of(slow), 501, 500);
             assert!(matches!(verdict, Verdict::Unknown { .. }), "{slow}");
-            let verdict = weigh(&found_violation(slow), 500, 500);
+            let verdict = weigh(&violation_of(slow), 500, 500);
             assert!(matches!(verdict, Verdict::Invalid { .. }), "{slow}");
         }
         for wrong in ["exits", "damage"] {
-            let verdict = weigh(&found_violation(wrong), 9_000, 500);
+            let verdict = weigh(&violation_of(wrong), 9_000, 500);
             assert!(matches!(verdict, Verdict::Invalid { .. }), "{wrong}");
         }
     }

@@ -64,7 +64,7 @@ impl Finding {
         self
     }
 
-    /// Takes the verdict back if something was slow while this machine was stalled for so long.
+    /// Takes the verdict back if something was slow while this machine was stalled for this long.
     pub(crate) fn weigh(mut self, stalled_ms: u64) -> Self {
         if self.is_about_time && self.outcome == Outcome::Broken && stalled_ms > STALL_MAX_MS {
             self.outcome = Outcome::Unmeasured;

@@ -20,7 +20,7 @@ const LOSS: f64 = 0.01;
 const WRITERS: usize = 24;
 /// Characters of a message; the most that the API takes.
 const LETTERS: usize = 500;
-/// A node is there and away for so long, in turns.
+/// A node is there and away for this long, in turns.
 const FLAP: Duration = Duration::from_millis(1_500);
 /// A node that is behind by more than what was written in this time does not keep up.
 const BEHIND_MAX: Duration = Duration::from_secs(2);

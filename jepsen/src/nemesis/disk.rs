@@ -217,7 +217,7 @@ impl Fault for Traced {
 
     async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
         // After SIGKILL, the kernel lets all threads of the node continue. After SIGTERM, strace first
-        // waits for each of them. If the node is just ending, both would wait for ever.
+        // waits for each of them. If the node is just ending, both would wait forever.
         self.tracer.kill().await.context("stopping strace")?;
         match self.kind {
             Kind::Slow => Ok("back to normal".into()),

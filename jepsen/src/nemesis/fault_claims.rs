@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_claimed_is_rejected_until_given_back() {
+    fn a_claim_is_exclusive_until_released() {
         let fault_claims = FaultClaims::default();
         let claim = fault_claims.claim(&["n1", "n2"]).unwrap();
         assert!(matches!(

@@ -15,13 +15,13 @@ use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client, items, text};
 use crate::workload::stage::{Rotation, User, WorkloadContext};
 
-/// After so many uploads comes the next author. Every read lists them all.
+/// After this many uploads comes the next author. Every read lists them all.
 const UPLOADS_MAX: u64 = 60;
 
 /// How many listed videos are downloaded at the end, per node and author.
 const LAST_FETCHED: usize = 6;
 
-/// The most requests for the chunks of one resumable upload, which needs three without faults.
+/// The maximum number of requests for the chunks of one resumable upload, which needs three without faults.
 const CHUNK_ATTEMPTS_MAX: usize = 6;
 
 const COVER: &str = "cover";

@@ -19,10 +19,10 @@ use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client, items};
 use crate::workload::stage::{Rotation, User, WorkloadContext};
 
-/// After so many messages comes the next conversation. It takes more if its user cannot register.
+/// After this many messages comes the next conversation. It takes more if its user cannot register.
 const MESSAGES_MAX: u64 = 200;
 
-/// The most messages in one response (`chat_messages_max` of the API).
+/// The maximum number of messages in one response (`chat_messages_max` of the API).
 const SHOWN_MAX: usize = 1_000;
 
 /// A time before all messages.
@@ -174,7 +174,7 @@ impl Chat {
         !is_full || self.read_first(client, conversation, side).await
     }
 
-    /// Requests the first messages of the other side, which a full response leaves out.
+    /// Requests the first messages of the other side, which a full response omits.
     async fn read_first(
         &self,
         client: &mut Client,

@@ -39,7 +39,7 @@ impl Client {
         }
     }
 
-    /// Makes a client that only uses this node.
+    /// Creates a client that only uses this node.
     pub(crate) fn at(target: Target, recorder: Recorder, node: usize) -> Self {
         Self {
             node,

@@ -14,7 +14,7 @@ use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client, find, id, items, rejected};
 use crate::workload::stage::{Rotation, User, WorkloadContext};
 
-/// After so many comments comes the next video. Every read lists them all.
+/// After this many comments comes the next video. Every read lists them all.
 const COMMENTS_MAX: u64 = 120;
 
 const PAGE: usize = 6;

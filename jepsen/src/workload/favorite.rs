@@ -13,7 +13,7 @@ use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client, find};
 use crate::workload::stage::{Rotation, User, WorkloadContext};
 
-/// After so many changes comes the next video.
+/// After this many changes comes the next video.
 const TOGGLES_MAX: u64 = 900;
 
 struct Favorite {
@@ -90,7 +90,7 @@ impl Favorite {
         client.write(&request, action).await;
     }
 
-    /// Is the video in the list of the user's favourites?
+    /// Returns whether the video is in the user's favourites.
     async fn listed(&self, client: &mut Client, user: &User, video: &str) -> bool {
         let request = Request::new("/douyin/favorite/list/")
             .with("token", &user.token)
@@ -102,7 +102,7 @@ impl Favorite {
         read.await.is_some()
     }
 
-    /// Is the video marked as a favourite in its author's list?
+    /// Returns whether the video is marked as a favourite in its author's list.
     async fn flagged(&self, client: &mut Client, user: &User, video: &str) -> bool {
         let request = Request::new("/douyin/publish/list/")
             .with("token", &user.token)

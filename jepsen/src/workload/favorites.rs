@@ -12,7 +12,7 @@ use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client, find};
 use crate::workload::stage::{Rotation, User, WorkloadContext};
 
-/// After so many changes comes the next video.
+/// After this many changes comes the next video.
 const CHANGES_MAX: u64 = 500;
 
 /// The author of the videos, by number in the pool.

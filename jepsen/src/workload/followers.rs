@@ -12,7 +12,7 @@ use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client, id, items};
 use crate::workload::stage::{Rotation, User, WorkloadContext};
 
-/// After so many changes comes the next user.
+/// After this many changes comes the next user.
 const CHANGES_MAX: u64 = 500;
 
 struct Followers {

@@ -12,7 +12,7 @@ use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client, id, items};
 use crate::workload::stage::{Rotation, User, WorkloadContext};
 
-/// After so many changes comes the next group.
+/// After this many changes comes the next group.
 const CHANGES_MAX: u64 = 400;
 
 const GROUP: usize = 4;

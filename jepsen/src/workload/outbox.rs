@@ -127,7 +127,7 @@ impl Outbox {
         self.expect(&path, client.wrote(response, action).is_some());
     }
 
-    /// Notes a delivery, and returns the action to record for its cause.
+    /// Records a delivery, and returns the action to record for its cause.
     fn expect(&self, name: &str, is_acknowledged: bool) -> Action {
         self.requested.lock().insert(name.into(), is_acknowledged);
         Action::Add {

@@ -22,7 +22,7 @@ use crate::workload::stage::{Rotation, User, WorkloadContext};
 
 const LOGS: usize = 3;
 
-/// After so many comments come the next three videos. Every read lists all comments of one.
+/// After this many comments come the next three videos. Every read lists all comments of one.
 const TEXTS_MAX: u64 = 240;
 
 /// The longest stay at one node, in operations.

@@ -1,6 +1,6 @@
 //! The users and videos that the workloads use.
 //!
-//! Passwords are slow to hash on purpose, and videos are large. So most workloads share a pool of
+//! Passwords are slow to hash deliberately, and videos are large. So most workloads share a pool of
 //! users. A key (a video or user) is replaced after a number of operations.
 
 use std::sync::Arc;

@@ -19,7 +19,7 @@ pub(crate) struct Log {
     pub(crate) snapshots_installed: u64,
 }
 
-/// Makes an empty folder for the logs, so that the panics of an earlier run do not count.
+/// Creates an empty folder for the logs, so that the panics of an earlier run do not count.
 ///
 /// # Errors
 /// If the folder cannot be emptied or made.
@@ -86,7 +86,7 @@ mod tests {
     use super::{make_folder, read, understand};
 
     #[test]
-    fn what_an_earlier_run_logged_is_not_read() {
+    fn the_log_of_an_earlier_run_is_not_read() {
         let dir = tempfile::tempdir().unwrap();
         let logs = dir.path().join("logs");
         make_folder(&logs).unwrap();

@@ -164,7 +164,7 @@ async fn connection(
     tokio::try_join!(requests, responses).map(drop)
 }
 
-/// Reads a piece of the request, responses 503 and closes.
+/// Reads a piece of the request, returns 503 and closes.
 async fn report_busy(client: &mut TcpStream) -> std::io::Result<()> {
     let mut head = [0; 4_096];
     let read = client.read(&mut head).await?;
@@ -259,7 +259,7 @@ mod tests {
         let stream = TcpStream::connect(address).await?;
         let (mut from, mut to) = stream.into_split();
         let writing = tokio::spawn(async move {
-            // In some moods this fails on purpose.
+            // In some moods this fails deliberately.
             drop(to.write_all(&[1; 64 << 10]).await);
         });
         let mut back = Vec::new();

@@ -66,7 +66,7 @@ impl Default for Options {
 
 impl fmt::Debug for Options {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The secret key is left out.
+        // The secret key is omitted.
         f.debug_struct("Options")
             .field("listen", &self.listen)
             .field("dir", &self.dir)

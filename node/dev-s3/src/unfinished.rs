@@ -7,7 +7,7 @@ use s3s::dto::{ListMultipartUploadsInput, ListMultipartUploadsOutput, MultipartU
 
 use crate::object_paths::upload_target;
 
-/// The most uploads in one response, as with AWS.
+/// The maximum number of uploads in one response, as with AWS.
 const UPLOADS_MAX: usize = 1000;
 
 /// Returns the uploads, sorted by key and id. Ignores a delimiter, since no client of this server sends one.

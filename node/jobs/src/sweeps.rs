@@ -22,7 +22,7 @@ const DEADLINE_POLL: Duration = Duration::from_secs(2);
 pub struct ExpirySweep {
     pub replica: Replica,
     pub interval: Duration,
-    /// The most records that one command deletes. Other writes wait while it is applied.
+    /// The maximum number of records that one command deletes. Other writes wait while it is applied.
     pub limit: u32,
 }
 

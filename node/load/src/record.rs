@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_began_in_the_window_is_never_left_out() {
+    fn an_operation_begun_in_the_window_is_never_left_out() {
         let begin = Instant::now();
         let at = |ms: u64| begin + Duration::from_millis(ms);
         let window = Window {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use transport::network::PeerId;
 
 use crate::admin::context::{AdminContext, ReadyNode, failure, unavailable};
-use crate::backup::create::{BackupOrder, BackupProgress};
+use crate::backup::create::{BackupParams, BackupProgress};
 use crate::backup::listing::{self, ListedBackup};
 use crate::backup::peer;
 use crate::backup::retention::Retention;
@@ -38,7 +38,7 @@ pub(crate) async fn make(
         let reason = "specify a location with --to, or set one for the cluster: `yin config set backup.to LOCATION`";
         return Err(reject(reason.to_owned()));
     };
-    let order = BackupOrder {
+    let order = BackupParams {
         to,
         is_scheduled: false,
         is_claim: request.is_claim,

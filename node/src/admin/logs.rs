@@ -21,7 +21,7 @@ use crate::telemetry::logs::disk;
 use crate::telemetry::logs::merge::{ClusterLogRequest, NodeLogPage};
 use crate::telemetry::logs::page::{self, LogPage, LogQuery};
 
-/// Reads a page of another node's log. An older build rejects the request, and `yin logs` reports that.
+/// Reads a page of another node's log.
 pub(crate) const LOGS: Service = Service {
     number: 72,
     class: TrafficClass::Bulk,

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_is_reported_before_it_is_done() {
+    fn consequences_are_reported_in_advance() {
         let after = without(standing(&[1, 2, 3], &[4], &[1, 2, 4]), NodeId(3)).unwrap();
         assert_eq!(after.voters, ids(&[1, 2, 4]));
         let after = without(standing(&[1, 2, 3], &[], &[1, 2]), NodeId(3)).unwrap();
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_stop_all_writes_is_rejected() {
+    fn a_change_that_would_stop_all_writes_is_rejected() {
         let dead = without(standing(&[1, 2, 3], &[], &[1, 2]), NodeId(2)).unwrap_err();
         assert!(dead.contains("restart node 3"), "{dead}");
         let last = without(standing(&[1], &[], &[1]), NodeId(1)).unwrap_err();

@@ -439,7 +439,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_stays_as_it_is_needs_no_check() {
+    fn an_unchanged_value_needs_no_check() {
         let stored = [("api.friends_max@3", "50"), ("later.setting", "x")];
         let stored = stored.map(|(name, value)| {
             let (value, revision) = (value.to_owned(), 7);

@@ -36,7 +36,7 @@ const BLOBS_LISTED: usize = 100_000;
 
 /// What an operator or the schedule requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct BackupOrder {
+pub(crate) struct BackupParams {
     pub(crate) to: BackupLocation,
     pub(crate) is_scheduled: bool,
     /// Takes the location over first: see [`ownership::claim`].
@@ -110,7 +110,7 @@ pub(crate) fn remove_leftovers(data: &Path) -> Result<()> {
     }
 }
 
-/// Makes a backup, records it in the cluster's state, and applies the retention. Returns its name. What fails
+/// Creates a backup, records it in the cluster's state, and applies the retention. Returns its name. What fails
 /// after it is complete is added to the warnings in `progress`.
 ///
 /// # Errors
@@ -118,7 +118,7 @@ pub(crate) fn remove_leftovers(data: &Path) -> Result<()> {
 /// backup is incomplete then.
 pub(crate) async fn make(
     source: &BackupSource,
-    order: &BackupOrder,
+    order: &BackupParams,
     progress: &watch::Sender<BackupProgress>,
 ) -> Result<BackupName> {
     if order.is_claim {
@@ -186,7 +186,7 @@ pub(crate) async fn check_is_complete(
 async fn announce(
     source: &BackupSource,
     owned: &OwnedLocation,
-    order: &BackupOrder,
+    order: &BackupParams,
     progress: &watch::Sender<BackupProgress>,
 ) -> Result<u64> {
     let id = u64::from_ne_bytes(random::bytes());
@@ -251,7 +251,7 @@ impl BackupWriter<'_> {
     /// Writes the manifest, if this cluster still owns the location and all files are still there.
     async fn finish(
         &self,
-        order: &BackupOrder,
+        order: &BackupParams,
         name: &BackupName,
         manifest: &BackupManifest,
     ) -> Result<()> {

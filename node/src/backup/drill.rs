@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::backup::new_cluster::Restored;
 use crate::backup::plan::Selection;
-use crate::backup::restore::{self, RestoreOrder, RestoreSource, Videos};
+use crate::backup::restore::{self, RestoreParams, RestoreSource, Videos};
 use crate::backup::source::BackupSource;
 use crate::config::backup_location::BackupLocation;
 use crate::data::directory::is_there;
@@ -106,7 +106,7 @@ pub(crate) async fn run(
     location: &BackupLocation,
     mib_per_s: u64,
 ) -> Result<()> {
-    let order = RestoreOrder {
+    let order = RestoreParams {
         from: RestoreSource::Backups(location.clone()),
         selection: Selection {
             cluster: Some(source.cluster_id.clone()),
@@ -143,7 +143,7 @@ pub(crate) async fn run(
 pub(crate) async fn rehearse(
     data: &Path,
     name: &str,
-    order: &RestoreOrder,
+    order: &RestoreParams,
     is_drill: bool,
 ) -> Result<Restored> {
     let path = data.join(name);
@@ -162,7 +162,7 @@ pub(crate) async fn rehearse(
 async fn rehearse_in(
     path: &Path,
     data: &Path,
-    order: &RestoreOrder,
+    order: &RestoreParams,
     is_drill: bool,
 ) -> Result<Restored> {
     let restored = restore::restore(path, order).await?;

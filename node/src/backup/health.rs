@@ -37,7 +37,7 @@ pub(crate) struct Restorable {
     pub(crate) location: String,
     /// The node that writes there.
     pub(crate) node: u64,
-    /// Why old backups stay. This is no warning, because a location may forbid deletion on purpose.
+    /// Why old backups stay. This is no warning, because a location may forbid deletion deliberately.
     pub(crate) prune_failure: Option<String>,
 }
 

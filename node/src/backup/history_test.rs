@@ -27,10 +27,10 @@ use tokio::sync::watch;
 use transport::memory::{Hub, address_of};
 use transport::network::PeerId;
 
-use crate::backup::create::{self, BackupOrder};
+use crate::backup::create::{self, BackupParams};
 use crate::backup::ownership::NotOwner;
 use crate::backup::plan::Selection;
-use crate::backup::restore::{self, RestoreOrder, RestoreSource, Videos};
+use crate::backup::restore::{self, RestoreParams, RestoreSource, Videos};
 use crate::backup::retention::Retention;
 use crate::backup::source::BackupSource;
 use crate::backup::store::BackupAccess;
@@ -171,7 +171,7 @@ impl World {
         self.sites[site].writes.push(Write { name, index, user });
     }
 
-    /// Notes a result. Only a cluster with a twin may be kept out, and only a new timeline may abandon saved writes.
+    /// Records a result. Only a cluster with a twin may be kept out, and only a new timeline may abandon saved writes.
     fn note<T>(&mut self, site: usize, result: anyhow::Result<T>, may_abandon: bool) -> Option<T> {
         let Site {
             cluster_id, writes, ..
@@ -235,7 +235,7 @@ impl World {
 
     async fn back_up(&mut self, site: usize, retention: Option<Retention>, is_claim: bool) {
         let (source, to) = (self.start(site).await, self.location.clone());
-        let order = BackupOrder {
+        let order = BackupParams {
             to,
             is_scheduled: false,
             is_claim,
@@ -332,7 +332,7 @@ impl World {
         let target = index
             .filter(|_| self.rng.in_thousand(300))
             .map(ReplayTarget::Index);
-        let order = RestoreOrder {
+        let order = RestoreParams {
             from: RestoreSource::Backups(self.location.clone()),
             selection: Selection {
                 cluster: Some(cluster),

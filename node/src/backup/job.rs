@@ -19,7 +19,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::backup::create::{self, BackupOrder, BackupProgress};
+use crate::backup::create::{self, BackupParams, BackupProgress};
 use crate::backup::health::BackupHealth;
 use crate::backup::source::BackupSource;
 use crate::backup::store::BackupAccess;
@@ -60,7 +60,7 @@ pub(crate) struct Backups {
 #[derive(Default)]
 struct SharedBackups {
     /// What an operator requested, until it begins.
-    order: Mutex<Option<BackupOrder>>,
+    order: Mutex<Option<BackupParams>>,
     ordered: Notify,
     /// The latest one that an operator requested.
     progress: watch::Sender<BackupProgress>,
@@ -117,7 +117,7 @@ impl Backups {
     ///
     /// # Errors
     /// When another one was requested and is not complete.
-    pub(crate) fn order(&self, order: BackupOrder) -> Result<u64> {
+    pub(crate) fn order(&self, order: BackupParams) -> Result<u64> {
         let mut waiting = self.waiting();
         // Read under the lock, because `begin_ordered` changes both under it.
         let progress = self.progress();
@@ -132,7 +132,7 @@ impl Backups {
     }
 
     /// Begins the backup that an operator requested, if there is one.
-    fn begin_ordered(&self) -> Option<BackupOrder> {
+    fn begin_ordered(&self) -> Option<BackupParams> {
         let mut waiting = self.waiting();
         let order = waiting.take()?;
         self.shared.progress.send_modify(|progress| {
@@ -145,7 +145,7 @@ impl Backups {
         Some(order)
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Option<BackupOrder>> {
+    fn waiting(&self) -> MutexGuard<'_, Option<BackupParams>> {
         self.shared.order.lock()
     }
 
@@ -301,11 +301,11 @@ impl Backups {
         }))
     }
 
-    /// Makes a backup. Returns whether it is complete.
+    /// Creates a backup. Returns whether it is complete.
     async fn make_one(
         &self,
         job: &BackupJob,
-        order: &BackupOrder,
+        order: &BackupParams,
         progress: &watch::Sender<BackupProgress>,
     ) -> bool {
         let (source, options) = (&job.source, job.options());

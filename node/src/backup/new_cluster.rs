@@ -15,7 +15,7 @@ use model::id::NodeId;
 use model::privacy::journal::{self, JournalEntry};
 use model::time;
 use model::verify::{self, Report};
-use raft::rebootstrap::{LeftOut, Replay, ReplayTarget, found};
+use raft::rebootstrap::{LeftOut, Replay, ReplayTarget, bootstrap};
 use storage::directory_owner::DirectoryOwner;
 use storage::log::LogStore as _;
 use storage::log::segment::SegmentLog;
@@ -207,7 +207,7 @@ impl NewDirectory {
     ///
     /// # Errors
     /// When the copy is corrupt, or the disk fails.
-    pub(crate) async fn found(
+    pub(crate) async fn bootstrap(
         &self,
         replayed: Replayed,
         zone: &str,
@@ -268,7 +268,7 @@ impl NewDirectory {
             ..Default::default()
         };
         let log = SegmentLog::create(&directory.log(), &new_owner, log_options)?;
-        found(NodeId(new.stored.node), changes, &state, &log).await?;
+        bootstrap(NodeId(new.stored.node), changes, &state, &log).await?;
         log.close()?;
         let view = state.read()?.view;
         let counting = tokio::task::spawn_blocking(move || verify::recount(&view));
@@ -397,7 +397,7 @@ pub(crate) async fn replay(
     Ok(replay.left_out())
 }
 
-/// A fault here is no fault of a running replica, so its words are left out.
+/// A fault here is no fault of a running replica, so its words are omitted.
 fn apply(replay: &mut Replay, entries: Vec<(u64, bytes::Bytes)>) -> Result<()> {
     let applied = block_in_place(|| replay.apply(entries));
     applied.map_err(|Fault(reason)| anyhow::anyhow!("applying the log: {reason}"))

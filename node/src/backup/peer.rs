@@ -109,7 +109,7 @@ impl Handler for PeerHandler {
     }
 }
 
-/// Asks how far the log of `peer` goes.
+/// Queries how far the log of `peer` goes.
 ///
 /// # Errors
 /// When it does not respond.

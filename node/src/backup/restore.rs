@@ -34,7 +34,7 @@ use crate::data::{bucket, disk_space};
 
 /// What is restored.
 #[derive(Clone, Debug)]
-pub(crate) struct RestoreOrder {
+pub(crate) struct RestoreParams {
     pub(crate) from: RestoreSource,
     pub(crate) selection: Selection,
     pub(crate) access: BackupAccess,
@@ -73,7 +73,7 @@ pub(crate) enum Videos {
     Skip,
 }
 
-impl RestoreOrder {
+impl RestoreParams {
     /// Returns `shortfall` as a warning if the operator allows that, and otherwise as an error.
     fn tolerate(&self, shortfall: String) -> Result<String> {
         ensure!(
@@ -88,7 +88,7 @@ impl RestoreOrder {
 ///
 /// # Errors
 /// When the requested point cannot be restored, or the data directory is not empty.
-pub(crate) async fn restore(data: &Path, order: &RestoreOrder) -> Result<Restored> {
+pub(crate) async fn restore(data: &Path, order: &RestoreParams) -> Result<Restored> {
     NewDirectory::check(data)?;
     let mut restored = match &order.from {
         RestoreSource::Backups(location) => from_backup(data, location, order).await?,
@@ -106,7 +106,7 @@ pub(crate) async fn restore(data: &Path, order: &RestoreOrder) -> Result<Restore
 async fn from_backup(
     data: &Path,
     location: &BackupLocation,
-    order: &RestoreOrder,
+    order: &RestoreParams,
 ) -> Result<Restored> {
     let throttle = order
         .mib_per_s
@@ -169,7 +169,7 @@ async fn from_backup(
         _ => look_for_videos(&replayed, order, manifest.blob_lists.is_some()).await?,
     });
     let restored = directory
-        .found(replayed, &order.zone, plan.latest_number)
+        .bootstrap(replayed, &order.zone, plan.latest_number)
         .await?;
     Ok(Restored {
         left_out: chain.left_out,
@@ -179,7 +179,7 @@ async fn from_backup(
 }
 
 /// Applies the journal entries that are later than the restored moment.
-fn repeat(replayed: &Replayed, later: &[JournalEntry], order: &RestoreOrder) -> Result<()> {
+fn repeat(replayed: &Replayed, later: &[JournalEntry], order: &RestoreParams) -> Result<()> {
     if !later.is_empty() {
         (order.report)(&format!(
             "applying {} later deletions and moderation decisions (--exact omits them) …",
@@ -220,7 +220,7 @@ pub(super) async fn copy(
 async fn copy_videos(
     plan: &Plan,
     replayed: &Replayed,
-    order: &RestoreOrder,
+    order: &RestoreParams,
     directory: &DataDirectory,
 ) -> Result<Option<String>> {
     let view = replayed.view()?;
@@ -259,7 +259,7 @@ async fn copy_videos(
 /// Checks that the bucket has some of the videos. Returns a warning if it does not.
 async fn look_for_videos(
     replayed: &Replayed,
-    order: &RestoreOrder,
+    order: &RestoreParams,
     has_copies: bool,
 ) -> Result<Option<String>> {
     let view = replayed.view()?;
@@ -295,7 +295,7 @@ async fn look_for_videos(
     )))
 }
 
-async fn from_node(data: &Path, node: &Path, order: &RestoreOrder) -> Result<Restored> {
+async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -> Result<Restored> {
     let shown = node.display();
     let _lock = lock_for_reading(node)?;
     let directory = NewDirectory::begin(data)?;
@@ -355,7 +355,7 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreOrder) -> Result<Res
             replayed.moment
         ));
     }
-    let restored = directory.found(replayed, &order.zone, 0).await?;
+    let restored = directory.bootstrap(replayed, &order.zone, 0).await?;
     Ok(Restored {
         warnings,
         ..restored
@@ -367,7 +367,7 @@ async fn copy_local_videos(
     node: &Path,
     directory: &DataDirectory,
     replayed: &Replayed,
-    order: &RestoreOrder,
+    order: &RestoreParams,
 ) -> Result<Option<String>> {
     let (from, to) = (
         node.join(local::DIRECTORY),

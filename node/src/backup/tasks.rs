@@ -9,7 +9,7 @@ use raft::rebootstrap::ReplayTarget;
 use storage::state::SharedView;
 
 use crate::backup::catalog::{BackupName, Catalog, Moment};
-use crate::backup::create::{self, BackupOrder};
+use crate::backup::create::{self, BackupParams};
 use crate::backup::manifest::BackupManifest;
 use crate::backup::ownership::{self, NotOwner, OwnedLocation};
 use crate::backup::retention::{self, Retention};
@@ -296,7 +296,7 @@ impl Survey {
         &self,
         view: &SharedView,
         options: &BackupOptions,
-    ) -> Result<Option<BackupOrder>> {
+    ) -> Result<Option<BackupParams>> {
         let age_ms = match (&self.scheduled, backup::status(view)?.scheduled) {
             (None, _) => u64::MAX,
             (Some(_), Some(time)) => time.elapsed_ms(view)?,
@@ -304,7 +304,7 @@ impl Survey {
         };
         let is_scheduled = age_ms >= options.every_ms();
         let is_due = is_scheduled || self.defect.is_some() || !self.is_current;
-        Ok(is_due.then(|| BackupOrder {
+        Ok(is_due.then(|| BackupParams {
             to: self.location.clone(),
             is_scheduled,
             is_claim: false,

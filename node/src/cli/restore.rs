@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use model::cluster::timeline::TimelineId;
-use model::time::{LEAP_MS_MAX, Timestamp};
+use model::time::{JUMP_MS_MAX, Timestamp};
 use raft::rebootstrap::ReplayTarget;
 
 use crate::admin::protocol::StatusResponse;
@@ -14,7 +14,7 @@ use crate::backup::drill;
 use crate::backup::manifest::{self, calendar_time};
 use crate::backup::new_cluster::Restored;
 use crate::backup::plan::Selection;
-use crate::backup::restore::{RestoreOrder, RestoreSource, Videos, restore};
+use crate::backup::restore::{RestoreParams, RestoreSource, Videos, restore};
 use crate::cli::backup::AccessArgs;
 use crate::cli::{client, output};
 use crate::config::backup_location::BackupLocation;
@@ -97,7 +97,7 @@ pub(crate) async fn run(flags: &RestoreArgs) -> Result<ExitCode> {
              Users stay logged in. Nodes of the old cluster cannot join with their old data.",
             describe(&restored)
         );
-        if manifest::now_ms().saturating_sub(restored.moment.written_ms) > LEAP_MS_MAX {
+        if manifest::now_ms().saturating_sub(restored.moment.written_ms) > JUMP_MS_MAX {
             println!(
                 "The last write is more than a week old: after the start, check the clock and run `yin clock --accept`."
             );
@@ -113,7 +113,7 @@ pub(crate) async fn run(flags: &RestoreArgs) -> Result<ExitCode> {
 }
 
 /// Converts the flags. Without `--from`, queries the node that runs in the data directory for its location.
-async fn order(flags: &RestoreArgs) -> Result<RestoreOrder> {
+async fn order(flags: &RestoreArgs) -> Result<RestoreParams> {
     let target = match (flags.index, flags.time) {
         (Some(index), _) => Some(ReplayTarget::Index(index)),
         (None, Some(time)) => {
@@ -156,7 +156,7 @@ async fn order(flags: &RestoreArgs) -> Result<RestoreOrder> {
         Videos::Skip
     };
     let reserve = Config::default().storage.disk_reserve_bytes;
-    Ok(RestoreOrder {
+    Ok(RestoreParams {
         from,
         selection: Selection {
             cluster,

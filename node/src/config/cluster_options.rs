@@ -379,7 +379,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_a_node_cannot_use_changes_nothing_and_is_reported() {
+    fn an_unusable_value_changes_nothing_and_is_reported() {
         let options = read(&[
             ("api.friends_max", "many"),
             ("api.chat_messages_max", "10"),

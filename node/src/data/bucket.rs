@@ -99,7 +99,7 @@ impl MonitoredBucket {
         if is_first_start {
             let checked = check(&bucket).await;
             if let Err(problem) = &checked
-                && !problem.is_passing()
+                && !problem.is_transient()
             {
                 bail!(advice::of(problem, s3));
             }
@@ -277,7 +277,7 @@ impl MonitoredBucket {
             return;
         }
         match (&checked, &status) {
-            (Err(problem), BucketStatus::Unusable(reason)) if problem.is_passing() => {
+            (Err(problem), BucketStatus::Unusable(reason)) if problem.is_transient() => {
                 tracing::warn!("{reason}; retrying");
             }
             (_, BucketStatus::Unusable(reason)) => tracing::error!("{reason}"),

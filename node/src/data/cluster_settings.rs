@@ -24,7 +24,7 @@ use crate::config::cluster_options::{ClusterOptions, OwnLimits};
 use crate::data::bucket::MonitoredBucket;
 use crate::telemetry;
 
-/// Asks which settings a node uses. An older build rejects it.
+/// Queries which settings a node uses.
 const SETTINGS: Service = Service {
     number: 75,
     class: TrafficClass::Forward,
@@ -40,7 +40,7 @@ const FAST_POLL_EVERY: Duration = Duration::from_millis(20);
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a change may take to be in force on all nodes, before those that are late are named.
 const REACH_TIMEOUT: Duration = Duration::from_secs(3);
-/// A file that did not change for so long is taken to be completely copied.
+/// A file that did not change for this long is taken to be completely copied.
 const FILE_SETTLE_TIME: Duration = Duration::from_secs(2);
 
 /// The request to a node. A new field must be the last one, because older builds ignore the rest.
@@ -184,7 +184,7 @@ impl ClusterSettings {
         }
     }
 
-    /// Waits until this node uses settings of `revision`, or `limit` is over. Returns what it uses then.
+    /// Waits until this node uses settings of `revision`, or `limit` has ended. Returns what it uses then.
     async fn reached(&self, revision: u64, limit: Duration) -> UsedSettings {
         let mut used = self.used.subscribe();
         let reached = async {
@@ -229,7 +229,7 @@ impl ClusterSettings {
             return Ok(self.reached(revision, REACH_TIMEOUT).await);
         }
         let body = postcard::to_stdvec(&SettingsRequest { revision })?;
-        // The other node responds before this time is over.
+        // The other node responds before this time has ended.
         let timeout = REACH_TIMEOUT + Duration::from_secs(1);
         let response = self.network.request(peer, SETTINGS, body.into(), timeout);
         Ok(postcard::from_bytes(&response.await?)?)

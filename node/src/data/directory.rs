@@ -303,7 +303,7 @@ impl DataDirectory {
         Ok(identity)
     }
 
-    /// Returns the identity that is about to replace the present one.
+    /// Returns the identity that is about to replace the current one.
     pub(crate) fn next_identity(&self) -> Result<Option<StoredIdentity>> {
         self.load("identity.next.json")
     }
@@ -362,7 +362,7 @@ impl DataDirectory {
         }
     }
 
-    /// Returns how many runs of this node failed, with the present one.
+    /// Returns how many runs of this node failed, with the current one.
     pub(crate) fn failures(&self) -> Result<Option<u64>> {
         self.load("failures.json")
     }

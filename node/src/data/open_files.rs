@@ -19,7 +19,7 @@ const MEDIA_MAX: u64 = 1_024;
 const CONNECTIONS_MAX: u64 = 30_000;
 /// With fewer connections than this, the log warns the operator.
 const CONNECTIONS_FEW: usize = 1_000;
-/// With fewer, the node could not even response health checks.
+/// With fewer, the node could not even serve health checks.
 const CONNECTIONS_MIN: u64 = 8;
 
 /// How the open files of this process are shared out.

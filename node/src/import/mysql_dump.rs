@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_named() {
+    fn unreadable_input_is_named() {
         for (dump, expected) in [
             ("", "empty"),
             ("\x1f\n\u{8}", "uncompressed"),

@@ -333,7 +333,7 @@ impl HelloHandler {
     /// Checks that `from` responds at `address` before the membership records it. This node then uses the address
     /// immediately, because its old one may be stale, and the membership cannot change without a quorum.
     async fn check_address(&self, from: PeerId, address: SocketAddr) -> Result<(), HandlerError> {
-        let reason = match self.endpoint.who_is_at(address).await {
+        let reason = match self.endpoint.node_at(address).await {
             Ok(found) if found == from => {
                 self.endpoint.set_address(from, address);
                 return Ok(());

@@ -51,7 +51,7 @@ struct RenewalRequest {
     csr: Vec<u8>,
     /// The number of renewals after this one.
     renewals: u64,
-    /// Proves that the sender has the key of its present certificate.
+    /// Proves that the sender has the key of its current certificate.
     proof: Proof,
 }
 

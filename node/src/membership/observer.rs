@@ -169,7 +169,7 @@ pub(crate) fn is_namesake(members: &MemberList, me: NodeId, node: NodeId) -> boo
     !alive.contains(&node) && plan::namesake(&names(members), &alive, node) == Some(me)
 }
 
-/// Notes that exactly these `nodes` are in a state now. Returns those that were in it for at least `time`,
+/// Records that exactly these `nodes` are in a state now. Returns those that were in it for at least `time`,
 /// without a break.
 fn lasting(since: &Since, nodes: &BTreeSet<NodeId>, time: Duration) -> BTreeSet<NodeId> {
     let now = Instant::now();

@@ -215,7 +215,7 @@ impl Survivor<'_> {
             .filter(|address| self.requested.insert(*address))
             .map(async |address| {
                 let peer = endpoint
-                    .who_is_at(address)
+                    .node_at(address)
                     .await
                     .ok()
                     .filter(|peer| *peer != endpoint.me())?;

@@ -19,7 +19,7 @@ use transport::network::{
     Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
 };
 
-/// Shares round trips between clients and nodes. An older build rejects it, and only guesses worse.
+/// Shares round trips between clients and nodes.
 pub(crate) const ROUND_TRIPS: Service = Service {
     number: 69,
     class: TrafficClass::Forward,
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn what_newer_builds_add_is_skipped() {
+    fn unknown_fields_are_skipped() {
         let message = RoundTripMessage {
             measurements: vec![Measurement {
                 client: [10, 0, 0, 1].into(),

@@ -19,7 +19,7 @@ use transport::network::{
     Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
 };
 
-/// Asks whether a password may be tried, or reports the result.
+/// Queries whether a password may be tried, or reports the result.
 pub(crate) const LOGINS: Service = Service {
     number: 67,
     class: TrafficClass::Forward,
@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_newer_builds_add_is_skipped() {
+    fn unknown_fields_are_skipped() {
         let attempt = LoginAttempt {
             name: [7; 16],
             address: [10, 0, 0, 1].into(),

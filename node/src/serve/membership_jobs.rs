@@ -339,7 +339,7 @@ impl Job for FollowOwnName {
             let is_here = if self.is_listened_at {
                 can_listen_at(address.ip(), old)
             } else {
-                self.endpoint.who_is_at(*address).await == Ok(self.endpoint.me())
+                self.endpoint.node_at(*address).await == Ok(self.endpoint.me())
             };
             new = new.or(is_here.then_some(*address));
         }

@@ -36,7 +36,7 @@ impl RunCount {
         run
     }
 
-    /// Notes how this run ended.
+    /// Records how this run ended.
     pub(crate) fn end(self, ended: &Result<ExitReason>) {
         if matches!(ended, Ok(ExitReason::Stopped | ExitReason::Moved)) {
             self.save(self.failed);

@@ -17,7 +17,7 @@ use crate::telemetry::logs::line;
 /// Lines that can wait for the reader. With usual lines this is about 1 MiB.
 const LINES_MAX: usize = 4_096;
 
-/// True once this process stops its replica on purpose. From then on, openraft logs each call that is still
+/// True once this process stops its replica deliberately. From then on, openraft logs each call that is still
 /// in progress as an error.
 static IS_REPLICA_ENDING: AtomicBool = AtomicBool::new(false);
 

@@ -140,7 +140,7 @@ pub(crate) fn set_filter(text: &str) -> Result<()> {
     Ok(())
 }
 
-/// Returns the present filter of the log, as `YIN_LOG` could have it.
+/// Returns the current filter of the log, as `YIN_LOG` could have it.
 pub(crate) fn filter_in_use() -> String {
     let controls = CONTROLS.get();
     let filter = controls.map(|it| it.filter.with_current(ToString::to_string));

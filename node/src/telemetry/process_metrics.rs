@@ -32,7 +32,7 @@ impl ProcessStat {
     }
 }
 
-/// Notes the start of this process.
+/// Records the start of this process.
 pub(crate) fn begin() {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     gauge!("process_start_time_seconds").set(now.unwrap_or_default());

@@ -121,7 +121,7 @@ fn check_quorum(core: &Core, members: &Members, survey: &Survey) {
     }
 }
 
-/// Are so many voters low on disk space that the others are no majority?
+/// Returns whether the voters with enough disk space are a minority.
 fn is_quorum_low(voters: usize, low: usize) -> bool {
     voters > 0 && voters.saturating_sub(low) <= voters / 2
 }

@@ -88,7 +88,7 @@ pub(crate) async fn respond(
     }
 }
 
-/// Asks openraft whether `vote` is its present vote. Returns `false` if openraft ends before it responds.
+/// Asks openraft whether `vote` is its current vote. Returns `false` if openraft ends before it responds.
 ///
 /// `Raft::with_raft_state` would log an error whenever its caller stops waiting, which is usual here.
 async fn has_vote(raft: Raft, vote: Vote) -> Result<bool, Fatal<Types>> {

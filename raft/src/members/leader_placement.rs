@@ -27,7 +27,7 @@ const SAVING_MIN: Duration = Duration::from_millis(10);
 const SAVING_PARTS: u32 = 5;
 /// The writes of so many seconds count.
 const WRITES_FOR_S: usize = 10;
-/// For so many seconds in a row, a move must be worth it. If the clients moved at once, no write from before
+/// For this many seconds in a row, a move must be worth it. If the clients moved at once, no write from before
 /// counts any more by then.
 const LASTS_S: u32 = 20;
 /// Fewer writes say too little: one a second.
@@ -37,7 +37,7 @@ const ROUND_TRIPS_FOR_S: u64 = 60;
 /// Time between a change of the leader and a move. It doubles with each further change of the last half hour.
 const PAUSE_S: u64 = 30;
 const CHANGES_FOR_S: u64 = 1_800;
-/// So many changes do not make the pause longer: an election and a first move.
+/// This many changes do not make the pause longer: an election and a first move.
 const CHANGES_FREE: usize = 2;
 const DOUBLINGS_MAX: usize = 6;
 /// Changes within this time count as one, for example an attempt to move and its success.
@@ -63,7 +63,7 @@ pub struct LeaderPlacement {
     changes: VecDeque<u64>,
     /// The writes of each of the last seconds, by the node where they entered.
     writes: VecDeque<BTreeMap<NodeId, u64>>,
-    /// Round trips of the present minute and of the one before.
+    /// Round trips of the current minute and of the one before.
     round_trips: [RoundTrips; 2],
     /// For how many seconds in a row a move was worth it.
     better_for_s: u32,

@@ -185,7 +185,7 @@ impl Standing {
         })
     }
 
-    /// Can this learner take a vote?
+    /// Returns whether this learner can become a voter.
     fn may_vote(&self, node: NodeId) -> bool {
         self.learners.contains(&node) && !self.voteless.contains(&node)
     }

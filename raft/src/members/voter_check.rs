@@ -60,7 +60,7 @@ impl Voters {
         sets.any(|set| set.contains(&node))
     }
 
-    /// Are `nodes` a majority of one set? Then no later voters were agreed on without one of them.
+    /// Returns whether `nodes` are a majority of one set. Then no later voters were agreed on without one of them.
     fn need_one_of(&self, nodes: &BTreeSet<u64>) -> bool {
         let mut sets = self.sets.iter();
         sets.any(|set| 2 * set.intersection(nodes).count() > set.len())

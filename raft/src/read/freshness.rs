@@ -33,7 +33,7 @@ struct IndexProof {
 }
 
 impl Proofs {
-    /// Notes the response `index` to a request that this node sent at `requested`. `applied`: how far it has
+    /// Records the response `index` to a request that this node sent at `requested`. `applied`: how far it has
     /// applied the log.
     pub(crate) fn note(&self, requested: Duration, index: u64, applied: u64) {
         let mut proofs = self.lock();

@@ -46,7 +46,7 @@ impl Pacer {
         }
     }
 
-    /// Notes that a request leaves now.
+    /// Records that a request leaves now.
     pub(crate) fn note(&mut self) {
         self.last = Instant::now();
     }

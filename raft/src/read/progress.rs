@@ -27,7 +27,7 @@ impl Progress {
         self.applied.load(Ordering::Acquire)
     }
 
-    /// Notes that everything up to `index` is applied and visible to any view that is read from now
+    /// Records that everything up to `index` is applied and visible to any view that is read from now
     /// on. Wakes the callers that waited for it.
     pub(crate) fn advance(&self, index: u64) {
         let reached = {

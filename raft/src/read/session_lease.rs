@@ -149,14 +149,14 @@ impl SessionLeases {
         }
     }
 
-    /// Notes a message of the leader of `term`. Called before this node acts on the message, so that a later
+    /// Records a message of the leader of `term`. Called before this node acts on the message, so that a later
     /// leader is not told too early a time.
     pub(crate) fn hear(&self, term: u64) {
         let mut state = self.lock();
         state.heard.note(term, self.clock.since_boot());
     }
 
-    /// Notes that this node leads in `term`.
+    /// Records that this node leads in `term`.
     pub(crate) fn lead(&self, term: u64) {
         self.led.send_if_modified(|led| {
             let is_new = term > led.term;

@@ -29,7 +29,7 @@ where
     }
 }
 
-/// Has the core ended, or is it about to?
+/// Returns whether the core has stopped or is stopping.
 fn is_dying(raft: &Raft) -> bool {
     let mut metrics = raft.metrics();
     let has_error = metrics.borrow_and_update().running_state.is_err();
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_given_up_while_the_core_dies_is_finished() {
+    async fn a_request_cancelled_during_a_core_failure_completes() {
         assert!(is_finished(true).await);
         assert!(!is_finished(false).await);
     }

@@ -18,7 +18,7 @@ use crate::types::{LogId, Types};
 pub(crate) struct VerifiedTerm(AtomicU64);
 
 impl VerifiedTerm {
-    /// Notes that the leader of `term` has everything that this node has applied.
+    /// Records that the leader of `term` has everything that this node has applied.
     pub(crate) fn note(&self, term: u64) {
         self.0.fetch_max(term, Ordering::Relaxed);
     }

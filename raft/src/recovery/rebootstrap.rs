@@ -166,7 +166,7 @@ pub fn entry_stamp(entry: &Bytes) -> Result<Option<Timestamp>, Fault> {
 ///
 /// # Errors
 /// When the state is empty, or the disk fails.
-pub async fn found(
+pub async fn bootstrap(
     node: NodeId,
     changes: Changes,
     state: &Arc<dyn StateStore>,

@@ -71,7 +71,7 @@ pub(crate) struct Starts {
 }
 
 impl Starts {
-    /// Notes a start under a random `name`.
+    /// Records a start under a random `name`.
     ///
     /// # Errors
     /// When the disk fails, or the stored starts cannot be decoded.
@@ -157,7 +157,7 @@ impl StartAnnouncement {
         }
     }
 
-    /// Was this node copied before `start`, which it made itself?
+    /// Returns whether this node was copied before `start`, which it made itself.
     fn lacks(&self, start: Start) -> bool {
         let Some(ago) = self.number.checked_sub(start.number) else {
             return true;

@@ -111,7 +111,7 @@ pub(crate) async fn supervise(core: Arc<Core>, mut raft: Raft, mut shutdown: Shu
     }
 }
 
-/// Notes when this node has applied everything that was committed before it started.
+/// Records when this node has applied everything that was committed before it started.
 pub(crate) async fn recover(core: Arc<Core>, mut raft: Raft) {
     let mut stopping = core.stopping.subscribe();
     loop {
@@ -275,7 +275,7 @@ fn stop(core: &Core, reason: String) {
 struct RecentFailures(VecDeque<Instant>);
 
 impl RecentFailures {
-    /// Notes a death. Returns true when it is one too many.
+    /// Records a death. Returns true when it is one too many.
     fn note(&mut self, now: Instant) -> bool {
         self.0.push_back(now);
         while self.0.front().is_some_and(|at| now - *at > DEATHS_TIMEOUT) {

@@ -138,7 +138,7 @@ impl Durability {
         held.collect()
     }
 
-    /// Is the snapshot `id` on this disk?
+    /// Returns whether the snapshot `id` is on this disk.
     pub(crate) fn holds(&self, id: &str) -> bool {
         let held = self.state.snapshots();
         // If the store cannot tell, it may be there.

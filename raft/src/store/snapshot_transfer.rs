@@ -117,7 +117,7 @@ impl IncomingSnapshots {
 /// The peers that get a snapshot from this node, until they have caught up.
 ///
 /// For them, the latest snapshot stays the latest one (see `snapshot_schedule`), and the log behind it stays too.
-/// With a newer snapshot, a transfer that was interrupted would begin again. Over a slow line, that could continue for ever.
+/// With a newer snapshot, a transfer that was interrupted would begin again. Over a slow link, that could continue forever.
 #[derive(Default)]
 pub(crate) struct OutgoingSnapshots(Mutex<BTreeMap<PeerId, SnapshotTarget>>);
 
@@ -138,7 +138,7 @@ pub(crate) struct OutgoingTransfer {
 }
 
 impl OutgoingSnapshots {
-    /// Notes that a transfer to `peer` begins.
+    /// Records that a transfer to `peer` begins.
     pub(crate) fn begin(self: &Arc<Self>, peer: PeerId) -> OutgoingTransfer {
         let new = SnapshotTarget {
             transfers: 0,

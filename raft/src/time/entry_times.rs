@@ -68,7 +68,7 @@ impl Default for EntryTimes {
 }
 
 impl EntryTimes {
-    /// Notes that these entries have come to this node, and forgets what stood in their places.
+    /// Records that these entries have come to this node, and forgets what stood in their places.
     pub(crate) fn begin(&self, entries: RangeInclusive<u64>) {
         let now = self.micros(Instant::now());
         for index in entries {
@@ -81,7 +81,7 @@ impl EntryTimes {
         }
     }
 
-    /// Notes that a moment has come for these entries.
+    /// Records that a moment has come for these entries.
     pub(crate) fn note(&self, entries: RangeInclusive<u64>, moment: EntryMoment) {
         let now = Instant::now();
         for index in entries {
@@ -89,7 +89,7 @@ impl EntryTimes {
         }
     }
 
-    /// Notes when a moment came. Entries that did not begin here, or are too old, are left out.
+    /// Records when a moment came. Entries that did not begin here, or are too old, are omitted.
     pub(crate) fn note_at(&self, index: u64, moment: EntryMoment, at: Instant) {
         let slot = self.slot(index);
         if slot.index.load(Ordering::Acquire) == index {

@@ -90,7 +90,7 @@ impl Cluster {
         let first = start(&hub, make(NodeId(1)), log, Place::New(began)).await;
         let address = address_of(PeerId(1));
         first.replica.bootstrap(address).await.unwrap();
-        first.write(commands::found()).await.unwrap();
+        first.write(commands::bootstrap()).await.unwrap();
         let ann = first.write(commands::register("ann")).await.unwrap();
         let bob = first.write(commands::register("bob")).await.unwrap();
         let mut cluster = Self {

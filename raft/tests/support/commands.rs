@@ -31,7 +31,7 @@ pub(crate) fn proposal(operation: Operation) -> Proposal {
     }
 }
 
-pub(crate) fn found() -> Operation {
+pub(crate) fn bootstrap() -> Operation {
     Operation::Bootstrap(Bootstrap {
         identity: Identity {
             cluster_id: "0123456789abcdef0123456789abcdef".to_owned(),

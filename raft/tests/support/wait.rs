@@ -8,10 +8,10 @@ use crate::replica::Replica;
 /// Longer than any condition takes; free on paused time.
 const LONG: Duration = Duration::from_secs(60);
 
-/// Waits until the status fulfils `is_so`.
-pub(crate) async fn until(what: &str, replica: &Replica, is_so: impl Fn(&Status) -> bool) {
+/// Waits until the status fulfils `flag`.
+pub(crate) async fn until(what: &str, replica: &Replica, is_expected: impl Fn(&Status) -> bool) {
     let mut status = replica.watch();
-    let waiting = status.wait_for(|status| is_so(status));
+    let waiting = status.wait_for(|status| is_expected(status));
     if tokio::time::timeout(LONG, waiting).await.is_err() {
         panic!("never {what}: {:?}", replica.status());
     }

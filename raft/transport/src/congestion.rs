@@ -22,8 +22,8 @@ const ROUND_TRIP_MIN: Duration = Duration::from_millis(10);
 const LOST_ONE_IN: u64 = 50;
 /// The share is that of about so many sent bytes: a thousand packets.
 const MEMORY_BYTES: u64 = 1_450_000;
-/// The shortest round trip is that of the present period and the one before. A route can get longer while a
-/// connection stays open, for example after a cable broke. That must not count as a queue for ever.
+/// The shortest round trip is that of the current period and the one before. A route can get longer while a
+/// connection stays open, for example after a cable broke. That must not count as a queue forever.
 const PERIOD: Duration = Duration::from_secs(15);
 
 /// Makes the controllers of new connections.
@@ -51,9 +51,9 @@ struct PathStats {
     sent: u64,
     lost: u64,
     round_trip: Duration,
-    /// The shortest round trip lately: without a queue.
+    /// The shortest round trip recently: without a queue.
     round_trip_min: Duration,
-    /// When the present period began, and its shortest round trip.
+    /// When the current period began, and its shortest round trip.
     period: Option<(Instant, Duration)>,
 }
 
@@ -78,7 +78,7 @@ impl PathStats {
         }
     }
 
-    /// Notes a loss. Returns whether it is a sign of congestion.
+    /// Records a loss. Returns whether it is a sign of congestion.
     fn is_full_after(&mut self, lost: u64) -> bool {
         self.lost += lost;
         let is_short = self.round_trip_min < ROUND_TRIP_MIN;

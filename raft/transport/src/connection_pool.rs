@@ -17,7 +17,7 @@ use crate::identity::{cluster_name, node_name};
 use crate::network::PeerId;
 use crate::tls;
 
-/// Time limit for a handshake, enough to repeat several lost packets on a slow line.
+/// Time limit for a handshake, enough to repeat several lost packets on a slow link.
 const DIAL_TIME: Duration = Duration::from_millis(1500);
 /// Requests wait no longer than this while a peer is dialled again after a failure, unless the peer is so far
 /// away that [`TIMEOUT_ROUND_TRIPS`] take longer.
@@ -60,7 +60,7 @@ pub(crate) struct Dialler {
 }
 
 impl Dialler {
-    /// Dials `address`. TLS checks that the node `expected` responses there, or any node of this
+    /// Dials `address`. TLS checks that the node `expected` responds there, or any node of this
     /// cluster.
     async fn dial(
         &self,
@@ -102,7 +102,7 @@ impl Dialler {
     }
 
     /// Returns the node that responds at `address`, by its certificate. It can be this node.
-    pub(crate) async fn who_is_at(&self, address: SocketAddr) -> Result<PeerId, String> {
+    pub(crate) async fn node_at(&self, address: SocketAddr) -> Result<PeerId, String> {
         let connected = self.connect(address, None).await;
         let (connection, (peer, _)) = connected.map_err(|failure| failure.reason)?;
         connection.close(close_codes::BYE, b"");
@@ -299,7 +299,7 @@ enum Phase {
 }
 
 impl EntryState {
-    /// Notes a failed dial and starts the back-off.
+    /// Records a failed dial and starts the back-off.
     fn fail(&mut self, reason: String, backoff: Duration) {
         self.failures = self.failures.saturating_add(1);
         tracing::debug!(address = %self.address, reason, failures = self.failures, "no connection");

@@ -152,11 +152,11 @@ impl Endpoint {
     ///
     /// # Errors
     /// The reason why no node of this cluster was found there.
-    pub async fn who_is_at(&self, address: SocketAddr) -> Result<PeerId, String> {
+    pub async fn node_at(&self, address: SocketAddr) -> Result<PeerId, String> {
         if address == self.shared.address {
             return Ok(self.me());
         }
-        self.shared.dialler.who_is_at(address).await
+        self.shared.dialler.node_at(address).await
     }
 
     /// Sets which nodes and certificates are accepted, on open connections too.

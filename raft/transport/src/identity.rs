@@ -362,7 +362,7 @@ pub fn renewals_of(certificate: &[u8]) -> Result<u64, Error> {
     })
 }
 
-/// Returns whether a node needs a new certificate at `now`: after 30 of 90 days, or when its present one
+/// Returns whether a node needs a new certificate at `now`: after 30 of 90 days, or when its current one
 /// (DER) was issued for longer than 90 days.
 ///
 /// # Errors

@@ -235,7 +235,7 @@ impl EndpointState {
         })
     }
 
-    /// Lets the handler response, unless `peer` was retired.
+    /// Lets the handler respond, unless `peer` was retired.
     async fn respond(
         &self,
         table: &HandlerTable,

@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_begins_first_is_first_even_when_the_budget_is_spent() {
+    async fn start_order_is_kept_even_when_the_budget_is_spent() {
         let (sender, mut received) = mpsc::channel(4_096);
         let mut rest = Vec::new();
         // More than tokio's budget allows one task without a pause.
@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_does_not_wait_is_done() {
+    async fn a_ready_future_completes_immediately() {
         assert!(matches!(begin(async { 7 }).await, Either::Left(_)));
         assert_eq!(begin(async { 7 }).await.await, 7);
     }

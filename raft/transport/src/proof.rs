@@ -11,7 +11,7 @@ use x509_parser::prelude::FromDer as _;
 
 use crate::identity::Error;
 
-/// A signature over a signing request, made with the sender's present key.
+/// A signature over a signing request, made with the sender's current key.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Proof {
     /// The public part of that key: an uncompressed point on P-256.

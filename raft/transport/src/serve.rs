@@ -232,7 +232,7 @@ impl From<RpcFrame> for IncomingRequest {
 }
 
 impl HandlerTable {
-    /// Lets the handler response while the sender waits.
+    /// Lets the handler respond while the sender waits.
     pub(crate) async fn respond(&self, from: PeerId, request: IncomingRequest) -> OutgoingFrame {
         let IncomingRequest { frame, deadline } = request;
         let Some((service, handler)) = self.requests.get(&frame.code) else {

@@ -254,7 +254,7 @@ impl PendingRequests {
         self.with(|requests| requests.as_mut()?.remove(&number))
     }
 
-    /// Notes that a request may reach the peer from now on. Returns `false` if its caller has gone.
+    /// Records that a request may reach the peer from now on. Returns `false` if its caller has gone.
     pub(crate) fn is_about_to_be_written(&self, number: u64) -> bool {
         self.with(
             |requests| match requests.as_mut().and_then(|all| all.get_mut(&number)) {

@@ -22,7 +22,7 @@ pub struct PlainJoinToken {
 }
 
 impl PlainJoinToken {
-    /// Makes a token with a random secret for the cluster of this CA (DER).
+    /// Creates a token with a random secret for the cluster of this CA (DER).
     pub fn generate(ca_certificate: &[u8]) -> PlainJoinToken {
         PlainJoinToken {
             ca_digest: Sha256::digest(ca_certificate).into(),

@@ -13,7 +13,7 @@ use crate::shared_stream::StreamError;
 use crate::tls::STREAM_WINDOW_BYTES;
 use crate::writer::{OutgoingFrame, RequestStream};
 
-/// Longest piece of a chunk. Small pieces show progress on a slow line.
+/// Longest piece of a chunk. Small pieces show progress on a slow link.
 const PIECE_BYTES: usize = 256 << 10;
 /// When everything is written, up to a whole window may still be on its way. This is the time that it takes on
 /// the slowest line on which transfers end, with 16 KiB/s.

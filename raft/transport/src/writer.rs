@@ -71,7 +71,7 @@ impl FrameBatch {
 /// Writes the frames of `queue` until it is closed, then ends the stream.
 ///
 /// Right before a frame is written, `keep` tells whether its caller still waits. If not, the frame
-/// is left out. `written` gets the number of bytes of each write.
+/// is omitted. `written` gets the number of bytes of each write.
 pub(crate) async fn write_frames(
     stream: &mut SendStream,
     mut queue: mpsc::Receiver<OutgoingFrame>,
@@ -141,7 +141,7 @@ impl RequestStream {
         }
     }
 
-    /// Notes that the response has arrived, so nothing is left to cancel.
+    /// Records that the response has arrived, so nothing is left to cancel.
     pub(crate) fn complete(mut self) {
         self.is_complete = true;
     }

@@ -202,7 +202,7 @@ pub fn nodes(view: &impl View) -> Result<BTreeMap<NodeId, Node>, Fault> {
         .collect()
 }
 
-/// Returns the newest certificate of each node. Nodes that still use their first one are left out.
+/// Returns the newest certificate of each node. Nodes that still use their first one are omitted.
 pub fn renewals(view: &impl View) -> Result<BTreeMap<NodeId, Renewal>, Fault> {
     let listed = view.list::<key::Renewed>((), None);
     listed

@@ -32,7 +32,7 @@ use crate::privacy::visibility::{self, Role, VideoState};
 use crate::video;
 use crate::video::BlobRef;
 
-/// The most cases whose copied text one sweep visits.
+/// The maximum number of cases whose copied text one sweep visits.
 const SWEPT_CASES_MAX: usize = 1000;
 /// An account is new unless one of this many of its latest videos is live.
 const RECENT_VIDEOS: usize = 20;

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_seen_is_left_out() {
+    fn invisible_characters_are_omitted() {
         for alike in [
             "anna",
             "anna\u{2060}",

@@ -43,7 +43,7 @@ const REQUEST_STEP_MS_MAX: u64 = 60 * 1000;
 
 /// The maximum forward jump of log time without an operator's confirmation, in milliseconds: 7
 /// days.
-pub const LEAP_MS_MAX: u64 = 7 * 24 * 60 * 60 * 1000;
+pub const JUMP_MS_MAX: u64 = 7 * 24 * 60 * 60 * 1000;
 
 /// Moves log time to `to`, for example after the cluster was off for a weekend. A new leader
 /// proposes it; see the crate `raft`.
@@ -51,7 +51,7 @@ pub const LEAP_MS_MAX: u64 = 7 * 24 * 60 * 60 * 1000;
 pub struct AdvanceClock {
     pub to: Timestamp,
     /// An operator confirmed that the clocks are right. Then the leap may be longer than
-    /// [`LEAP_MS_MAX`].
+    /// [`JUMP_MS_MAX`].
     pub is_ordered: bool,
 }
 
@@ -88,7 +88,7 @@ impl AdvanceClock {
         // The leap is counted from the last stamp, which is what the clocks said then. Log time may
         // be ahead of the clocks after an earlier wrong leap, and two such leaps must not add up.
         let leap = self.to.0.saturating_sub(tx.totals.stamped.0);
-        if leap > LEAP_MS_MAX && !self.is_ordered {
+        if leap > JUMP_MS_MAX && !self.is_ordered {
             return Err(Rejection::LeapTooLong.into());
         }
 

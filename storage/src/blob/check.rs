@@ -177,7 +177,7 @@ impl Check<'_> {
                 .request(Permission::AbortMultipartUpload, aborted)
                 .await
             {
-                Err(problem) if problem.is_passing() => Err(problem),
+                Err(problem) if problem.is_transient() => Err(problem),
                 // Any other rejection is about the missing upload.
                 Ok(_) | Err(_) => Ok(()),
             };
@@ -234,7 +234,7 @@ impl Check<'_> {
             }
             Err(failure) => Problem::of(right, failure),
         };
-        if !problem.is_passing() {
+        if !problem.is_transient() {
             self.bucket.on_response();
         }
         match problem {

@@ -234,7 +234,7 @@ fn is_url(text: &str) -> bool {
 
 impl fmt::Debug for BucketConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The secret key is left out.
+        // The secret key is omitted.
         f.debug_struct("BucketConfig")
             .field("endpoint", &self.endpoint)
             .field("region", &self.region)

@@ -30,7 +30,7 @@ pub struct Keys {
     pub session_token: Option<String>,
 }
 
-/// Reads the present keys. An error reports which file cannot be read.
+/// Reads the current keys. An error reports which file cannot be read.
 pub type ReadKeys = Arc<dyn Fn() -> Result<Keys, String> + Send + Sync>;
 
 /// Where keys come from.
@@ -177,7 +177,7 @@ impl CredentialProvider for KeysInFiles {
 
 impl fmt::Debug for KeysInFiles {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The keys are left out.
+        // The keys are omitted.
         f.debug_struct("KeysInFiles").finish_non_exhaustive()
     }
 }

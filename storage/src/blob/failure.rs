@@ -14,7 +14,7 @@ pub(super) const OUTSIDE: &str = "InvalidRange (416)";
 pub(super) fn translate(key: &str, error: object_store::Error) -> Error {
     use object_store::Error as Theirs;
     if let Some(rejection) = cause::<StoreRejection>(&error) {
-        if rejection.is_passing() {
+        if rejection.is_transient() {
             return Error::unavailable(rejection.to_string());
         }
         // Some stores use another error code.

@@ -117,7 +117,7 @@ impl Permission {
 impl Problem {
     /// Returns whether the problem may be transient.
     #[must_use]
-    pub fn is_passing(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         matches!(
             self,
             Self::NoResponse { .. }
@@ -152,7 +152,7 @@ impl Problem {
 
 fn of_rejection(right: Permission, rejection: &StoreRejection) -> Problem {
     let reason = rejection.to_string();
-    if rejection.is_passing() {
+    if rejection.is_transient() {
         return Problem::Failing { reason };
     }
     let Some(code) = rejection.code.as_deref() else {
@@ -283,12 +283,12 @@ mod tests {
         let busy = "<Code>SlowDown</Code><Message>Please reduce your request rate.</Message>";
         let busy = of(Permission::PutObject, 503, busy);
         assert!(matches!(&busy, Problem::Failing { reason } if reason.contains("SlowDown")));
-        assert!(busy.is_passing());
+        assert!(busy.is_transient());
         let late =
             "<Code>RequestTimeTooSkewed</Code><Message>The difference is too large.</Message>";
-        assert!(of(Permission::ListBucket, 403, late).is_passing());
+        assert!(of(Permission::ListBucket, 403, late).is_transient());
         let never = "<Code>NotImplemented</Code><Message>A header is not implemented.</Message>";
-        assert!(!of(Permission::PutObject, 501, never).is_passing());
+        assert!(!of(Permission::PutObject, 501, never).is_transient());
     }
 
     #[test]

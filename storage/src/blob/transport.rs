@@ -42,7 +42,7 @@ pub(super) struct StoreRejection {
 
 impl StoreRejection {
     /// Returns whether the same request may succeed a moment later.
-    pub(super) fn is_passing(&self) -> bool {
+    pub(super) fn is_transient(&self) -> bool {
         match self.status {
             // The store is busy.
             408 | 425 | 429 => true,
@@ -205,7 +205,7 @@ async fn evaluate(response: HttpResponse) -> Result<HttpResponse, HttpError> {
 }
 
 pub(super) fn rejected(rejection: StoreRejection) -> HttpError {
-    let kind = if rejection.is_passing() {
+    let kind = if rejection.is_transient() {
         // object_store repeats this kind of error for every method, as it does for 5xx.
         HttpErrorKind::Request
     } else {
@@ -299,7 +299,7 @@ mod tests {
 
     #[test]
     fn only_a_busy_or_broken_store_is_retried() {
-        for (status, code, is_passing) in [
+        for (status, code, is_transient) in [
             (503, "SlowDown", true),
             (429, "TooManyRequests", true),
             (409, "OperationAborted", true),
@@ -308,7 +308,7 @@ mod tests {
             (403, "AccessDenied", false),
         ] {
             let rejection = rejection(status, format!("<Code>{code}</Code>").as_bytes());
-            assert_eq!(rejection.is_passing(), is_passing, "{rejection}");
+            assert_eq!(rejection.is_transient(), is_transient, "{rejection}");
         }
     }
 

@@ -81,7 +81,7 @@ impl LogIndex {
         self.first..self.first + self.slots.len() as u64
     }
 
-    /// Returns the total size of the present entries in `range`.
+    /// Returns the total size of the current entries in `range`.
     pub(super) fn bytes(&self, range: Range<u64>) -> u64 {
         let skip = range.start.saturating_sub(self.first);
         let count = range.end.saturating_sub(self.first).saturating_sub(skip);

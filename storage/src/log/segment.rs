@@ -162,7 +162,7 @@ impl SegmentLog {
     }
 
     /// Begins a segment in a new file, and stops reusing the files of earlier segments. Once the log is
-    /// purged beyond its present last entry, no file contains anything that was appended before this call.
+    /// purged beyond its current last entry, no file contains anything that was appended before this call.
     ///
     /// # Errors
     /// When the log is closed or the disk fails. A failed write ends the log, so check the free space first.

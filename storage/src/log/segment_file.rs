@@ -156,8 +156,8 @@ fn with_handle(mut open: impl FnMut() -> io::Result<File>) -> io::Result<File> {
             Err(error) => error,
         };
         let errno = Errno::from_io_error(&error);
-        let is_passing = matches!(errno, Some(Errno::MFILE | Errno::NFILE));
-        if !is_passing || begun.elapsed() >= HANDLE_TIMEOUT {
+        let is_transient = matches!(errno, Some(Errno::MFILE | Errno::NFILE));
+        if !is_transient || begun.elapsed() >= HANDLE_TIMEOUT {
             return Err(error);
         }
         thread::sleep(HANDLE_PAUSE);

@@ -269,9 +269,9 @@ mod tests {
         fs::metadata(dir.join(SPARE)).map_or(0, |file| file.len())
     }
 
-    fn until(what: &str, is_so: impl Fn() -> bool) {
+    fn until(what: &str, is_expected: impl Fn() -> bool) {
         let begun = Instant::now();
-        while !is_so() {
+        while !is_expected() {
             assert!(begun.elapsed() < Duration::from_secs(30), "{what}");
             std::thread::yield_now();
         }

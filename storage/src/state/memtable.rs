@@ -33,7 +33,7 @@ use super::common::{Version, index_of_hash};
 use super::options::PREFIX_BYTES;
 use super::value_versions::{ShortBytes, ValueVersions};
 
-/// So many that readers seldom wait for the same lock.
+/// This many that readers seldom wait for the same lock.
 const SHARDS: usize = 64;
 /// A scan copies at most this many changes under one lock.
 const PAGE: usize = 64;

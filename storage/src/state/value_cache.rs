@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_read_is_known_to_later_views_and_what_was_committed_to_none_before() {
+    fn cached_values_respect_view_versions() {
         let cache = ValueCache::new(1 << 20);
         cache.offer(b"a", Some(b"old"), 5);
         cache.offer(b"b", None, 5);
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_large_is_not_kept_and_none_means_none() {
+    fn oversized_values_and_a_disabled_cache_store_nothing() {
         let cache = ValueCache::new(1 << 20);
         cache.offer(b"a", Some(&[0; 1 << 20]), 1);
         assert_eq!(known(&cache, b"a", 1), None);

@@ -41,7 +41,7 @@ impl VersionedMap {
         }
     }
 
-    /// Makes a next version that contains only `pairs`.
+    /// Creates a next version that contains only `pairs`.
     pub(super) fn replace(&mut self, pairs: Vec<Pair>) {
         let mut changes: Changes = self.map.keys().map(|key| (key.clone(), None)).collect();
         let pairs = pairs.into_iter();

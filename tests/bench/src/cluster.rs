@@ -62,9 +62,9 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts everything in `dir` with cheap passwords; see [`Self::go_into_production`].
+    /// Starts everything in `dir` with cheap passwords; see [`Self::restart_for_production`].
     pub(crate) fn start(yin: &Path, dir: &Path, logs: &Path, count: usize) -> Result<Self> {
-        let mut cluster = Self::found(yin, dir, logs, count)?;
+        let mut cluster = Self::bootstrap(yin, dir, logs, count)?;
         cluster.complete()?;
         Ok(cluster)
     }
@@ -72,7 +72,7 @@ impl Cluster {
     /// Starts the cluster like [`Self::start`], but only its first node. One node loads data at a
     /// third of the cost of three. The others catch up in large steps when they join
     /// ([`Self::complete`]).
-    pub(crate) fn found(yin: &Path, dir: &Path, logs: &Path, count: usize) -> Result<Self> {
+    pub(crate) fn bootstrap(yin: &Path, dir: &Path, logs: &Path, count: usize) -> Result<Self> {
         let members = (1..=count)
             .map(|n| node(dir, logs, n))
             .collect::<Result<Vec<_>>>()?;
@@ -114,11 +114,11 @@ impl Cluster {
     }
 
     /// Restarts all nodes with production settings and returns the time until all were ready.
-    pub(crate) fn go_into_production(&mut self) -> Result<Duration> {
+    pub(crate) fn restart_for_production(&mut self) -> Result<Duration> {
         self.while_stopped(|_| Ok(()))
     }
 
-    /// Does the same as [`Self::go_into_production`]. While the nodes are stopped, `work` may
+    /// Does the same as [`Self::restart_for_production`]. While the nodes are stopped, `work` may
     /// change the first node's data directory.
     pub(crate) fn while_stopped(
         &mut self,
@@ -228,7 +228,7 @@ impl Cluster {
         running.map(Process::pid).collect()
     }
 
-    pub(crate) fn forget_logs(&self) -> Result<()> {
+    pub(crate) fn truncate_logs(&self) -> Result<()> {
         let nodes = self
             .members
             .iter()
@@ -238,7 +238,7 @@ impl Cluster {
             .try_for_each(Process::forget_log)
     }
 
-    /// Returns a node's share of the processors, as an operator with several nodes on one machine
+    /// Returns a node's share of the CPUs, as an operator with several nodes on one machine
     /// would set it. With one thread per processor in every node, threads would wake each other
     /// needlessly and delay the other nodes.
     pub(crate) fn threads(&self) -> usize {

@@ -154,7 +154,7 @@ struct Watchers {
 impl Watchers {
     fn start() -> Result<Self> {
         provide_tls();
-        // It shares the processors with what is measured.
+        // It shares the CPUs with what is measured.
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()

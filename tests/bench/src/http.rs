@@ -6,7 +6,7 @@ use std::time::Duration;
 /// Longer than a node lets a write wait.
 const RESPONSE_MAX: Duration = Duration::from_secs(15);
 
-/// Returns whether `path` responses 200. A starting node gives another response or none.
+/// Returns whether `path` returns 200. A starting node gives another response or none.
 pub(crate) fn is_ok(address: SocketAddr, path: &str) -> bool {
     send_request(address, "GET", path).is_ok_and(|response| response.starts_with("HTTP/1.1 200"))
 }

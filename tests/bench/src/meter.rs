@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_reaches_the_disk() {
+    fn a_write_reaches_the_disk() {
         let folder = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).unwrap();
         let (pids, disk) = ([std::process::id()], Disk::of(folder.path()).unwrap());
         let before = Usage::of(&pids, disk);

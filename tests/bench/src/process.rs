@@ -20,7 +20,7 @@ pub(crate) fn start(mut command: Command, log: &Path) -> Result<Process> {
     Process::start(command, log)
 }
 
-/// Repeats `is_there` until it returns a value, the process ends, or the time is over.
+/// Repeats `is_there` until it returns a value, the process ends, or the time has ended.
 pub(crate) fn await_that<T>(
     process: &mut Process,
     what: &str,

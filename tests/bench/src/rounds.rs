@@ -37,7 +37,7 @@ pub(crate) fn run(run: &Run) -> Result<()> {
     let logs = log_folder(&dir)?;
     let mut measured =
         Stage::set(run, &dir, &logs).and_then(|stage| measure(run, stage, &dir, load_before));
-    // The first cluster has ended, so the next ones have the processors for themselves.
+    // The first cluster has ended, so the next ones have the CPUs for themselves.
     if let Ok(results) = &mut measured
         && case::has_depth(run)
     {
@@ -66,7 +66,7 @@ fn measure(run: &Run, stage: Stage, dir: &Path, load_before: String) -> Result<R
             rates.learn(case, &sample);
             report(run, round, case, &sample);
             samples.push(sample);
-            stage.cluster.forget_logs()?;
+            stage.cluster.truncate_logs()?;
         }
     }
     let mut lines: Vec<Line> = cases.iter().zip(samples).map(Line::of).collect();
@@ -92,7 +92,7 @@ fn lasting(run: &Run, stage: &Stage, rates: &Rates) -> Result<Line> {
     };
     let sample = sample::take(stage, &case, run.lasting, 1, rates)?;
     report(run, 1, &case, &sample);
-    stage.cluster.forget_logs()?;
+    stage.cluster.truncate_logs()?;
     Ok(Line::of((&case, vec![sample])))
 }
 

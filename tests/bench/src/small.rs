@@ -45,7 +45,7 @@ impl SmallCluster {
         let world = World::load(&places, USUAL, SIZES, "scale", load::CLIP.into(), &Silent);
         let world = world.context("loading data")?;
         equip(&mut cluster)?;
-        cluster.go_into_production()?;
+        cluster.restart_for_production()?;
         let disk = Disk::of(dir)?;
         let api = Api {
             nodes: places,
@@ -82,7 +82,7 @@ impl SmallCluster {
             sample.server_cpu_us,
             stats.error_count()
         );
-        self.cluster.forget_logs()?;
+        self.cluster.truncate_logs()?;
         Ok(sample)
     }
 }

@@ -58,7 +58,7 @@ impl Stage {
             run.nodes,
             yin.display()
         );
-        let mut cluster = Cluster::found(&yin, dir, logs, run.nodes)?;
+        let mut cluster = Cluster::bootstrap(&yin, dir, logs, run.nodes)?;
         let (nodes, bars) = (cluster.nodes(), Bars::default());
         let world = World::load(
             &nodes[..1],
@@ -74,7 +74,7 @@ impl Stage {
             "all nodes have applied the data after {:.1} s",
             cluster.complete()?.as_secs_f64()
         );
-        let full = cluster.go_into_production()?;
+        let full = cluster.restart_for_production()?;
         let resident = cluster.pids().into_iter().filter_map(resident_bytes);
         let starts = Starts {
             empty_ms: ms(cluster.first_start),

@@ -144,7 +144,7 @@ impl Client {
     }
 
     /// Sends a GET and returns the body. While a new leader is elected, nodes respond with 503. Like any app, it
-    /// then asks again for a while. On a machine that stands still for a moment, that may happen at any time.
+    /// then asks again for a while. On a machine that stalls for a moment, that may happen at any time.
     ///
     /// # Panics
     /// When there is no JSON response with HTTP 200.

@@ -244,7 +244,7 @@ impl Served {
     }
 
     fn fill(&mut self, scale: Scale) {
-        self.write(None, found());
+        self.write(None, bootstrap());
         self.write(
             None,
             model::engine::level::raise(model::engine::level::LATEST),
@@ -405,7 +405,7 @@ fn publish(number: usize) -> Operation {
     })
 }
 
-fn found() -> Operation {
+fn bootstrap() -> Operation {
     Operation::Bootstrap(Bootstrap {
         identity: Identity {
             cluster_id: "0123456789abcdef0123456789abcdef".to_owned(),

@@ -116,7 +116,7 @@ impl DiskState {
         std::mem::take(&mut self.lock().fails_next_sync)
     }
 
-    /// Cuts the power after so many more writes.
+    /// Cuts the power after this many more writes.
     pub(crate) fn light_fuse(&self, writes: u64) {
         self.lock().fuse = Some(writes);
     }

@@ -13,7 +13,7 @@ pub(crate) enum FaultAction {
     Resume(u64),
     Heal,
     CorrectClock(u64),
-    /// Removes members that are gone for ever, and adds others.
+    /// Removes members that are gone forever, and adds others.
     Repair,
 }
 

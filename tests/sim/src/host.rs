@@ -111,7 +111,7 @@ impl Host {
         }
     }
 
-    /// The highest feature level that its present build knows.
+    /// The highest feature level that its current build knows.
     pub(crate) fn level(&self) -> u32 {
         self.environment.run_config.level(self.id, self.lives)
     }
@@ -201,7 +201,7 @@ impl Host {
         Ok(())
     }
 
-    /// Lets the node run up to the present simulated time.
+    /// Lets the node run up to the current simulated time.
     pub(crate) fn run(&mut self) {
         let Some(life) = &mut self.life else {
             return;

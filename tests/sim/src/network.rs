@@ -26,7 +26,7 @@ use super::trace::{Trace, note, stamp};
 use super::wire;
 use harness::rng::Rng;
 
-/// The most chunks of one transfer that wait for their receiver.
+/// The maximum number of chunks of one transfer that wait for their receiver.
 const CHUNKS_WAITING: usize = 4_096;
 
 /// The result of a request or a transfer, for its sender.
@@ -180,7 +180,7 @@ impl Net {
         }
     }
 
-    /// Lets `listener` use the present address of `node`, as after a greeting.
+    /// Lets `listener` use the current address of `node`, as after a greeting.
     pub(crate) fn correct_address(&self, node: u64, listener: u64) {
         let inner = self.lock();
         if let (Some(socket), Some(listener)) =

@@ -413,7 +413,7 @@ impl World {
         Ok(())
     }
 
-    /// May a replica stop for this reason? Only for its disk.
+    /// Returns whether a replica may stop for this reason. Only for its disk.
     fn may_stop(&self, reason: &str) -> bool {
         ["EIO", "simulated power failure"]
             .iter()

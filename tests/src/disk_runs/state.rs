@@ -169,7 +169,7 @@ pub fn for_ever(dir: &Path, seed: u64) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Returns the state after so many commits.
+/// Returns the state after this many commits.
 pub(super) fn state_after(seed: u64, commits: usize) -> Pairs {
     let mut pairs = Pairs::new();
     for number in 1..=commits {

@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn what_must_be_rejected_and_is_done_is_a_fault() {
+    fn accepted_invalid_input_is_a_fault() {
         let record = Record::default();
         let rejected = frame(1, 0, b"no");
         let done = frame(DONE, 0, b"");

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use crate::fuzz::record::Record;
 
-/// The most bytes that are read of a response.
+/// The maximum number of bytes that are read of a response.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// Sends `bytes` from the address `from` on a new connection. Returns what came back within

@@ -1,9 +1,9 @@
 //! Mutates valid input, as a buggy client, a faulty link or an attacker would.
 use harness::rng::Rng;
 
-/// The most changes in one input. Most of it stays valid, so that it gets deep into the reader.
+/// The maximum number of changes in one input. Most of it stays valid, so that it gets deep into the reader.
 const CHANGES_MAX: u64 = 4;
-/// The most bytes of a part that is cut out, doubled or added.
+/// The maximum number of bytes of a part that is cut out, doubled or added.
 const PART_BYTES_MAX: usize = 200;
 /// Bytes with a meaning in many formats.
 const REPORTING: &[u8] = b"\0\x01\x7f\x80\xff\r\n\t :;,=&%+/?\"'<[{-0";

@@ -20,7 +20,7 @@ use crate::fuzz::mutate::noise;
 
 /// Time limit for a connection, and for a response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// The most bytes that are read of a response.
+/// The maximum number of bytes that are read of a response.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// The protocol to speak, and the certificate.

@@ -425,7 +425,7 @@ impl Oracle {
     }
 }
 
-/// Has the client sent the same? Each upload of a video gets new names and a new cover.
+/// Returns whether the client has sent the same request. Each upload of a video gets new names and a new cover.
 fn is_same(one: &Operation, other: &Operation) -> bool {
     let upload = |operation: &Operation| match operation {
         Operation::Publish(it) => Some((it.title.clone(), it.video.sha256)),

@@ -3,7 +3,7 @@
 use crate::assert_none;
 use crate::source::{self, File, code, split_tests, words};
 
-/// The most lines of shipped Rust in one file. Unit tests do not count.
+/// The maximum number of lines of shipped Rust in one file. Unit tests do not count.
 const FILE_LINES_MAX: usize = 500;
 
 fn too_long(path: &str, text: &str) -> Option<String> {

@@ -70,7 +70,7 @@ pub(crate) fn is_metric_name(word: &str) -> bool {
     PREFIXES.iter().any(|prefix| word.starts_with(prefix))
 }
 
-/// Is `word` the metric of this row, or a part of its histogram?
+/// Returns whether `word` is the metric of this row, or a part of its histogram.
 fn is_named(row: &Mention, word: &str) -> bool {
     let is_part = |ending: &str| word.strip_suffix(ending) == Some(row.name.as_str());
     row.name == word
@@ -117,7 +117,7 @@ fn mentions(path: &str, text: &str) -> Vec<Mention> {
     found
 }
 
-/// Splits code behind the bracket that closes the present one, except brackets in strings.
+/// Splits code behind the bracket that closes the current one, except brackets in strings.
 fn until_bracket(code: &str) -> (&str, &str) {
     let (mut depth, mut is_string, mut is_escaped) = (0_usize, false, false);
     for (at, character) in code.char_indices() {

@@ -3,7 +3,7 @@
 use super::sample_table::Sample;
 use crate::movie::CodedPicture;
 
-/// The most pictures that are kept and decoded: 20 s of a phone's video. Real videos have a keyframe at
+/// The maximum number of pictures that are kept and decoded: 20 s of a phone's video. Real videos have a keyframe at
 /// least every 10 s. If players begin farther behind a keyframe than this, the cover is the next keyframe.
 const PICTURES_MAX: usize = 600;
 
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_shown_before_a_key_picture_may_need_the_one_before() {
+    fn leading_frames_may_need_the_previous_keyframe() {
         // Decoded as 0, 120, 40, 80, key 240, 160, 200; players begin at 160.
         let times = [0, 120, 40, 80, 240, 160, 200];
         let pictures = times.map(|time| (time, time % 240 == 0));

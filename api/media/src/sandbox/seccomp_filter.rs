@@ -153,8 +153,8 @@ fn filter(calls: &[i64], conditions: &[Condition]) -> Result<BpfProgram, Backend
         calls.iter().map(|&call| (call, Vec::new())).collect();
     for &(call, argument, bits, value) in conditions {
         let [bits, value] = [bits, value].map(|number| u64::from(number.cast_unsigned()));
-        let is_so = SeccompCmpOp::MaskedEq(bits);
-        let condition = SeccompCondition::new(argument, SeccompCmpArgLen::Dword, is_so, value)?;
+        let flag = SeccompCmpOp::MaskedEq(bits);
+        let condition = SeccompCondition::new(argument, SeccompCmpArgLen::Dword, flag, value)?;
         let rule = SeccompRule::new(vec![condition])?;
         rules.entry(call).or_default().push(rule);
     }

@@ -47,7 +47,7 @@ fn track(parts: &[Vec<u8>]) -> Vec<u8> {
     parent(TRACK, &[&[usual][..], parts].concat())
 }
 
-/// Makes a block of track 1, `ms` after its cluster.
+/// Creates a block of track 1, `ms` after its cluster.
 fn block(id: &[u8], ms: i16, flags: u8, content: &[u8]) -> Vec<u8> {
     let [high, low] = ms.to_be_bytes();
     element(id, &[&[0x81, high, low, flags][..], content].concat())
@@ -62,7 +62,7 @@ fn cluster(ms: u16, blocks: &[Vec<u8>]) -> Vec<u8> {
     live(CLUSTER, &[&[time][..], blocks].concat())
 }
 
-/// Makes a live recording with one track.
+/// Creates a live recording with one track.
 fn recorded(track: Vec<u8>, clusters: &[Vec<u8>]) -> Vec<u8> {
     let tracks = parent(TRACKS, &[track]);
     live(SEGMENT, &[&[tracks][..], clusters].concat())
@@ -297,7 +297,7 @@ fn colors_count_if_they_are_reported_in_full() {
 }
 
 #[test]
-fn what_no_player_shows_is_rejected_by_name() {
+fn an_unplayable_format_is_rejected_by_name() {
     let rejection = |parts: &[Vec<u8>]| match movie_of(parts) {
         Err(InvalidVideo::Codec { codec }) => codec,
         Err(other) => panic!("{other}"),

@@ -189,7 +189,7 @@ impl MadeVideo<'_> {
     }
 }
 
-/// Makes a cover, without ffmpeg if possible.
+/// Creates a cover, without ffmpeg if possible.
 async fn cover(path: &Path, ffmpeg: &Path, needs_ffmpeg: bool) -> Result<RgbImage, String> {
     let mut output = path.as_os_str().to_owned();
     output.push(".jpg");

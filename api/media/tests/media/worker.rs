@@ -86,7 +86,7 @@ async fn a_video_gets_facts_and_a_cover() {
 }
 
 #[tokio::test]
-async fn what_is_no_video_is_rejected() {
+async fn a_file_of_another_type_is_rejected() {
     let (_dir, output) = output();
     let (_other, html) = file_of(b"<html>");
     assert_eq!(

@@ -187,7 +187,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 500, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_is_written_by_hand_is_what_serde_writes(
+    fn handwritten_json_matches_serde(
         item in any_video(),
         text in any::<String>(),
         numbers in any::<(u64, u64, u64)>(),

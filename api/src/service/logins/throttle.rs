@@ -69,12 +69,12 @@ impl LoginThrottle {
         }
     }
 
-    /// Did this name log in from this address before?
+    /// Returns whether this name has logged in from this address before.
     pub(crate) fn knows(&self, attempt: LoginAttempt) -> bool {
         self.homes.by.contains_key(&self.home(attempt))
     }
 
-    /// May this try begin? A rejected one changes nothing.
+    /// Returns whether this attempt may begin. A rejected one changes nothing.
     pub(crate) fn begin(&mut self, attempt: LoginAttempt, now: Instant) -> Verdict {
         let home = self.home(attempt);
         if attempt.is_known {
@@ -176,7 +176,7 @@ fn order(one: &Rank, other: &Rank) -> Ordering {
     one.0.total_cmp(&other.0).then(one.1.cmp(&other.1))
 }
 
-/// Are the free tries used up? The limit is a little lower, because the first of ten counts less than the
+/// Returns whether the undelayed attempts are used up. The limit is a little lower, because the first of ten counts less than the
 /// last.
 fn is_used_up(wrong: f64) -> bool {
     wrong > FREE - 0.5
@@ -208,7 +208,7 @@ impl Count {
         }
     }
 
-    /// Would there be free tries if all running ones were right?
+    /// Returns whether undelayed attempts would remain if all running ones succeeded.
     fn may_shrink(&self, now: Instant) -> bool {
         let under_way = self.under_way(now);
         under_way > 0 && !is_used_up(self.wrong - f64::from(under_way))

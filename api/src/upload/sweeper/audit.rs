@@ -73,7 +73,7 @@ impl Sweeper {
         Ok(audit)
     }
 
-    /// Notes which of these blobs are missing.
+    /// Records which of these blobs are missing.
     async fn request_of(
         &self,
         named: Vec<(String, BlobOwner)>,

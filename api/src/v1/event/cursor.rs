@@ -249,7 +249,7 @@ impl Cursor {
         Ok(())
     }
 
-    /// Appends an event with the present id. The id comes last, so that a client that gets only a part of the event
+    /// Appends an event with the current id. The id comes last, so that a client that gets only a part of the event
     /// does not resume after it.
     fn push(&mut self, kind: &'static str, fill: impl FnOnce(&mut Event)) {
         let mut event = Event {

@@ -8,7 +8,7 @@ use router::{Member, Network};
 
 /// The longest wait for something that takes milliseconds on an idle machine.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
-/// If nothing arrives for so long, nothing more will arrive.
+/// If nothing arrives for this long, nothing more will arrive.
 pub(crate) const QUIET: Duration = Duration::from_millis(150);
 /// Any free port. The previous port may still be held by a process that another test is starting.
 pub(crate) const PORT: u16 = 0;
@@ -151,9 +151,9 @@ fn number(datagram: &[u8]) -> u32 {
     u32::from_le_bytes(*datagram.first_chunk().expect("ours have four bytes"))
 }
 
-pub(crate) fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
+pub(crate) fn wait_until(what: &str, mut is_expected: impl FnMut() -> bool) {
     let end = Instant::now() + TIMEOUT;
-    while !is_so() {
+    while !is_expected() {
         assert!(Instant::now() < end, "in vain: waited for {what}");
         std::thread::sleep(Duration::from_millis(1));
     }

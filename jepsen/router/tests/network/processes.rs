@@ -55,7 +55,7 @@ fn a_node_that_joins_later_is_reached() {
 }
 
 #[test]
-fn what_cannot_be_is_rejected() {
+fn an_impossible_value_is_rejected() {
     in_network(1, 1, |network| {
         let outsider = network.spawn(N2, sleeper());
         assert!(outsider.is_err_and(|error| error.to_string().contains("n2 is not in")));

@@ -54,7 +54,7 @@ fn tcp_runs_over_a_perfect_wire() {
 }
 
 #[test]
-fn what_the_kernel_drops_is_reported_apart() {
+fn kernel_drops_are_counted_separately() {
     in_network(1, 2, |network| {
         let line = Line::new(network, N1, N2);
         assert_eq!(line.carry(1_000, 1_000).len(), 1_000);

@@ -30,7 +30,7 @@ async fn a_bucket_that_can_be_used_is_left_as_it_was() {
 }
 
 #[tokio::test]
-async fn what_a_killed_check_left_is_deleted_when_it_is_old() {
+async fn the_object_of_a_killed_check_is_deleted_when_it_is_old() {
     let running = Running::start().await;
     let bucket = running.bucket();
     // The third one is from checks that may not delete.
@@ -120,7 +120,7 @@ async fn a_store_that_is_only_down_is_reported_from_wrong_settings() {
         let begun = Instant::now();
         let checked = bucket.check("1").await;
         let problem = checked.unwrap_err();
-        assert!(problem.is_passing(), "{fault:?}: {problem:?}");
+        assert!(problem.is_transient(), "{fault:?}: {problem:?}");
         assert!(begun.elapsed() < Duration::from_secs(8), "{fault:?}");
         running.faults.clear();
     }

@@ -193,7 +193,7 @@ async fn a_completion_whose_response_was_lost_is_served_again() {
 }
 
 #[tokio::test]
-async fn what_was_put_is_there_after_a_restart_and_what_was_left_is_not() {
+async fn only_complete_objects_survive_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let first = Running {
         server: Server::start(options(dir.path())).await.unwrap(),

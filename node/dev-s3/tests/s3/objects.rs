@@ -32,7 +32,7 @@ async fn range(client: &impl ObjectStore, key: &Path, range: GetRange) -> Result
 }
 
 #[tokio::test]
-async fn what_is_put_can_be_read_in_any_part() {
+async fn a_stored_object_can_be_read_in_any_part() {
     let running = Running::start().await;
     let (client, key, body) = (running.client(), Path::from("v/1/a.mp4"), pattern(700_000));
     client

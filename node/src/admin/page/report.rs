@@ -16,7 +16,7 @@ use crate::admin::status;
 use crate::telemetry::logs::disk;
 use crate::telemetry::logs::summary::ProblemCount;
 
-/// Queries a node for its [`PageReport`]. An older build rejects the request.
+/// Queries a node for its [`PageReport`].
 const PAGE: Service = Service {
     number: 96,
     class: TrafficClass::Bulk,

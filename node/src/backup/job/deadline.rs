@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::{BackupJob, Backups, record};
-use crate::backup::create::BackupOrder;
+use crate::backup::create::BackupParams;
 use crate::backup::expiry::{self, Expiry};
 use crate::backup::throttle::Throttle;
 use crate::backup::{retention, tasks};
@@ -49,7 +49,7 @@ impl Backups {
             let expiry = expiry::run(source, &location, &schedule, &throttle).await?;
             // A new backup is no better while this node's own files are as old.
             let own = schedule.reported(Place::Node(source.me));
-            let order = BackupOrder {
+            let order = BackupParams {
                 to: location.clone(),
                 is_scheduled: false,
                 is_claim: false,

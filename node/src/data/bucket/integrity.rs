@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::data::directory::DataDirectory;
 
 const FILE: &str = "scrub.json";
-/// The most keys in each set.
+/// The maximum number of keys in each set.
 pub(crate) const KEYS_MAX: usize = 10_000;
 
 #[derive(Default)]

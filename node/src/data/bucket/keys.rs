@@ -67,7 +67,7 @@ pub(super) fn again(s3: &S3Config) -> KeySource {
     }))
 }
 
-/// Returns whether AWS gives keys to this node: its bucket is there, or the environment reports it.
+/// Returns whether AWS gives keys to this node: its bucket is there, or the environment requests it.
 pub(super) fn is_aws(endpoint: &str) -> bool {
     endpoint.is_empty()
         || endpoint.contains(".amazonaws.com")

@@ -76,7 +76,7 @@ pub(crate) struct DiskLog {
 }
 
 impl DiskLog {
-    /// Makes a log that collects lines, and writes them from [`DiskLog::start`] on.
+    /// Creates a log that collects lines, and writes them from [`DiskLog::start`] on.
     pub(crate) fn new() -> Self {
         let (queue, unread) = sync_channel(LINES_MAX);
         Self {

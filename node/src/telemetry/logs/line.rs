@@ -71,7 +71,7 @@ pub(crate) struct LineLayer {
     /// `None` on a terminal, which gets readable text instead.
     pub(crate) stderr: Option<StderrWriter>,
     pub(crate) disk: DiskLog,
-    /// Returns the trace of the request for which the present task works, if there is one.
+    /// Returns the trace of the request for which the current task works, if there is one.
     pub(crate) trace: fn() -> Option<u128>,
 }
 

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The most rows, so that messages that are all different take limited memory.
+/// The maximum number of rows, so that messages that are all different take limited memory.
 const ROWS_MAX: usize = 10_000;
-/// The most kinds of problems in one list.
+/// The maximum number of kinds of problems in one list.
 const KINDS_MAX: usize = 20;
 /// The kind of problems that found no row.
 const OTHERS: &str = "other problems";
@@ -94,7 +94,7 @@ impl LogSummary {
 }
 
 /// Adds up the counts of each kind, and keeps its latest hour. Errors come first, then what is most frequent. The
-/// rest after [`KINDS_MAX`] is left out.
+/// rest after [`KINDS_MAX`] is omitted.
 pub(crate) fn by_kind(rows: impl IntoIterator<Item = ProblemCount>) -> Vec<ProblemCount> {
     let mut kinds: BTreeMap<(String, String), ProblemCount> = BTreeMap::new();
     for row in rows {

@@ -10,7 +10,7 @@ use crate::telemetry::logs::summary::{self, LogSummary, ProblemCount};
 
 /// How long a problem is counted, in seconds: a day.
 const KEPT_S: i64 = 24 * 3_600;
-/// The most pages that one call reads, about 4 MiB. After a start, later calls read the rest.
+/// The maximum number of pages that one call reads, about 4 MiB. After a start, later calls read the rest.
 const PAGES_MAX: usize = 8;
 
 /// The problems of the last day, as far as the log was read.

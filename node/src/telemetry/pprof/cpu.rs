@@ -6,7 +6,7 @@ use std::ptr;
 use crate::telemetry::pprof::sampler::{self, PERIOD, StackSamples};
 use crate::telemetry::pprof::stack_table::{CodeLine, StackTable};
 
-/// The function that notes the stacks. It is the innermost one of each sample, so it is left out.
+/// The function that notes the stacks. It is the innermost one of each sample, so it is omitted.
 const HANDLER: &str = "pprof::sampler::on_signal";
 
 /// What is known of an address.
@@ -152,7 +152,7 @@ mod tests {
         let message = String::from_utf8_lossy(&message);
         assert!(message.contains("burn_for_the_profile"), "{message}");
 
-        // The timer is off, and the next profile begins with nothing. Other tests may use the processors before it
+        // The timer is off, and the next profile begins with nothing. Other tests may use the CPUs before it
         // ends, but not each time.
         burn_for_the_profile(Duration::from_millis(50));
         let is_empty = |_| Sampling::start().unwrap().end().unwrap().stacks.len() < 3;

@@ -27,7 +27,7 @@ pub(crate) fn file() -> Result<Vec<u8>, ErrorResponse> {
     })
 }
 
-/// Says that this build cannot make the profile.
+/// Reports that this build cannot make the profile.
 #[cfg(not(feature = "jemalloc"))]
 pub(crate) fn file() -> Result<Vec<u8>, ErrorResponse> {
     Err((

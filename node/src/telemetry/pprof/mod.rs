@@ -84,7 +84,7 @@ impl PprofQuery {
     }
 }
 
-/// Which functions used the processors in the next seconds. If the client leaves, the profile ends.
+/// Which functions used the CPUs in the next seconds. If the client leaves, the profile ends.
 async fn profile(
     State(state): State<PprofState>,
     Query(query): Query<PprofQuery>,

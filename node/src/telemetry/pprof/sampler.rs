@@ -159,7 +159,7 @@ fn note_stack() {
         depth += 1;
         depth < DEPTH_MAX && !is_kernel_code(address)
     };
-    // SAFETY: only the search for names needs the lock that this call leaves out, and nothing is searched
+    // SAFETY: only the search for names needs the lock that this call omits, and nothing is searched
     // here.
     unsafe { backtrace::trace_unsynchronized(note) };
     if depth == 0 {
@@ -204,7 +204,7 @@ fn react(handler: libc::sighandler_t) -> io::Result<()> {
     checked(unsafe { libc::sigaction(libc::SIGPROF, &raw const action, ptr::null_mut()) })
 }
 
-/// Sends the signal each time when the process has used the processors for `every`; never for 0.
+/// Sends the signal each time when the process has used the CPUs for `every`; never for 0.
 fn set_timer(every: Duration) -> io::Result<()> {
     let every = libc::timeval {
         tv_sec: 0,

@@ -32,7 +32,7 @@ pub(crate) struct StackTable {
 }
 
 impl StackTable {
-    /// Makes an empty profile. `units` has the name and the unit of each sum, for example `cpu` and
+    /// Creates an empty profile. `units` has the name and the unit of each sum, for example `cpu` and
     /// `nanoseconds`. pprof shows the second one, unless it is requested the other.
     pub(crate) fn new(units: [[&str; 2]; 2]) -> Self {
         let mut table = Self {

@@ -28,7 +28,7 @@ use crate::config::operators::TraceConfig;
 use crate::telemetry::traces::export::Exporter;
 use crate::telemetry::traces::tree::{NodeSteps, StepInfo, Trace};
 
-/// Queries another node for its part of traces. An older build rejects it.
+/// Queries another node for its part of traces.
 const TRACES: Service = Service {
     number: 80,
     class: TrafficClass::Bulk,

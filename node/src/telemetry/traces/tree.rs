@@ -81,7 +81,7 @@ impl Trace {
         self.root.took_us.saturating_sub(self.waited_us)
     }
 
-    /// Builds the trace of a request that `me` responded. `now_us` is the present time.
+    /// Builds the trace of a request that `me` responded. `now_us` is the current time.
     pub(crate) fn new(me: u64, request: FinishedRequest, nodes: &[NodeSteps], now_us: u64) -> Self {
         let mut children: Vec<Span> = Vec::with_capacity(request.steps.len());
         for step in &request.steps {

@@ -21,7 +21,7 @@ const FOLDERS: [&str; 3] = [
     "/usr/share/GeoIP",
     "/usr/local/share/GeoIP",
 ];
-/// The most files that are read. One for IPv4 and one for IPv6 are usual.
+/// The maximum number of files that are read. One for IPv4 and one for IPv6 are usual.
 const FILES_MAX: usize = 4;
 
 /// The city data of this node; may be empty.

@@ -10,11 +10,11 @@ use parking_lot::Mutex;
 use crate::random;
 use crate::telemetry::traffic::cities::CityData;
 
-/// The most places that are counted apart in the present hour. Only those with most feeds are reported.
+/// The maximum number of places that are counted apart in the current hour. Only those with most feeds are reported.
 const PLACES_COUNTED_MAX: usize = 1_000;
-/// The most hours that wait for a report, for example while older builds still run. The oldest go first.
+/// The maximum number of hours that wait for a report, for example while older builds still run. The oldest go first.
 const HOURS_MAX: usize = 48;
-/// The most places with a metric of their own. Later ones are counted as `other`.
+/// The maximum number of places with a metric of their own. Later ones are counted as `other`.
 const SERIES_MAX: usize = 100;
 
 /// What this node has counted and the cluster may not know yet.
@@ -46,7 +46,7 @@ struct PlaceMetrics {
 }
 
 impl FeedCounter {
-    /// Makes a counter. `hour` is the present one, since the Unix epoch.
+    /// Creates a counter. `hour` is the current one, since the Unix epoch.
     pub(crate) fn new(cities: CityData, hour: u64) -> Self {
         let counts = Counts {
             present_hour: hour,
@@ -105,7 +105,7 @@ impl FeedCounter {
         reports.collect()
     }
 
-    /// Notes that the cluster has stored this report.
+    /// Records that the cluster has stored this report.
     pub(crate) fn set_reported(&self, report: &ReportTraffic) {
         let mut counts = self.counts.lock();
         let count = counts.hours.get_mut(&report.hour);

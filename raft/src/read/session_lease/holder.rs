@@ -22,7 +22,7 @@ pub(crate) struct HeldSessions {
     term: u64,
     /// The leader's decision with which this node's lease began.
     began: u64,
-    /// When the lease is over.
+    /// When the lease has ended.
     until: Duration,
     sessions: BTreeMap<SessionKey, HeldSession>,
     requests: BTreeMap<u64, PendingRequest>,
@@ -97,7 +97,7 @@ impl HeldSessions {
         })
     }
 
-    /// Does `permission` still hold? Then no other node can have shown a newer state to this session, or
+    /// Returns whether `permission` is still valid. Then no other node can have shown a newer state to this session, or
     /// acknowledged a write of it, before the view was taken.
     pub(crate) fn is_valid(
         &self,
@@ -115,12 +115,12 @@ impl HeldSessions {
         holds && permission.term == self.term
     }
 
-    /// Is there a session that was read less than `idle` ago?
+    /// Returns whether any session was read less than `idle` ago.
     pub(crate) fn is_in_use(&self, idle: Duration, now: Duration) -> bool {
         !self.sessions.is_empty() && now < self.used + idle
     }
 
-    /// Notes a request about these sorted `sessions` before it is sent. Returns its number, for
+    /// Records a request about these sorted `sessions` before it is sent. Returns its number, for
     /// [`HeldSessions::on_response`].
     pub(crate) fn request(&mut self, sessions: Vec<SessionKey>, now: Duration) -> u64 {
         self.last_request += 1;

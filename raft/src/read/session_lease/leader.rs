@@ -71,7 +71,7 @@ pub(crate) async fn revoke_leases(
 /// Returns once `node`, which is about to be removed from the cluster, has no lease and gets none. The next
 /// leader does not ask it any more.
 ///
-/// Returns false if this node cannot tell, because its term has only begun or is over.
+/// Returns false if this node cannot tell, because its term has only begun or has ended.
 pub(crate) async fn dismiss(core: &Core, node: u64) -> bool {
     let leadership = core.leader();
     if leadership.leader != Some(core.me()) {
@@ -195,7 +195,7 @@ impl super::SessionLeases {
         Some(table.respond(node, sessions, taken, now))
     }
 
-    /// Did `node` not respond to the last revocation? Its lease is soon over.
+    /// Returns whether `node` failed to respond to the last revocation. Its lease is soon over.
     fn is_silent(&self, node: u64) -> bool {
         let state = self.lock();
         let table = state.table.as_ref();

@@ -198,7 +198,7 @@ impl super::SessionLeases {
         let mut state = self.lock();
         let now = self.clock.since_boot();
         state.held.follow(term);
-        // This node grants nothing any more, because its own term is over.
+        // This node grants nothing any more, because its own term has ended.
         let led = self.led.borrow();
         let is_last = led.is_open && led.term + 1 == term;
         let table = state.table.as_ref().filter(|_| is_last);

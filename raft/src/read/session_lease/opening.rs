@@ -59,7 +59,7 @@ impl TermOpening {
         }
     }
 
-    /// Notes that `node` has given up its leases. Its response arrived `now`.
+    /// Records that `node` has given up its leases. Its response arrived `now`.
     pub(crate) fn yielded(&mut self, node: u64, response: &Yielded, now: Duration) {
         let ago = Duration::from_millis(response.heard_ms_ago);
         self.heard.insert(node, now.saturating_sub(ago));
@@ -102,7 +102,7 @@ impl HeardLeaders {
         }
     }
 
-    /// Notes a message of the leader of `term`, before this node acts on it.
+    /// Records a message of the leader of `term`, before this node acts on it.
     pub(crate) fn note(&mut self, term: u64, now: Duration) {
         if term > self.term {
             self.earlier = self.earlier.max(self.latest);

@@ -49,7 +49,7 @@ struct NodeLease {
     until: Duration,
     /// When the node last asked.
     requested: Duration,
-    /// It is not renewed any more. When it is over, the node can get a new one.
+    /// It is not renewed any more. When it has ended, the node can get a new one.
     is_ending: bool,
     /// The node did not confirm a revocation.
     is_silent: bool,
@@ -142,7 +142,7 @@ impl LeaseTable {
             .collect()
     }
 
-    /// Notes a write of `node` in `sessions`. Returns what other holders have to give up before the write is
+    /// Records a write of `node` in `sessions`. Returns what other holders have to give up before the write is
     /// acknowledged.
     pub(crate) fn write(
         &mut self,
@@ -162,7 +162,7 @@ impl LeaseTable {
         self.revocations(sessions, now)
     }
 
-    /// Notes that `node` has given up what `revocations` name.
+    /// Records that `node` has given up what `revocations` name.
     pub(crate) fn confirm(&mut self, node: u64, revocations: &Revocations) {
         for session in revocations.nodes.get(&node).into_iter().flatten() {
             if let Some(owner) = self.sessions.get_mut(session) {
@@ -180,12 +180,12 @@ impl LeaseTable {
         }
     }
 
-    /// Is it no use to ask `node` for a session, because it did not respond lately?
+    /// Returns whether `node` has recently been unresponsive, so that a revocation would fail.
     pub(crate) fn is_silent(&self, node: u64) -> bool {
         self.nodes.get(&node).is_some_and(|lease| lease.is_silent)
     }
 
-    /// Gives `node` no lease any more. Returns when its present one is over.
+    /// Gives `node` no lease any more. Returns when its current one has ended.
     pub(crate) fn bar(&mut self, node: u64) -> Duration {
         self.barred.insert(node);
         self.nodes
@@ -371,13 +371,13 @@ impl SessionOwner {
         self.is_holder && !is_over(nodes, self.node, self.number, now)
     }
 
-    /// Does an earlier holder still have to confirm that it stopped?
+    /// Returns whether an earlier holder has yet to confirm that it stopped.
     fn is_awaited(&self, nodes: &BTreeMap<u64, NodeLease>, now: Duration) -> bool {
         let mut unconfirmed = self.unconfirmed.iter();
         unconfirmed.any(|(holder, by)| !is_over(nodes, *holder, *by, now))
     }
 
-    /// Is it certain that no node can read in this session without asking again?
+    /// Returns whether no node can read in this session without a new request.
     fn is_free(&self, nodes: &BTreeMap<u64, NodeLease>, wait: Duration, now: Duration) -> bool {
         now >= self.others_until
             && now >= self.requested + wait
@@ -386,7 +386,7 @@ impl SessionOwner {
     }
 }
 
-/// Is the lease over under which decision `by` made `node` a holder?
+/// Returns whether the lease has expired under which decision `by` made `node` a holder.
 fn is_over(nodes: &BTreeMap<u64, NodeLease>, node: u64, by: u64, now: Duration) -> bool {
     nodes
         .get(&node)

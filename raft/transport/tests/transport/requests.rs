@@ -199,7 +199,7 @@ async fn a_slow_forwarded_request_holds_up_no_other() {
 }
 
 /// Sends a request that is not served. Returns the time that its handler was given, and how long it ran. It
-/// does not even begin if this machine stands still for the whole time.
+/// does not even begin if this machine stalls for the whole time.
 async fn unacknowledged(service: Service, timeout: Duration) -> Option<(Duration, Duration)> {
     let (dropped, was_dropped) = oneshot::channel::<()>();
     let (dropped, begun) = (Mutex::new(Some(dropped)), Arc::new(Mutex::new(None)));

@@ -121,7 +121,7 @@ pub(crate) async fn bounded<T>(future: impl Future<Output = T>) -> T {
 }
 
 /// Measures how long something takes. One of some measurements must be shorter than `limit`: a machine that
-/// stands still may delay anything, but not each time.
+/// stalls may delay anything, but not each time.
 pub(crate) async fn soon<F: Future<Output = Duration>>(limit: Duration, measure: impl Fn() -> F) {
     let mut took = Vec::new();
     for _ in 0..5 {
@@ -177,7 +177,7 @@ where
     }
 }
 
-/// Makes a receiver of transfers for [`BULK`].
+/// Creates a receiver of transfers for [`BULK`].
 pub(crate) fn receiver<F, A>(receive: F) -> Handlers
 where
     F: Fn(PeerId, Bytes, Chunks) -> A + Send + Sync + 'static,

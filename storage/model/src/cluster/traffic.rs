@@ -24,7 +24,7 @@ use crate::error::{Fault, Rejection};
 use crate::id::NodeId;
 use crate::time::Timestamp;
 
-/// How many hours are kept, the present one included: 30 days.
+/// How many hours are kept, the current one included: 30 days.
 pub const KEPT_HOURS: u64 = 30 * 24;
 
 /// The maximum number of locations in one report. Further ones are counted together.

@@ -43,7 +43,7 @@ pub struct Batch {
 
 /// Applies `command` to `view`.
 ///
-/// A pure function: the same view and command give the same outcome on every replica, for ever. A
+/// A pure function: the same view and command give the same outcome on every replica, forever. A
 /// rejected command stores only its own reply.
 ///
 /// # Errors
@@ -124,7 +124,7 @@ fn run(tx: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operat
         return Err(Rejection::LevelTooLow { needed }.into());
     }
     let now = tx.request_time;
-    // A request from far in the future would be remembered for ever, so it is rejected too.
+    // A request from far in the future would be remembered forever, so it is rejected too.
     if is_forgotten(issued, now) || is_forgotten(now, issued) {
         return Err(Rejection::RequestExpired.into());
     }

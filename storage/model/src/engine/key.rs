@@ -221,7 +221,7 @@ keys! {
     0x01 Watermarks {} => Totals;
     /// What makes this cluster this one.
     0x02 ClusterIdentity {} => Identity;
-    /// A node that was admitted, for ever.
+    /// A node that was admitted, forever.
     0x03 Member { node: NodeId } => Node;
     /// A right to join, by the hash of its secret.
     0x04 Joining { token: TokenHash } => JoinToken;

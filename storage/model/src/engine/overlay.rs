@@ -23,7 +23,7 @@ pub struct Overlay<'a, V> {
 }
 
 impl<'a, V: View> Overlay<'a, V> {
-    /// Makes an overlay without changes.
+    /// Creates an overlay without changes.
     pub fn new(base: &'a V) -> Self {
         Self {
             base,

@@ -23,7 +23,7 @@ pub enum Measure {
     TakeDown,
     Restore,
     Hold,
-    /// Publishes a held video, with the present time as its feed time.
+    /// Publishes a held video, with the current time as its feed time.
     Approve,
     /// Replaces the labels of a video.
     Label(Labels),

@@ -21,7 +21,7 @@ use crate::social::notification::{self, Kind};
 use crate::time::Timestamp;
 use crate::video;
 
-/// The most suspensions that one sweep ends.
+/// The maximum number of suspensions that one sweep ends.
 const ENDED_MAX: usize = 100;
 
 /// A moderator or an operator applies a measure. The reason is already validated.

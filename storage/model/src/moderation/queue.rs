@@ -12,7 +12,7 @@ use crate::privacy::visibility::{UserState, VideoState};
 use crate::time::Timestamp;
 use crate::video::{self, VideoItem};
 
-/// The most reports that a [`QueueItem`] contains.
+/// The maximum number of reports that a [`QueueItem`] contains.
 pub const REPORTS_SHOWN_MAX: usize = 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -201,7 +201,7 @@ mod tests {
     use crate::engine::overlay::Overlay;
     use crate::engine::record::Totals;
 
-    /// Makes a feed with videos published at the times 10, 20, … up to ten times `count`.
+    /// Creates a feed with videos published at the times 10, 20, … up to ten times `count`.
     fn feed_of(count: u64) -> Memory {
         let mut memory = Memory::default();
         let empty = Memory::default();

@@ -25,7 +25,7 @@ use crate::video::media::{self, Rendition, Status};
 pub const ATTEMPTS_MAX: u32 = 5;
 /// A node counts as a transcoder for this long after its latest [`AnnounceTranscoder`].
 pub const TRANSCODER_MS: u64 = 3 * 60 * 1000;
-/// The most jobs that one [`SettleJobs`] changes.
+/// The maximum number of jobs that one [`SettleJobs`] changes.
 const SETTLED_MAX: usize = 100;
 
 /// What a job does. The order of variants is a stored format: append only.

@@ -17,7 +17,7 @@ use crate::privacy::visibility::{Context, VideoState};
 use crate::time::Timestamp;
 use crate::video;
 
-/// The most signals that a node puts into one batch. A [`CountViews`] names at most twice as many videos.
+/// The maximum number of signals that a node puts into one batch. A [`CountViews`] names at most twice as many videos.
 pub const BATCH_MAX: usize = 5_000;
 /// Above this many stored signals, batches expire early. It bounds the memory of the index.
 pub const STORED_MAX: u64 = 5_000_000;

@@ -31,10 +31,10 @@ use model::video::replaced::HoldBlobs;
 use crate::samples::{identity, node, renewal, report_traffic, traffic};
 use crate::world::{World, idempotency_key, token};
 
-/// Makes a state with every kind of key, and with several of each kind where possible.
+/// Creates a state with every kind of key, and with several of each kind where possible.
 fn world() -> World {
     let mut world = World::at(1000);
-    found_and_configure(&mut world);
+    bootstrap_and_configure(&mut world);
     crate::site::prepare(&mut world);
     let names = ["alice", "bob", "carol"];
     let users: Vec<_> = names.iter().map(|name| world.register(name)).collect();
@@ -62,7 +62,7 @@ fn world() -> World {
         "bob",
         model::social::notification::ReadNotifications { up_to: None }.into(),
     );
-    take_back_and_do_again(&mut world, videos[0], users[0]);
+    undo_and_redo(&mut world, videos[0], users[0]);
     world.run("", Operation::ReportTraffic(report_traffic()));
     let again = Idempotent {
         key: idempotency_key("k"),
@@ -168,7 +168,7 @@ fn add_account_data(world: &mut World, video: VideoId) {
 }
 
 /// Leaves the keys of a cluster with a waiting join token, two nodes, a changed setting, and a mark on its bucket.
-fn found_and_configure(world: &mut World) {
+fn bootstrap_and_configure(world: &mut World) {
     world.run(
         "",
         Operation::Bootstrap(Bootstrap {
@@ -207,7 +207,7 @@ fn found_and_configure(world: &mut World) {
 }
 
 /// Leaves the places of a like and of a follow behind. All counts stay as they were.
-fn take_back_and_do_again(world: &mut World, video: VideoId, user: UserId) {
+fn undo_and_redo(world: &mut World, video: VideoId, user: UserId) {
     for operation in [
         Operation::Unlike(Unlike { video }),
         Operation::Like(Like { video }),

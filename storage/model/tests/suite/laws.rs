@@ -129,7 +129,7 @@ proptest! {
     }
 }
 
-/// Makes a publish that is issued now and proposed later.
+/// Creates a publish that is issued now and proposed later.
 fn late_publish(world: &mut World, number: usize) -> Command {
     world.now += 200_000;
     let publish = Publish {

@@ -55,7 +55,7 @@ proptest! {
 }
 
 #[test]
-fn what_is_too_long_is_not_packed() {
+fn an_oversized_list_is_not_packed() {
     let mut pairs: Pairs = (0..EDGES_MAX)
         .map(|number| (number.to_be_bytes().to_vec(), vec![1]))
         .collect();
@@ -85,7 +85,7 @@ fn only_keys_of_a_list_belong_to_one() {
     assert_eq!(list_of(&[0x30; 17]), None);
 }
 
-/// Compares pages of all lengths with the known responses.
+/// Compares pages of all lengths with the expected results.
 fn check<T: Copy>(known: &[(T, bool)], send: impl Fn(&[T]) -> Vec<bool>) {
     for length in [0, 1, 7, 8, 9, 30, known.len()] {
         for page in known.chunks(length.max(1)) {

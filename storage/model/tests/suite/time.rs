@@ -5,7 +5,7 @@ use model::engine::level;
 use model::error::Rejection;
 use model::id::VideoId;
 use model::social::favorite::Like;
-use model::time::{AdvanceClock, LEAP_MS_MAX, Timestamp, log_time, request_time};
+use model::time::{AdvanceClock, JUMP_MS_MAX, Timestamp, log_time, request_time};
 use proptest::prelude::*;
 
 use crate::world::World;
@@ -90,7 +90,7 @@ fn two_wrong_leaps_are_not_more_than_one() {
     );
     assert_eq!(leap(&mut world, 6), Reply::Done);
     assert_eq!(log_time(&world.memory).unwrap().0, right + 6 * DAY_MS);
-    assert_eq!(LEAP_MS_MAX, 7 * DAY_MS);
+    assert_eq!(JUMP_MS_MAX, 7 * DAY_MS);
 }
 
 #[test]

@@ -25,7 +25,7 @@ pub(crate) struct World {
     requests: u64,
 }
 
-/// Makes a token hash that contains its label, so that transcripts can show it.
+/// Creates a token hash that contains its label, so that transcripts can show it.
 pub(crate) fn token(label: &str) -> TokenHash {
     let mut bytes = [0; 32];
     bytes[..label.len()].copy_from_slice(label.as_bytes());
@@ -47,7 +47,7 @@ impl World {
         }
     }
 
-    /// Makes a command with the next request id, without applying it.
+    /// Creates a command with the next request id, without applying it.
     pub(crate) fn command(&mut self, actor: Option<&str>, operation: Operation) -> Command {
         self.requests += 1;
         let mut request = [0; 16];

@@ -66,7 +66,7 @@ async fn send_request(from: &Endpoint) {
     assert_eq!(response.as_deref(), Ok(BODY.as_slice()));
 }
 
-/// Returns two nodes that know each other's address; the second responses requests.
+/// Returns two nodes that know each other's address; the second serves requests.
 fn pair() -> (Arc<Endpoint>, Arc<Endpoint>) {
     let authority = Authority::generate(CLUSTER).expect("an authority is made");
     let [one, two] = [1, 2].map(|peer| {

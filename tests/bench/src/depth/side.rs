@@ -134,7 +134,7 @@ impl Side {
         seed: u64,
     ) -> Result<Vec<Sample>> {
         self.rest();
-        self.cluster.forget_logs()?;
+        self.cluster.truncate_logs()?;
         if case != Scenario::Like {
             let until = Until::Time(Duration::from_secs_f64(seconds));
             return Ok(vec![self.drive(case, until, seconds / 5.0, seed)?]);

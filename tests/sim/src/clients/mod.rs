@@ -139,7 +139,7 @@ impl Client {
         }
     }
 
-    /// Acts until the run is over.
+    /// Acts until the run has ended.
     pub(crate) async fn run(mut self) {
         while !self.context.is_over.load(Ordering::Relaxed) {
             let (low, high) = self.context.run_config.think_ms;

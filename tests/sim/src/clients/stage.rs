@@ -60,7 +60,7 @@ impl ClientContext {
     /// # Errors
     /// Which step failed, and why.
     pub(crate) async fn set_stage(&self, mut rng: Rng) -> Step<Setup> {
-        self.found(&mut rng).await?;
+        self.bootstrap(&mut rng).await?;
         if self.run_config.is_planned {
             self.admit_first(&mut rng).await?;
         }
@@ -78,7 +78,7 @@ impl ClientContext {
         Ok(Setup { users, videos })
     }
 
-    async fn found(&self, rng: &mut Rng) -> Step<()> {
+    async fn bootstrap(&self, rng: &mut Rng) -> Step<()> {
         for _ in 0..TRIES {
             if self.endpoints.nodes().contains(&1) {
                 break;
@@ -89,7 +89,7 @@ impl ClientContext {
             replica.bootstrap(address_of(PeerId(1))).await
         })
         .await?;
-        let found = proposal(rng, found());
+        let found = proposal(rng, bootstrap());
         self.propose(found).await.map(|_| ())
     }
 
@@ -222,7 +222,7 @@ fn blob(key: String) -> BlobRef {
     }
 }
 
-fn found() -> Operation {
+fn bootstrap() -> Operation {
     Operation::Bootstrap(Bootstrap {
         identity: Identity {
             cluster_id: "0123456789abcdef0123456789abcdef".to_owned(),

@@ -290,14 +290,14 @@ impl Monitor {
         self.lock().reported.insert((by, to), clock::now_ms());
     }
 
-    /// Do all of these know of a start of `node` after `since_ms`?
+    /// Returns whether all of these know of a start of `node` after `since_ms`.
     pub(crate) fn know_a_start(&self, by: &BTreeSet<u64>, node: u64, since_ms: u64) -> bool {
         let inner = self.lock();
         let mut others = by.iter().filter(|other| **other != node);
         others.all(|other| inner.reported.get(&(node, *other)) > Some(&since_ms))
     }
 
-    /// Do exactly these nodes vote, as far as their disks know?
+    /// Returns whether exactly these nodes vote, according to their disks.
     pub(crate) fn is_settled(&self, voters: &BTreeSet<u64>) -> bool {
         let inner = self.lock();
         let ledgers = voters.iter().filter_map(|voter| inner.ledgers.get(voter));

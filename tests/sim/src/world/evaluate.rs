@@ -75,7 +75,7 @@ impl World {
         Err(Stop::Violated)
     }
 
-    /// Has the cluster converged? All members know one leader, have recovered, are near, and at the
+    /// Returns whether the cluster has converged. All members know one leader, have recovered, are near, and at the
     /// latest feature level.
     fn has_converged(&self) -> bool {
         let Some(leader) = self.leader() else {
@@ -101,7 +101,7 @@ impl World {
         })
     }
 
-    /// The present members.
+    /// The current members.
     pub(super) fn members(&self) -> Vec<u64> {
         let leader = self.leader().and_then(|id| self.hosts.get(&id)?.running());
         let Some(status) = leader.map(|leader| leader.replica.status()) else {
@@ -243,7 +243,7 @@ impl World {
         }
     }
 
-    /// Did enough happen for a pass to mean anything?
+    /// Returns whether enough happened for a pass to be meaningful.
     pub(super) fn enough(&self) -> Verdict {
         let Coverage {
             elections,

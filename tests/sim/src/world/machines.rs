@@ -24,7 +24,7 @@ use crate::trace::note;
 
 /// How often the driver looks after the machines.
 pub(super) const LOOK_EVERY_MS: u64 = 100;
-/// After so long without a word a node counts as silent, then as lost. Real clusters wait seconds,
+/// After this long without a word a node counts as silent, then as lost. Real clusters wait seconds,
 /// and ten minutes.
 const SILENT_AFTER_MS: u64 = 400;
 const LOST_AFTER_MS: u64 = 2_500;
@@ -52,7 +52,7 @@ pub(super) struct Machines {
     heard: BTreeMap<(u64, u64), u64>,
     /// Since when one node hears another without a break.
     heard_since: BTreeMap<(u64, u64), u64>,
-    /// When each node last sent a greeting, and the present one. Its result: was the node retired?
+    /// When each node last sent a greeting, and the current one. Its result: was the node retired?
     greeted: BTreeMap<u64, u64>,
     greetings: BTreeMap<u64, JoinHandle<bool>>,
     /// The step of the plan that each leader is taking.

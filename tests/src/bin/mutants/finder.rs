@@ -84,7 +84,7 @@ impl Finders {
         }))
     }
 
-    /// Does the same seed report a violation without the bug?
+    /// Returns whether the same seed reports a violation without the bug.
     pub(crate) fn is_alarm_without(
         &self,
         assigned: &Assigned,

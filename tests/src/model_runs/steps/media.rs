@@ -62,25 +62,25 @@ impl Steps {
             author,
             video,
         });
-        let (node, lease, is_so) = (NodeId(rng.below(2)), rng.below(2), rng.in_thousand(700));
+        let (node, lease, flag) = (NodeId(rng.below(2)), rng.below(2), rng.in_thousand(700));
         match rng.below(26) {
             0 | 25 => self.import(rng),
             1..3 => Publish {
                 properties,
-                needs_cover: !is_so,
+                needs_cover: !flag,
                 ..self.publish(rng)
             }
             .into(),
             3..5 => RecordCleaning {
                 video,
-                cleaned: is_so.then_some(file),
+                cleaned: flag.then_some(file),
                 properties,
             }
             .into(),
             5 => ChooseCover { video, time_ms: 1 }.into(),
             6..8 => AnnounceTranscoder {
                 node,
-                is_available: is_so,
+                is_available: flag,
             }
             .into(),
             8..14 => ClaimJob {
@@ -104,10 +104,10 @@ impl Steps {
             21 => HoldBlobs {
                 location: ["/a", "/b"][rng.index(2)].to_owned(),
                 node: None,
-                oldest: is_so.then_some(Timestamp(self.now)),
+                oldest: flag.then_some(Timestamp(self.now)),
             }
             .into(),
-            24 if is_so => update_acme(lease + 1),
+            24 if flag => update_acme(lease + 1),
             24 => ReportErasure {
                 place: Place::Node(node),
                 clean_before: Timestamp(self.now),

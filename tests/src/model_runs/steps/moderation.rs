@@ -16,7 +16,7 @@ impl Steps {
             1 => Subject::User(user(rng, oracle)),
             _ => Subject::Video(video(rng, oracle)),
         };
-        let (text, is_so) = (String::new(), rng.in_thousand(400));
+        let (text, flag) = (String::new(), rng.in_thousand(400));
         let (action, is_appealed) = rng
             .choose(&oracle.adverse_actions())
             .copied()
@@ -47,7 +47,7 @@ impl Steps {
                 link: None,
                 category: Category::Spam,
                 text,
-                is_guest: is_so,
+                is_guest: flag,
             }
             .into(),
             7..14 => FileAppeal { action, text }.into(),
@@ -67,7 +67,7 @@ impl Steps {
                     .then_some(action),
                 measure: measures[rng.index(measures.len())],
                 reason: text,
-                is_operator: is_so,
+                is_operator: flag,
             }
             .into(),
         }

@@ -26,10 +26,10 @@ impl Steps {
     /// There are so few codes and forms that they often match.
     pub(super) fn site_operation(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
         let (code, forms) = (CodeHash([[1, 2][rng.index(2)]; 32]), vec![rng.below(8)]);
-        let (hook, is_so) = (Hook::ALL[rng.index(2)], rng.in_thousand(800));
+        let (hook, flag) = (Hook::ALL[rng.index(2)], rng.in_thousand(800));
         match rng.below(15) {
             0..3 => Register {
-                invitation: is_so.then_some(code),
+                invitation: flag.then_some(code),
                 forms: NameForms {
                     own: forms,
                     conflicting: vec![rng.below(8)],
@@ -47,7 +47,7 @@ impl Steps {
                 uses: 1 + rng.below(2),
                 lifetime_ms: [1_000, DAY_MS][rng.index(2)],
                 note: String::new(),
-                is_operator: is_so,
+                is_operator: flag,
             }
             .into(),
             6 | 7 => WithdrawInvitation {
@@ -57,7 +57,7 @@ impl Steps {
             8 => CountVideos {}.into(),
             9 => {
                 let (url, secret) = Default::default();
-                let target = is_so.then_some(Target { url, secret });
+                let target = flag.then_some(Target { url, secret });
                 SetWebhook { hook, target }.into()
             }
             10 => AckEvents {

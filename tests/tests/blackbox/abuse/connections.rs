@@ -16,7 +16,7 @@ use transport::identity::CertificateRequest;
 use transport::join::{JoinError, JoinRequest, join};
 use transport::token::PlainJoinToken;
 
-/// The most connections that a node accepts.
+/// The maximum number of connections that a node accepts.
 pub(crate) const CONNECTIONS: usize = 10_000;
 const OUTSIDER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 9));
 

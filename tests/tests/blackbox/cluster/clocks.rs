@@ -31,9 +31,11 @@ async fn with_clocks(count: usize) -> (Cluster, Vec<Clock>) {
     (cluster, clocks)
 }
 
-async fn status_when(node: &Node, what: &str, is_so: impl Fn(&Value) -> bool) -> Value {
+async fn status_when(node: &Node, what: &str, is_expected: impl Fn(&Value) -> bool) -> Value {
     wait::until(what, TIMEOUT, || async {
-        node.admin("status").ok().filter(|status| is_so(status))
+        node.admin("status")
+            .ok()
+            .filter(|status| is_expected(status))
     })
     .await
 }

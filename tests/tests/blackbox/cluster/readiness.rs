@@ -91,7 +91,7 @@ async fn a_dead_member_is_named_even_if_gossip_does_not_know_it() {
     assert_eq!(members.as_array().map(Vec::len), Some(2), "{members:#}");
 }
 
-/// Without this time, a balancer sends clients to a closed port. A machine that stands still may use it up, but
+/// Without this time, a balancer sends clients to a closed port. A machine that stalls may use it up, but
 /// not each time.
 #[tokio::test]
 async fn a_stopping_node_serves_until_balancers_have_noticed() {

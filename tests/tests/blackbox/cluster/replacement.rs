@@ -24,9 +24,15 @@ pub(crate) fn output_of(node: &Node, command: &[&str]) -> String {
     output
 }
 
-pub(crate) async fn status_when(node: &Node, what: &str, is_so: impl Fn(&Value) -> bool) -> Value {
+pub(crate) async fn status_when(
+    node: &Node,
+    what: &str,
+    is_expected: impl Fn(&Value) -> bool,
+) -> Value {
     wait::until(what, TIMEOUT, || async {
-        node.admin("status").ok().filter(|status| is_so(status))
+        node.admin("status")
+            .ok()
+            .filter(|status| is_expected(status))
     })
     .await
 }
@@ -322,7 +328,7 @@ async fn a_learner_replaces_a_voter_that_is_silent_for_long() {
 #[tokio::test]
 async fn a_drained_node_ends_after_balancers_had_time() {
     let mut cluster = Cluster::start(3).await;
-    // A machine that stands still may use up that time, but not each time.
+    // A machine that stalls may use up that time, but not each time.
     for number in 0..5 {
         let leader = cluster.leader().await;
         let is_served = drain(&mut cluster, leader, &format!("late{number}")).await;
@@ -384,7 +390,7 @@ async fn an_address_that_leads_to_another_node_or_to_none_is_rejected_as_text() 
         .await;
         assert!(!cluster.nodes[n].is_ready().await);
     }
-    // Nodes count as dead after some seconds of silence. If this machine stands still, that may happen for a
+    // Nodes count as dead after some seconds of silence. If this machine stalls, that may happen for a
     // moment.
     let end = Instant::now() + Duration::from_secs(10);
     let (mut right, mut all) = (0, 0);

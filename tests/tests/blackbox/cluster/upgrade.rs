@@ -7,8 +7,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use harness::client::{expect_response, login_of};
 use harness::clock::Clock;
-use harness::cluster::Node;
-use harness::process::{hide_settings, path, words, yin};
+use harness::cluster::{Node, hide_settings};
+use harness::process::{path, words, yin};
 use harness::wait::{self, TIMEOUT};
 use model::engine::key;
 use model::engine::level::LATEST;
@@ -40,11 +40,11 @@ async fn restart(cluster: &mut Cluster, n: usize, program: Option<PathBuf>) {
     cluster.nodes[n].ready().await;
 }
 
-async fn level_when(node: &Node, what: &str, is_so: impl Fn(&Value) -> bool) {
+async fn level_when(node: &Node, what: &str, is_expected: impl Fn(&Value) -> bool) {
     wait::until(what, TIMEOUT, || async {
         node.admin("status")
             .ok()
-            .filter(|status| is_so(status))
+            .filter(|status| is_expected(status))
             .map(drop)
     })
     .await;

@@ -6,14 +6,16 @@ use serde_json::{Value, json};
 use tests::cluster::Cluster;
 use tests::process::run;
 
-async fn status_when(node: &Node, what: &str, is_so: impl Fn(&Value) -> bool) {
+async fn status_when(node: &Node, what: &str, is_expected: impl Fn(&Value) -> bool) {
     wait::until(what, TIMEOUT, || async {
-        node.admin("status").ok().filter(|status| is_so(status))
+        node.admin("status")
+            .ok()
+            .filter(|status| is_expected(status))
     })
     .await;
 }
 
-/// Does `yin status` give this reason for any node?
+/// Returns whether `yin status` gives this reason for any node.
 fn is_reported(status: &Value, reason: &str) -> bool {
     let roles = status["roles"].as_object();
     let mut roles = roles.into_iter().flatten();

@@ -171,7 +171,7 @@ async fn a_backup_under_load_is_restored_at_a_chosen_entry() {
     assert!(again.contains("is not empty"), "{again}");
 }
 
-/// Asks what would be there at the time of the chosen entry, and at the end of the log. `restored`: what the
+/// Queries what would be there at the time of the chosen entry, and at the end of the log. `restored`: what the
 /// restore up to that entry printed. `count`: the messages before it.
 async fn restores_other_moments(from: &[&str], restored: &str, count: usize) {
     let written = restored.split("written ").nth(1);

@@ -31,7 +31,7 @@ const READ_EVERY: Duration = Duration::from_millis(20);
 /// Number of users that the readers request.
 const USERS: usize = 12;
 
-/// The files to corruption, one after another: every kind that a state and its log have, without the
+/// The files to corrupt, one after another: every kind that a state and its log have, without the
 /// digits in their names.
 const FILES: [&str; 20] = [
     "db/.sst",
@@ -57,7 +57,7 @@ const FILES: [&str; 20] = [
 ];
 /// Offset of the corrupt byte. A checksum covers it.
 const BIT_AT: u64 = 8;
-/// The most files of one kind to corruption until a read finds one.
+/// The maximum number of files of one kind to corrupt until a read finds one.
 const HITS_MAX: usize = 10;
 /// How many of [`FILES`] are corrupt without `YIN_LONG=1`.
 const FILES_SHORT: usize = 4;

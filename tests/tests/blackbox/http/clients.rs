@@ -12,7 +12,7 @@ use tokio::net::{TcpStream, UnixStream};
 
 /// Every open app polls each second, also when its token has expired.
 #[tokio::test]
-async fn what_repeats_is_one_line_of_the_log() {
+async fn repeated_errors_are_logged_once() {
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
     let client = node.client();
@@ -160,7 +160,7 @@ async fn a_long_poll_does_not_outlast_its_client() {
         let response = async { impatient.get(&poll).send().await?.json().await };
         let body: serde_json::Value = match response.await {
             Ok(body) => body,
-            // A machine that stands still may use up the client's timeout, but not each time.
+            // A machine that stalls may use up the client's timeout, but not each time.
             Err(error) if error.is_timeout() && tries_left > 0 => continue,
             Err(error) => panic!("the client gave up: {error:?}"),
         };

@@ -52,7 +52,7 @@ impl PemFiles {
     }
 }
 
-/// Makes a certificate that ends in so many days.
+/// Creates a certificate that ends in so many days.
 pub(crate) fn make_certificate(days: u64) -> CertifiedKey<KeyPair> {
     let signing_key = KeyPair::generate().expect("a key");
     let params = CertificateParams::new(["yin.example".to_owned()]);

@@ -5,7 +5,7 @@
 mod machine;
 mod nodes;
 mod requests;
-mod slow_line;
+mod slow_link;
 
 use std::cell::Cell;
 use std::path::Path;

@@ -104,7 +104,7 @@ async fn is_limited(node: &Node, fan: &Login, star: &Login) -> bool {
 async fn a_limit_is_in_force_everywhere(cluster: &Cluster, fan: &Login, star: &Login) {
     let nodes = &cluster.nodes;
     let mut quickest = Duration::MAX;
-    // A machine that stands still makes any change slow, but not each time.
+    // A machine that stalls makes any change slow, but not each time.
     for burst in 1..=5 {
         let value = format!("1/{burst}");
         let took = set_everywhere(&nodes[burst % nodes.len()], WRITES, &value).await;

@@ -378,7 +378,7 @@ async fn databases(dir: &Path) -> ([Process; 2], [String; 2]) {
     (servers, [mysql, redis])
 }
 
-/// Makes a copy of GoYin's bucket in which all videos are the same file.
+/// Creates a copy of GoYin's bucket in which all videos are the same file.
 fn large_bucket(dir: &Path) -> PathBuf {
     let files = dir.join("tiktok/2023/08/20");
     std::fs::create_dir_all(&files).expect("a folder is made");

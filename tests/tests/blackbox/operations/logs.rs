@@ -29,7 +29,7 @@ async fn fails(folder: &Path, flags: &[&str], environment: &[(&str, &str)]) -> S
 type Case<'a> = (&'a [&'a str], &'a [(&'a str, &'a str)], &'a str);
 
 #[tokio::test]
-async fn what_ends_a_server_is_a_line_of_its_log() {
+async fn a_fatal_error_is_logged() {
     let cluster = Cluster::start(1).await;
     let folder = cluster.dir.path();
     let data = folder.join("new");

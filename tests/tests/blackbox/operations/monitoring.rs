@@ -299,7 +299,7 @@ async fn every_expression_of_dashboards_and_alerts_finds_data() {
         assert!(!scraper.has_data(MADE_UP).await, "{}", scraper.name);
         for alert in &alerts {
             // How long something takes depends on this machine. All other alerts must be silent. If the machine
-            // stands still, a node may seem to be down for a moment.
+            // stalls, a node may seem to be down for a moment.
             if alert.contains("_seconds") {
                 scraper.has_data(alert).await;
             } else {

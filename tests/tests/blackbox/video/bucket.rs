@@ -199,7 +199,7 @@ async fn no_problem(node: &Node) {
 
 /// Rejections as Ceph and versitygw word them, and a certificate as `openssl req -x509` makes it.
 #[tokio::test]
-async fn what_a_store_rejects_is_reported_in_plain_words() {
+async fn a_rejection_by_the_store_is_reported_in_plain_words() {
     let cluster = Cluster::start_with(1, |folder, node| {
         let signing_key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::new(["localhost".to_owned()]).expect("a name");

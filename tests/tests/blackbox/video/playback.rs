@@ -29,7 +29,7 @@ const DISTANCE: Duration = Duration::from_millis(50);
 const ROUNDS: usize = 5;
 
 #[tokio::test]
-async fn what_is_stored_begins_with_its_index() {
+async fn a_stored_file_begins_with_its_index() {
     let cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let author = client.register("indexer").await;

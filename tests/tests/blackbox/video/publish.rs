@@ -2,7 +2,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::StreamExt as _;
 use harness::client::{clip, expect_response};
 use harness::tier;
 use harness::wait::{self, TIMEOUT};

@@ -185,7 +185,7 @@ async fn a_part_that_is_called_the_whole_is_played_and_a_cut_video_is_reported()
     cluster.nodes[0].wait_for_log(reason).await;
 }
 
-/// versitygw responses an unknown access key with 404.
+/// versitygw responds to an unknown access key with 404.
 #[tokio::test]
 async fn an_unknown_key_is_no_missing_video_and_fills_no_log() {
     let mut cluster = Cluster::start_configured(1, "media_cache_bytes = 0\n").await;

@@ -102,7 +102,7 @@ fn run(track: u32, time: u64, durations: &[u32]) -> TrackRun {
     }
 }
 
-/// Makes a fragment. Each sample has four bytes: 0xda, its track, the last byte of its run's time, its
+/// Creates a fragment. Each sample has four bytes: 0xda, its track, the last byte of its run's time, its
 /// number in the run.
 fn fragment(runs: &[TrackRun]) -> Vec<u8> {
     let build = |mut at: u32| {

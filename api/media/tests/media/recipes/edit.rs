@@ -111,7 +111,7 @@ fn signal_colors(file: &mut Vec<u8>, coding: Option<Coding>) {
     });
 }
 
-/// Makes an H.264 file with parameter sets only in its pictures.
+/// Creates an H.264 file with parameter sets only in its pictures.
 fn leave_parameters_to_pictures(file: &mut Vec<u8>) {
     change(file, &format!("{H264}/avcC"), &mut |body: &mut Vec<u8>| {
         body.truncate(5);

@@ -11,7 +11,7 @@ use crate::store::Model;
 #[derive(Default)]
 pub(super) struct Log {
     pub(super) has_sessions: bool,
-    /// The most texts of one response.
+    /// The maximum number of texts of one response.
     pub(super) shown_max: Option<usize>,
     /// Key, sender, text.
     pub(super) entries: Vec<(String, String, String)>,

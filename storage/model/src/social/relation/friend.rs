@@ -251,7 +251,7 @@ mod tests {
     use crate::engine::record::Conversation;
     use crate::time::Timestamp;
 
-    /// Makes a user with friends and other users, and conversations with every second one of them.
+    /// Creates a user with friends and other users, and conversations with every second one of them.
     fn with_friends(me: UserId) -> (Memory, Vec<UserId>) {
         let empty = Memory::default();
         let mut changes = Overlay::new(&empty);

@@ -242,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_loaded_is_never_revoked() {
+    fn preloaded_data_is_never_undone() {
         let sizes = within_pairs(Sizes {
             users: 3,
             videos: 5,

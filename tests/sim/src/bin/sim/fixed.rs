@@ -23,8 +23,8 @@ const MONOTONIC_S: u64 = 1_000;
 /// Takes all randomness and time from the seed from now on.
 ///
 /// `warm_up` runs first, under a clock that moves with every read. Some libraries compare the
-/// processor's counter with the clock until enough time has passed. They would wait for ever on a
-/// clock that stands still.
+/// processor's counter with the clock until enough time has passed. They would wait forever on a
+/// clock that stalls.
 pub(crate) fn begin(seed: u64, warm_up: impl FnOnce()) {
     if let Ok(mut rng) = RNG.lock() {
         *rng = Some(Rng::for_purpose(seed, "the process"));

@@ -108,7 +108,7 @@ async fn alerts_about_a_full_disk() {
     watched.until_silent(&full).await;
 }
 
-/// Makes a program that starts `yin` with this clock.
+/// Creates a program that starts `yin` with this clock.
 fn with_clock(folder: &Path, name: &str, clock: &Clock) -> PathBuf {
     let variables = clock.environment().into_iter();
     let variables = variables.map(|(variable, value)| format!("export {variable}='{value}'\n"));

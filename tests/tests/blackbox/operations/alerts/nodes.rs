@@ -7,7 +7,7 @@ use harness::process::words;
 use harness::wait::{self, PAUSE, TIMEOUT};
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::slow_line::SlowLine;
+use super::slow_link::SlowLink;
 use super::{FollowLoad, Watched, run_command};
 use crate::video::renditions;
 
@@ -120,7 +120,7 @@ async fn alerts_about_nodes_that_stall() {
 async fn alerts_about_a_slow_line() {
     let mut lines = Vec::new();
     let watched = Watched::start(3, |_, node| {
-        let line = SlowLine::to(node.cluster);
+        let line = SlowLink::to(node.cluster);
         let address = line.address.to_string();
         node.extra.extend(words(&["--cluster-advertise", &address]));
         lines.push(line);

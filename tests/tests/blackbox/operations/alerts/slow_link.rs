@@ -12,14 +12,14 @@ use tokio::sync::watch;
 const PACKET_BYTES: usize = 1 << 16;
 
 /// Passes on the packets of other nodes, and the responses.
-pub(super) struct SlowLine {
+pub(super) struct SlowLink {
     /// Where the other nodes find this one.
     pub(super) address: SocketAddr,
     /// How long packets to the node are held back.
     pub(super) delay: watch::Sender<Duration>,
 }
 
-impl SlowLine {
+impl SlowLink {
     /// Begins to pass on packets to this address.
     pub(super) fn to(node: SocketAddr) -> Self {
         let address = free_address().expect("a free port");
