@@ -168,14 +168,8 @@ impl Mailer {
     }
 
     /// Mails `code` for the account `name`, and returns whether the server accepted the mail.
-    pub(crate) async fn send(
-        &self,
-        character: MailKind,
-        to: Address,
-        name: &str,
-        code: &str,
-    ) -> bool {
-        let (subject, purpose, lifetime) = match character {
+    pub(crate) async fn send(&self, kind: MailKind, to: Address, name: &str, code: &str) -> bool {
+        let (subject, purpose, lifetime) = match kind {
             MailKind::VerifyEmail => (
                 "Confirm your email address",
                 "confirm this address",
@@ -183,7 +177,7 @@ impl Mailer {
             ),
             MailKind::ResetPassword => ("Reset your password", "choose a new password", "one hour"),
         };
-        let link = link(&self.public_url, character, name, code);
+        let link = link(&self.public_url, kind, name, code);
         let text = format!(
             "Open this link to {purpose} for your account at {site}:\n\n{link}\n\nOr enter this code in the \
              app: {code}\n\nIt is valid for {lifetime}. If you did not request it, ignore this mail.\n",
@@ -205,7 +199,7 @@ impl Mailer {
             let sent = self.transport.send(message).await;
             sent.map(drop).map_err(|error| error.to_string())
         };
-        let is_sent = attempt(character, &to, sending).await;
+        let is_sent = attempt(kind, &to, sending).await;
         if is_sent {
             metrics::counter!("yin_mails_total", "result" => "sent").increment(1);
         }
@@ -216,7 +210,7 @@ impl Mailer {
 /// Runs an exchange with the server within the time limit, and returns whether it succeeded. Logs and counts a
 /// failure.
 async fn attempt(
-    character: MailKind,
+    kind: MailKind,
     to: &Address,
     exchange: impl Future<Output = Result<(), String>>,
 ) -> bool {
@@ -226,7 +220,7 @@ async fn attempt(
     };
     metrics::counter!("yin_mails_total", "result" => "failed").increment(1);
     let error = explain(&error, to);
-    tracing::error!(error, ?character, "a mail could not be sent");
+    tracing::error!(error, ?kind, "a mail could not be sent");
     false
 }
 
@@ -253,8 +247,8 @@ fn mailbox(address: &Address) -> String {
 
 /// Returns the web app's URL for entering a code. The code is in the fragment, which browsers send to
 /// no server.
-pub(crate) fn link(public_url: &str, character: MailKind, name: &str, code: &str) -> String {
-    let page = match character {
+pub(crate) fn link(public_url: &str, kind: MailKind, name: &str, code: &str) -> String {
+    let page = match kind {
         MailKind::VerifyEmail => "verify-email",
         MailKind::ResetPassword => "reset-password",
     };

@@ -133,7 +133,7 @@ impl GossipTask {
                 EndReason::Stopped => return,
                 EndReason::Broken(_) if self.transport.is_closed() => return,
                 EndReason::Broken(reason) => {
-                    tracing::error!(reason, "gossip failed; restarting it")
+                    tracing::error!(reason, "gossip failed; restarting it");
                 }
             }
             // The other nodes already know the versions of this generation.

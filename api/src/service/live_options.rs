@@ -53,7 +53,7 @@ impl LiveOptions {
             match WordFilter::load(new) {
                 Ok(filter) => word_filter = Arc::new(filter),
                 Err(reason) => {
-                    tracing::error!(reason, "keeping the previous list of sensitive words")
+                    tracing::error!(reason, "keeping the previous list of sensitive words");
                 }
             }
         }

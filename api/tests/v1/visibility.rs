@@ -230,10 +230,10 @@ fn outcome(got: &TestResponse) -> (u16, String) {
     (got.status.as_u16(), body.to_string())
 }
 
-async fn check_lists(scene: &Scene, viewer: &Api, character: char) {
+async fn check_lists(scene: &Scene, viewer: &Api, letter: char) {
     let (author, kind) = (scene.author.id(), scene.cases[0].author);
     let is_hidden =
-        kind == "deleted" || character == 'B' || (kind == "suspended" && !"AM".contains(character));
+        kind == "deleted" || letter == 'B' || (kind == "suspended" && !"AM".contains(letter));
     for route in api::read_routes().filter(|route| !is_about_a_video(route)) {
         let is_liked = route.ends_with("/likes") || route.contains("/favorite/");
         let user = if is_liked {
@@ -255,10 +255,10 @@ async fn check_lists(scene: &Scene, viewer: &Api, character: char) {
         };
         for case in &scene.cases {
             let is_shown = got.text.contains(&case.name);
-            let may_see = case.viewers(place.unwrap_or("direct")).contains(character);
+            let may_see = case.viewers(place.unwrap_or("direct")).contains(letter);
             assert!(
                 is_shown == may_see || (may_see && place.is_none()),
-                "{character} {route} {}",
+                "{letter} {route} {}",
                 case.name
             );
         }
@@ -269,7 +269,7 @@ async fn check_lists(scene: &Scene, viewer: &Api, character: char) {
         {
             assert!(
                 !got.text.contains(&format!("author-{kind}")),
-                "{character} {route} {kind}"
+                "{letter} {route} {kind}"
             );
             if !is_liked
                 && (route.contains("user") || route.contains("/relation/") || is_guest_page)
@@ -277,18 +277,14 @@ async fn check_lists(scene: &Scene, viewer: &Api, character: char) {
                 let missing = viewer
                     .fetch(&path(route, MISSING, "nobody", "", "").unwrap())
                     .await;
-                assert_eq!(
-                    outcome(&got),
-                    outcome(&missing),
-                    "{character} {route} {kind}"
-                );
+                assert_eq!(outcome(&got), outcome(&missing), "{letter} {route} {kind}");
             }
         }
     }
 }
 
-async fn check_video(case: &Case, viewer: &Api, character: char) {
-    let what = format!("{character} {}", case.name);
+async fn check_video(case: &Case, viewer: &Api, letter: char) {
+    let what = format!("{letter} {}", case.name);
     for route in api::read_routes().filter(|route| is_about_a_video(route)) {
         let send = async |video| {
             viewer
@@ -296,8 +292,8 @@ async fn check_video(case: &Case, viewer: &Api, character: char) {
                 .await
         };
         let got = send(id(&case.video)).await;
-        let character = if route == "/v/{id}" { 'G' } else { character };
-        if !case.viewers("direct").contains(character) {
+        let letter = if route == "/v/{id}" { 'G' } else { letter };
+        if !case.viewers("direct").contains(letter) {
             assert_eq!(
                 outcome(&got),
                 outcome(&send(MISSING).await),
@@ -311,7 +307,7 @@ async fn check_video(case: &Case, viewer: &Api, character: char) {
             "{what} {route}"
         );
         if route == "/v1/videos/{id}" {
-            let may_play = case.viewers("media").contains(character);
+            let may_play = case.viewers("media").contains(letter);
             assert_eq!(viewer.gets_files(&got.json()).await, may_play, "{what}");
         }
     }
@@ -341,14 +337,14 @@ async fn every_route_shows_each_video_to_its_audience_only() {
             &moderator,
         ];
         // A deleted author has no session.
-        for (character, viewer) in "AFSBGM"
+        for (letter, viewer) in "AFSBGM"
             .chars()
             .zip(viewers)
             .skip(usize::from(kind == "deleted"))
         {
-            check_lists(&scene, viewer, character).await;
+            check_lists(&scene, viewer, letter).await;
             for case in &scene.cases {
-                check_video(case, viewer, character).await;
+                check_video(case, viewer, letter).await;
             }
         }
     }

@@ -89,9 +89,9 @@ fn path(curve: &[(u64, Option<u64>)], scale: Linear) -> String {
             is_drawing = false;
             continue;
         };
-        let character = if is_drawing { 'L' } else { 'M' };
+        let command = if is_drawing { 'L' } else { 'M' };
         path.push_str(&format!(
-            "{character}{} {:.1}",
+            "{command}{} {:.1}",
             ms(time_ns),
             scale.y(value as f64)
         ));

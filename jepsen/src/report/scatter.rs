@@ -206,8 +206,8 @@ fn lines(timed: &[(&Operation<'_>, u64)], scale: &Log, end_ns: u64) -> String {
                 continue;
             };
             let x = ms(number as u64 * piece_ns + piece_ns / 2);
-            let character = if is_drawing { 'L' } else { 'M' };
-            path.push_str(&format!("{character}{x} {:.1}", scale.y(value)));
+            let command = if is_drawing { 'L' } else { 'M' };
+            path.push_str(&format!("{command}{x} {:.1}", scale.y(value)));
             is_drawing = true;
         }
         format!("<path class=\"line {class}\" d=\"{path}\"/>")

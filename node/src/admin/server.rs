@@ -12,7 +12,6 @@ use axum::{Json, Router};
 use raft::interface::Consistency;
 use tokio::net::UnixListener;
 use tokio_util::sync::CancellationToken;
-use transport::network::Network;
 
 use crate::admin::context::{AdminState, ReadyNode, failure, unavailable};
 use crate::admin::protocol::{DifferenceInfo, VerifyResponse};

@@ -164,7 +164,7 @@ impl Membership {
                 }
                 // Perhaps only that node cannot reach this one.
                 Err(Error::Rejected { reason, .. }) if is_misplaced(&reason) => {
-                    wrong_address = Some(reason)
+                    wrong_address = Some(reason);
                 }
                 Err(error) => last = error.into(),
             }

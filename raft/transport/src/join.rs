@@ -147,7 +147,7 @@ pub async fn join(
                 }
                 Ok(Err(AttemptError::Final(error))) => return Err(error),
                 Ok(Err(AttemptError::Temporary(reason))) => {
-                    failures.push(format!("{address}: {reason}"))
+                    failures.push(format!("{address}: {reason}"));
                 }
                 Err(_elapsed) => failures.push(format!("{address}: no response")),
             }

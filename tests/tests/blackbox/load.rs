@@ -218,10 +218,10 @@ pub(crate) fn hold_against(what: &str, sent: &BTreeMap<String, WriteResult>, fou
         let is_there = counts.contains_key(text.as_str());
         match result {
             WriteResult::Acknowledged => {
-                assert!(is_there, "{what}: {text} was acknowledged and is lost")
+                assert!(is_there, "{what}: {text} was acknowledged and is lost");
             }
             WriteResult::NotApplied => {
-                assert!(!is_there, "{what}: {text} was refused and is there")
+                assert!(!is_there, "{what}: {text} was refused and is there");
             }
             WriteResult::Unknown => {}
         }

@@ -141,7 +141,7 @@ fn part(first: &[u8], at: u64, bytes: u64) -> Option<BoxRange> {
     };
     let is_name = name
         .iter()
-        .all(|character| (0x20..0x7f).contains(character) || *character == 0xa9);
+        .all(|byte| (0x20..0x7f).contains(byte) || *byte == 0xa9);
     end.filter(|end| is_name && *end >= at + start)
         .map(|end| (name, at + start..end))
 }

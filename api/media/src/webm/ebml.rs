@@ -239,9 +239,7 @@ pub(super) fn float(body: &[u8]) -> f64 {
 
 /// Returns the letters before the first zero byte. GStreamer ends its strings with one.
 pub(super) fn letters(body: &[u8]) -> &[u8] {
-    body.split(|character| *character == 0)
-        .next()
-        .unwrap_or(body)
+    body.split(|byte| *byte == 0).next().unwrap_or(body)
 }
 
 /// Returns the id and the size of an element whose body has `bytes`.

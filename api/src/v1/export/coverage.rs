@@ -27,7 +27,7 @@ const EXPORTED: &[(&str, &str)] = &[
 /// so every kind must be listed.
 #[rustfmt::skip]
 const EXEMPT: &[(&str, &str)] = &[
-    ("names no user", "ViewProgress Watermarks Founded Member Joining Configured ConfiguredAt BucketKnown Renewed CurrentTimeline \
+    ("names no user", "ViewProgress Watermarks ClusterIdentity Member Joining Configured ConfiguredAt BucketKnown Renewed CurrentTimeline \
         Backups OwnBackup BlobHolds Transcoding RetiredBlob ReplacedBlob FeedRevision FeedTraffic Moderated \
         Invited NamesIndexed VideosCounted WebhookOf Erasure"),
     ("an index or a count of exported data", "UserCount UserByName Session Expiry UsedAvatar Feed UsedBlob Favorite \

@@ -64,8 +64,7 @@ struct Leaf {
 #[async_trait]
 impl Job for OrderCertificate {
     fn spec(&self) -> Spec {
-        let spec = Spec::every_node("order-https-certificate").every(Duration::from_secs(1));
-        spec
+        Spec::every_node("order-https-certificate").every(Duration::from_secs(1))
     }
 
     async fn work(&mut self) -> Result<Progress> {

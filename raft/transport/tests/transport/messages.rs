@@ -61,7 +61,7 @@ async fn who_claims_anothers_address_does_not_get_its_messages() {
         one.message(two.local_addr(), "hello".into());
         assert_eq!(bounded(inbox.recv()).await.unwrap().body, "hello");
     }
-    let found = |address| one.who_is_at(address);
+    let found = |address| one.node_at(address);
     assert_eq!(bounded(found(two.local_addr())).await, Ok(PeerId(2)));
     assert_eq!(bounded(found(one.local_addr())).await, Ok(PeerId(1)));
     let nobody = UdpSocket::bind(LOOPBACK).unwrap().local_addr().unwrap();

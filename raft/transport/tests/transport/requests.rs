@@ -72,7 +72,7 @@ async fn an_unknown_service_is_rejected_as_text() {
         let response = bounded(send_request(&one, 2, service(99, class, "newer"), b"")).await;
         match response {
             Err(Error::Rejected { reason, .. }) => {
-                assert!(reason.contains("service 99"), "{reason}")
+                assert!(reason.contains("service 99"), "{reason}");
             }
             other => panic!("{other:?}"),
         }

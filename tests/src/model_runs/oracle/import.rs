@@ -30,7 +30,7 @@ impl Oracle {
         match (record, self.imported) {
             (OldRecord::User(_), Some(_)) => return Ok(ImportResult::Known),
             (OldRecord::User(it), None) => {
-                self.imported = Some(self.add_user(&it.name, &it.password_hash, None)?)
+                self.imported = Some(self.add_user(&it.name, &it.password_hash, None)?);
             }
             (OldRecord::Video(it), Some(author))
                 if self.standing(author).state != UserState::Deleted =>

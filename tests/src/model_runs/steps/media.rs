@@ -55,11 +55,10 @@ impl Steps {
             duration_ms: 1,
             need,
         };
-        let (task, author) = (Task::Cover, UserId(1));
         let job = rng.choose(&oracle.jobs()).copied();
         let job = job.unwrap_or(JobId {
-            task,
-            author,
+            task: Task::Cover,
+            author: UserId(1),
             video,
         });
         let (node, lease, flag) = (NodeId(rng.below(2)), rng.below(2), rng.in_thousand(700));

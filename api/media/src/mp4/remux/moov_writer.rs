@@ -339,7 +339,7 @@ fn is_in_this_file(dinf: &[u8]) -> Result<bool, InvalidVideo> {
     for part in children(dref.get(8..).unwrap_or_default()) {
         let (name, body) = part?;
         let is_flagged = body.get(3).is_some_and(|flags| flags & 1 == 1);
-        let has_address = name != *b"url " || body.iter().skip(4).any(|character| *character != 0);
+        let has_address = name != *b"url " || body.iter().skip(4).any(|byte| *byte != 0);
         if !is_flagged && has_address {
             return Ok(false);
         }
