@@ -82,8 +82,8 @@ bench-before: release-rocksdb ## compares CPU time per request with an older bui
 		$(if $(ONLY),--only $(ONLY)) $(if $(AT_MOST),--at-most $(AT_MOST)) \
 		$(if $(filter command line,$(origin SECONDS)),--seconds $(SECONDS)) $(if $(CITIES),--city-data $(CITIES))
 
-bench-micro: release-rocksdb ## runs the micro-benchmarks: apply, keys, feed, log, QUIC, word filter (ONLY=NAME)
-	@$(RELEASE_ENV); exec cargo bench --locked -p micro --features jemalloc --bench micro -- $(ONLY)
+bench-micro: release-rocksdb ## measures the word filter
+	@$(RELEASE_ENV); exec cargo bench --locked -p micro --bench micro
 
 bench-feed: release-rocksdb ## replays an interaction log through the feed index, and prints its quality (LOG=FILE.tsv[.xz], SET="NAME=VALUE ...")
 	@$(RELEASE_ENV); xz -dcf $(LOG) | cargo run --release --locked -p micro --bin replay -- $(SET)
@@ -118,7 +118,7 @@ test-long: long-deps release ## runs all tests, all chaos profiles and the timin
 	@tests/scripts/foreign-s3.sh
 	@tests/stores/run.sh
 	@$(MAKE) clients
-	@$(MAKE) bench-micro ONLY=words
+	@$(MAKE) bench-micro
 	@tests/scripts/chart-check.sh
 	@$(ENV); if [ "$$(id -u)" -eq 0 ] && command -v micromamba >/dev/null; then tests/scripts/chart-api-server.sh && \
 		tests/scripts/compose-test.sh "$$CARGO_TARGET_DIR/release/yin"; \

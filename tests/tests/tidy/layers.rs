@@ -105,7 +105,7 @@ pub(crate) const TEST_DEPENDENCIES: [(&str, &[&str]); 8] = [
     // Random histories.
     ("checkers", &["harness"]),
     // Micro-benchmarks of whole responses, of the search for words and of QUIC.
-    ("micro", &["api", "ratchet", "transport"]),
+    ("micro", &["api"]),
     // The only place with both the bucket's client and a server.
     ("dev-s3", &["storage"]),
 ];

@@ -14,9 +14,6 @@ use crate::zipf::skewed;
 
 /// Adds `videos` videos and likes, a tenth as many users, and ten times as many views. Returns tokens, video ids and
 /// queries. As on Kuaishou, a title has about 34 Chinese characters, half of them in hashtags.
-///
-/// # Errors
-/// As [`Filler::push`].
 pub fn fill(filler: &mut Filler, videos: usize) -> Result<Value> {
     let (mut rng, users) = (Rng::new(1), videos.div_ceil(10));
     filler.push(

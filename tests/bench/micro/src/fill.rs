@@ -55,9 +55,6 @@ struct LastReport {
 
 impl Filler {
     /// Starts to fill `store` with about `commands` commands.
-    ///
-    /// # Errors
-    /// When the progress cannot be shown.
     pub fn new(store: Store, commands: usize) -> Result<Self> {
         let bar = ProgressBar::new(commands as u64);
         let style = "{bar:30.cyan} {human_pos}/{human_len} commands, {per_sec}, {eta} left";
@@ -74,9 +71,6 @@ impl Filler {
     }
 
     /// Adds a command and applies the round when it is full.
-    ///
-    /// # Errors
-    /// As [`Store::apply`].
     pub fn push(&mut self, actor: Option<TokenHash>, operation: Operation) -> Result<()> {
         let command = self.store.command(actor, operation);
         self.round.push(command);
@@ -87,9 +81,6 @@ impl Filler {
     }
 
     /// Applies the commands that are left in the round.
-    ///
-    /// # Errors
-    /// As [`Store::apply`].
     pub fn flush(&mut self) -> Result<()> {
         let round = std::mem::take(&mut self.round);
         self.commands += round.len();
@@ -122,9 +113,6 @@ impl Filler {
     }
 
     /// Registers the users, lets them publish the videos, and reads the ids back.
-    ///
-    /// # Errors
-    /// As [`Store::apply`].
     pub fn world(&mut self, users: usize, videos: usize) -> Result<World> {
         for user in 0..users {
             self.push(None, register(user))?;
@@ -137,9 +125,6 @@ impl Filler {
     }
 
     /// Makes the state durable and waits until flushes and compactions are done.
-    ///
-    /// # Errors
-    /// As [`Store::apply`].
     pub fn finish(mut self) -> Result<BuildCost> {
         self.flush()?;
         self.store.state().make_durable()?;
@@ -165,13 +150,10 @@ fn per_command(used: Duration, commands: usize) -> f64 {
 }
 
 /// Builds the state of `plan` and returns its users and videos.
-///
-/// # Errors
-/// As [`Store::apply`].
 pub fn by_plan(filler: &mut Filler, plan: &Plan) -> Result<World> {
     let world = filler.world(plan.users, plan.videos)?;
     let mut rng = Rng::new(3);
-    let mut left = plan.happenings();
+    let mut left = plan.interactions();
     let mut done = [0; 4];
     let mut all: usize = left.iter().map(|(_, count)| count).sum();
     while all > 0 {

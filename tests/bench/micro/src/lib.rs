@@ -1,7 +1,4 @@
-//! Measures the cost of model and state inside one process, without HTTP and Raft, and how it grows
-//! with the amount of stored data.
-//!
-//! The micro-benchmarks (`benches`), `depth` and `fill` share these modules:
+//! Builds large states for benchmarks inside one process, without HTTP and Raft:
 //! - [`store`]: a state that applies commands like the replicated state machine;
 //! - [`world`]: users and videos;
 //! - [`plan`]: how many objects of each kind a state holds;

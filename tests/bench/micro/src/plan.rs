@@ -22,7 +22,7 @@ pub struct Plan {
     /// Likes, from users to videos.
     pub likes: Ring,
     /// Follows, from users to other users; see [`Plan::followee`].
-    follows: Ring,
+    pub follows: Ring,
 }
 
 /// What users do after they have registered and published.
@@ -61,23 +61,18 @@ impl Plan {
 
     #[must_use]
     pub fn objects(&self) -> usize {
-        let happenings: usize = self.happenings().iter().map(|(_, count)| count).sum();
-        self.users + self.videos + happenings
+        let interactions: usize = self.interactions().iter().map(|(_, count)| count).sum();
+        self.users + self.videos + interactions
     }
 
     #[must_use]
-    pub fn happenings(&self) -> [(Kind, usize); 4] {
+    pub fn interactions(&self) -> [(Kind, usize); 4] {
         [
             (Kind::Like, self.users * self.likes.taken),
             (Kind::Follow, self.users * self.follows.taken),
             (Kind::Comment, self.comments),
             (Kind::Message, self.messages),
         ]
-    }
-
-    #[must_use]
-    pub fn follow_count(&self) -> usize {
-        self.follows.taken
     }
 
     /// Returns the `step`-th user that `user` follows, never the user itself.
@@ -110,7 +105,7 @@ mod tests {
     fn nobody_follows_themselves() {
         let plan = Plan::of(10_000);
         for user in 0..plan.users {
-            let others: std::collections::BTreeSet<_> = (0..plan.follow_count())
+            let others: std::collections::BTreeSet<_> = (0..plan.follows.taken)
                 .map(|step| plan.followee(user, step))
                 .collect();
             assert!(others.len() == 49 && !others.contains(&user));

@@ -51,7 +51,7 @@ impl Roster {
         Self {
             users: users.collect(),
             videos: videos.collect(),
-            follow_count: plan.follow_count(),
+            follow_count: plan.follows.taken,
             work_count: VIDEOS_PER_USER,
             favorite_count: plan.likes.taken,
         }

@@ -1,6 +1,5 @@
 //! A state that applies commands like the replicated state machine: each round is applied to the last
 //! committed view and committed immediately.
-use std::path::Path;
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
@@ -12,9 +11,7 @@ use model::engine::overlay::Changes;
 use model::engine::read::Read as _;
 use model::engine::record::Record as _;
 use model::engine::sweep::Sweep;
-use model::time::{Timestamp, log_time};
-use storage::directory_owner::DirectoryOwner;
-use storage::state::options::Options;
+use model::time::Timestamp;
 use storage::state::rocks::RocksState;
 use storage::state::{SharedView, StateStore as _};
 
@@ -29,11 +26,6 @@ const SWEEP_LIMIT: u32 = 1_000;
 /// Fewer than one sweep comes per this number of commands. A margin of a minute covers the rest.
 const SWEEP_SHARE: u64 = 100;
 const MARGIN_MS: u64 = 60_000;
-/// Marker of a state made here. It is about as long as a node's marker, which holds the log
-/// position and the membership.
-const MARKER: &[u8] = &[7; 64];
-/// Start of log time: November 2026.
-const BEGIN: Timestamp = Timestamp(1_795_000_000_000);
 
 /// A state with its own clock and its own sequence of request ids.
 pub struct Store {
@@ -48,38 +40,12 @@ pub struct Store {
 }
 
 impl Store {
-    /// Creates an empty state in `dir`, at the latest feature level.
-    ///
-    /// # Errors
-    /// When `dir` holds a state already, or the disk fails.
-    pub fn create(dir: &Path, options: Options) -> Result<Self> {
-        let state = RocksState::create(dir, &owner(), options)?;
-        let mut store = Self::with(state, Bytes::from_static(MARKER))?;
-        store.apply_one(
-            None,
-            model::engine::level::raise(model::engine::level::LATEST),
-        )?;
-        Ok(store)
-    }
-
-    /// Opens an existing state.
-    ///
-    /// # Errors
-    /// When the state is corrupt, or the disk fails.
-    pub fn open(dir: &Path, options: Options) -> Result<Self> {
-        let state = RocksState::open(dir, &owner(), options)?;
-        Self::with(state, Bytes::from_static(MARKER))
-    }
-
     /// Takes over the state of a stopped node, to fill it from outside.
     ///
     /// The node's position in the log is kept, so that the node continues from there. Its times are
     /// set back far enough that all `commands`, with their sweeps, end before `now`. So the node's
     /// clock is ahead of them, and the state remembers as many requests as a cluster with this
     /// pace.
-    ///
-    /// # Errors
-    /// When the node was never started or has users already, or the disk fails.
     pub fn adopt(state: RocksState, now: Timestamp, commands: usize) -> Result<Self> {
         let reading = state.read()?;
         ensure!(!reading.marker.is_empty(), "the node was never started");
@@ -99,19 +65,6 @@ impl Store {
             count: COMMANDS_PER_MS,
             requests: Rng::new(clock.0),
             swept: clock,
-        })
-    }
-
-    fn with(state: RocksState, marker: Bytes) -> Result<Self> {
-        let now = log_time(&state.read()?.view)?.max(BEGIN);
-        let count = (now.0 - BEGIN.0 + 1) * COMMANDS_PER_MS;
-        Ok(Self {
-            state,
-            marker,
-            begin: BEGIN,
-            count,
-            requests: Rng::new(count),
-            swept: now,
         })
     }
 
@@ -142,9 +95,6 @@ impl Store {
     }
 
     /// Applies `commands` as one round.
-    ///
-    /// # Errors
-    /// When a command is rejected, since a rejection would falsify the measurement, or the disk fails.
     pub fn apply(&self, commands: Vec<Command>) -> Result<Vec<Reply>> {
         let batch = apply_all(&self.state.read()?.view, commands)?;
         self.state.commit(batch.changes, self.marker.clone())?;
@@ -157,9 +107,6 @@ impl Store {
     }
 
     /// Applies one command in a round of its own.
-    ///
-    /// # Errors
-    /// As [`Store::apply`].
     pub fn apply_one(&mut self, actor: Option<TokenHash>, operation: Operation) -> Result<Reply> {
         let command = self.command(actor, operation);
         let replies = self.apply(vec![command])?;
@@ -169,9 +116,6 @@ impl Store {
     }
 
     /// Removes expired records as often as a leader does. Call it regularly.
-    ///
-    /// # Errors
-    /// As [`Store::apply`].
     pub fn sweep_if_due(&mut self) -> Result<()> {
         if self.now().0 < self.swept.0 + SWEEP_EVERY_MS {
             return Ok(());
@@ -190,20 +134,25 @@ impl Store {
     }
 }
 
-fn owner() -> DirectoryOwner {
-    DirectoryOwner {
-        cluster_id: "0123456789abcdef0123456789abcdef".to_owned(),
-        node: 1,
-        incarnation: [1; 16],
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use storage::directory_owner::DirectoryOwner;
+    use storage::state::options::Options;
+
     use super::*;
     use crate::fill::{Filler, by_plan};
     use crate::plan::Plan;
     use crate::roster::Roster;
+
+    const BEGIN: Timestamp = Timestamp(1_795_000_000_000);
+
+    fn owner() -> DirectoryOwner {
+        DirectoryOwner {
+            cluster_id: "0123456789abcdef0123456789abcdef".to_owned(),
+            node: 1,
+            incarnation: [1; 16],
+        }
+    }
 
     #[test]
     fn a_filling_may_begin_hours_before_the_last_command_of_the_node() {
@@ -217,7 +166,7 @@ mod tests {
             ..Default::default()
         };
         let changes = Changes::from([(Watermarks {}.encode(), Some(totals.encode()))]);
-        state.commit(changes, Bytes::from_static(MARKER)).unwrap();
+        state.commit(changes, Bytes::from_static(&[7; 64])).unwrap();
         let mut store = Store::adopt(state, BEGIN, 10_000_000).unwrap();
         store.apply_one(None, crate::world::register(0)).unwrap();
     }
@@ -237,7 +186,7 @@ mod tests {
         filler.flush().unwrap();
         let reading = state.read().unwrap();
         assert_eq!(reading.marker, marker);
-        let clock = log_time(&reading.view).unwrap();
+        let clock = model::time::log_time(&reading.view).unwrap();
         assert!((now.0 - 2 * MARGIN_MS..now.0).contains(&clock.0));
         // The token on the roster identifies its user.
         let roster = Roster::of(&plan, &world);

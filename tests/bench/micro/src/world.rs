@@ -129,13 +129,6 @@ impl Ring {
         usize::try_from(shuffled).expect("below a usize")
     }
 
-    /// Returns whether the source has met the target at this place.
-    #[must_use]
-    pub fn is_taken(&self, source: usize, index: usize) -> bool {
-        let begin = self.begin(source);
-        (index + self.targets - begin) % self.targets < self.taken
-    }
-
     /// Returns the place on the ring where a source starts.
     #[must_use]
     pub fn begin(&self, source: usize) -> usize {
@@ -151,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_source_meets_every_target_once_and_the_ring_knows_whom() {
+    fn a_source_visits_every_target_once() {
         let ring = Ring {
             targets: 250,
             taken: 100,
@@ -159,9 +152,5 @@ mod tests {
         };
         let all: BTreeSet<_> = (0..250).map(|step| ring.target(3, step)).collect();
         assert_eq!(all.len(), 250);
-        let met: BTreeSet<_> = (0..100).map(|step| ring.target(3, step)).collect();
-        for place in 0..250 {
-            assert_eq!(ring.is_taken(3, place), met.contains(&ring.at(place)));
-        }
     }
 }
