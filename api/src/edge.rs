@@ -28,13 +28,13 @@ use self::nodes::NodeMap;
 use crate::http::address::{ConnectionInfo, Origin};
 use crate::http::base_url::BaseUrl;
 
-/// How many new measurements wait for [`Edge::take_news`]. Further ones stay on this node.
-const NEWS_MAX: usize = 4_096;
+/// How many new measurements wait for [`Edge::take_measurements`]. Further ones stay on this node.
+const PENDING_MAX: usize = 4_096;
 
 /// The cluster's nodes, and the measured latencies between them and clients. Clones share the data.
 ///
 /// The node calls [`Edge::set_nodes`] after each change, and passes the result of other nodes'
-/// [`Edge::take_news`] to [`Edge::learn`].
+/// [`Edge::take_measurements`] to [`Edge::learn`].
 #[derive(Clone, Default)]
 pub struct Edge(Arc<EdgeState>);
 
@@ -88,7 +88,7 @@ impl Edge {
     /// Returns up to 4,096 round-trip times that this node's clients reported, or that TCP
     /// handshakes showed, since the last call. The other nodes should [`Edge::learn`] them.
     #[must_use]
-    pub fn take_news(&self) -> Vec<Measurement> {
+    pub fn take_measurements(&self) -> Vec<Measurement> {
         std::mem::take(&mut *self.0.news.lock())
     }
 
@@ -97,7 +97,7 @@ impl Edge {
     #[must_use]
     pub fn measured_at(&self, node: NodeId) -> Vec<Measurement> {
         let mut measured = self.0.measurements.lock().at(node, Instant::now());
-        measured.truncate(NEWS_MAX);
+        measured.truncate(PENDING_MAX);
         measured
     }
 
@@ -201,7 +201,7 @@ impl Edge {
             .insert(measurement, Instant::now());
         if is_news {
             let mut news = self.0.news.lock();
-            if news.len() < NEWS_MAX {
+            if news.len() < PENDING_MAX {
                 news.push(measurement);
             }
         }

@@ -102,9 +102,6 @@ impl VapidKey {
 
     /// Returns the `Authorization` header for the push service at `origin`. `expires_s` is a Unix time, at most 24
     /// hours ahead.
-    ///
-    /// # Errors
-    /// If the system's random source fails.
     pub fn authorization(
         &self,
         origin: &str,

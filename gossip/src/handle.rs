@@ -71,9 +71,6 @@ struct GossipHandle {
 
 impl Gossip {
     /// Starts to gossip over `network`, with its id and address. Takes all its messages.
-    ///
-    /// # Errors
-    /// See [`Error`].
     pub async fn start(mut options: Options, network: Arc<dyn Network>) -> Result<Gossip, Error> {
         let inbox = network.messages().ok_or(Error::MessagesTaken)?;
         options.interval = options.interval.max(INTERVAL_MIN);

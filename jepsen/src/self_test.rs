@@ -65,9 +65,6 @@ pub(crate) struct SelfTest {
 impl SelfTest {
     /// Returns the exit code: 0 if all take effect and heal, 3 if one does not, 2 if some are not
     /// possible here.
-    ///
-    /// # Errors
-    /// If the cluster cannot be started.
     pub(crate) fn run(self) -> Result<u8> {
         let kinds = self.kinds()?;
         let yin = std::fs::canonicalize(&self.yin)

@@ -150,9 +150,6 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 impl Load {
     /// Makes users and videos on a healthy cluster. Clients then run in the background until
     /// [`Load::stop`].
-    ///
-    /// # Errors
-    /// If a name is unknown, or the users and videos cannot be made.
     pub(crate) async fn start(target: Target, options: Options, begun: RunStart) -> Result<Self> {
         let mut kinds = chosen(&options.only)?;
         if options.world.is_none() && options.only.is_empty() {
@@ -327,9 +324,6 @@ fn evaluate_one(name: &str, events: &[Event]) -> WorkloadResult {
 }
 
 /// Writes each history as JSON lines and as EDN.
-///
-/// # Errors
-/// If a file cannot be written.
 pub(crate) fn write(dir: &Path, histories: &BTreeMap<String, Vec<Event>>) -> Result<()> {
     let dir = dir.join("histories");
     std::fs::create_dir_all(&dir).with_context(|| format!("creating {}", dir.display()))?;

@@ -47,7 +47,7 @@ fn spread(cluster: &Cluster) {
 }
 
 /// Returns the node that leads now, and its term.
-async fn reign(cluster: &Cluster) -> (u64, u64) {
+async fn leadership(cluster: &Cluster) -> (u64, u64) {
     let leader = cluster.leader().await;
     (leader, cluster.node(leader).replica.status().term)
 }
@@ -57,11 +57,11 @@ async fn no_profile_elects_without_need_over_long_lines() {
     for make in [Options::new, wan, mixed] {
         let cluster = Cluster::with(3, make).await;
         spread(&cluster);
-        let before = reign(&cluster).await;
+        let before = leadership(&cluster).await;
         // Without writes, only the responses to heartbeats show the leader that it has a quorum.
         sleep(LONG).await;
         cluster.send_message(before.0, "still here").await.unwrap();
-        assert_eq!(reign(&cluster).await, before);
+        assert_eq!(leadership(&cluster).await, before);
         for id in cluster.nodes.keys() {
             let output = cluster.messages(*id, Consistency::Linearizable).await;
             assert_eq!(output, ["still here"]);
@@ -73,9 +73,9 @@ async fn no_profile_elects_without_need_over_long_lines() {
         cluster.send_message(next, "next").await.unwrap();
         cluster.hub.heal();
         spread(&cluster);
-        let after = reign(&cluster).await;
+        let after = leadership(&cluster).await;
         sleep(LONG).await;
-        assert_eq!(reign(&cluster).await, after);
+        assert_eq!(leadership(&cluster).await, after);
         assert_eq!(cluster.settled().await, ["still here", "next"]);
     }
 }
@@ -112,7 +112,7 @@ async fn far_reads_do_not_wait_for_each_other() {
 #[tokio::test(start_paused = true)]
 async fn disks_that_stall_cost_neither_the_leader_nor_reads() {
     let cluster = Cluster::of(3).await;
-    let before = reign(&cluster).await;
+    let before = leadership(&cluster).await;
     let (leader, others) = (before.0, cluster.others(before.0));
     cluster.send_message(leader, "before").await.unwrap();
     for id in &others {
@@ -130,7 +130,7 @@ async fn disks_that_stall_cost_neither_the_leader_nor_reads() {
     let (written, output) = tokio::join!(writing, reading);
     written.unwrap();
     assert_eq!(output, ["before"], "no majority had the write on its disks");
-    assert_eq!(reign(&cluster).await, before);
+    assert_eq!(leadership(&cluster).await, before);
     assert_eq!(cluster.settled().await, ["before", "late"]);
 }
 
@@ -138,7 +138,7 @@ async fn disks_that_stall_cost_neither_the_leader_nor_reads() {
 async fn a_learner_behind_a_slow_line_catches_up() {
     let mut cluster = Cluster::of(3).await;
     cluster.join(4).await;
-    let before = reign(&cluster).await;
+    let before = leadership(&cluster).await;
     cluster.isolate(4);
     let text = "x".repeat(400);
     let writes = (0..300).map(|_| cluster.send_message(before.0, &text));
@@ -159,5 +159,5 @@ async fn a_learner_behind_a_slow_line_catches_up() {
     let learner = &cluster.node(4).replica;
     until("caught up", learner, |it| it.applied_index >= written).await;
     assert_eq!(learner.status().role, Role::Learner);
-    assert_eq!(reign(&cluster).await, before);
+    assert_eq!(leadership(&cluster).await, before);
 }

@@ -284,7 +284,7 @@ async fn a_leader_that_reaches_only_a_bridge_yields() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_whose_disk_fails_stays_stopped_and_reports_why() {
+async fn a_replica_whose_disk_fails_stays_stopped_and_reports_the_reason() {
     let cluster = Cluster::of(3).await;
     let broken = cluster.follower().await;
     cluster.node(broken).state.fail("the disk is gone");

@@ -111,7 +111,7 @@ async fn a_follower_that_restarts_fast_makes_no_stale_read() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_position_from_the_future_is_reported_apart_from_a_node_that_lags() {
+async fn a_position_from_the_future_is_distinguished_from_a_node_that_lags() {
     let cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
     let behind = cluster.follower().await;

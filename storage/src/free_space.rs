@@ -45,9 +45,6 @@ impl Reserve {
 
     /// Measures the free space. Once set, `is_low` is cleared only at 110 % of the reserve, so that
     /// it does not flap.
-    ///
-    /// # Errors
-    /// When the file system cannot be queried.
     pub fn check(&self) -> io::Result<FreeSpace> {
         Ok(self.evaluate(free_bytes(&self.path)?))
     }
@@ -65,9 +62,6 @@ impl Reserve {
 }
 
 /// Returns the bytes that this process may still write on the file system that holds `path`.
-///
-/// # Errors
-/// When the file system cannot be queried.
 pub fn free_bytes(path: &Path) -> io::Result<u64> {
     let found = rustix::fs::statvfs(path)?;
     Ok(found.f_bavail.saturating_mul(found.f_frsize))

@@ -85,7 +85,7 @@ pub(crate) fn newest(dir: &Path, name: &str) -> PathBuf {
 }
 
 #[test]
-fn a_state_that_lost_something_durable_is_reported_from_one_that_was_killed() {
+fn a_state_that_lost_something_durable_is_distinguished_from_one_that_was_killed() {
     let dir = tempfile::tempdir().unwrap();
     let source = dir.path().join("source");
     let mut child = children::start("commit and leave", &source);

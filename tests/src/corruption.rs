@@ -13,9 +13,6 @@ pub fn flip_bit(path: &Path, offset: u64) {
 }
 
 /// Does the same for a file that its owner may remove at any moment.
-///
-/// # Errors
-/// When the file is gone or shorter.
 pub fn try_flip_bit(path: &Path, offset: u64) -> io::Result<()> {
     let file: File = OpenOptions::new().read(true).write(true).open(path)?;
     let mut byte = [0];

@@ -86,9 +86,6 @@ struct State {
 
 impl MediaCache {
     /// Opens the cache and indexes the files of earlier runs. Blocks.
-    ///
-    /// # Errors
-    /// When the directory cannot be created or listed.
     pub fn open(options: CacheOptions) -> io::Result<Self> {
         create_directory(&options.directory)?;
         let mut state = State {

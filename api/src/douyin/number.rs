@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_with_seconds_are_described_apart() {
+    fn clients_with_seconds_are_distinguished() {
         let second = |text| Moment::parse(Some(text)).and_then(Moment::second);
         assert_eq!(second("1700000000"), Some(Timestamp(1_700_000_000_000)));
         assert_eq!(second("1000000000"), Some(Timestamp(1_000_000_000_000)));

@@ -120,9 +120,6 @@ impl Bounds {
 /// Serves `router` on `listener` until `shutdown` completes. It then stops accepting connections,
 /// finishes the requests in flight and returns, after `bounds.grace` at the latest. Stalled
 /// connections are closed after a few seconds.
-///
-/// # Errors
-/// When the listener is broken.
 pub async fn serve(
     listener: TcpListener,
     router: Router,

@@ -158,9 +158,6 @@ impl ViewRecorder {
     }
 
     /// Adds the stored views to the counts of their videos, as far as that is due.
-    ///
-    /// # Errors
-    /// If the log is unavailable or the state cannot be read.
     pub async fn count(&self) -> Result<(), Error> {
         let (index, replica) = (&self.0.views.index, self.0.parts.replica.for_node());
         for _ in 0..COUNTS_MAX {

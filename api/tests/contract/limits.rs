@@ -156,7 +156,7 @@ async fn a_client_over_its_own_limit_uses_up_nothing_of_others() {
 }
 
 #[tokio::test]
-async fn addresses_behind_a_trusted_proxy_are_described_apart() {
+async fn addresses_behind_a_trusted_proxy_are_distinguished() {
     let mut options = options();
     options.limits.register_per_address = TIGHT;
     options.trusted_proxies = vec!["127.0.0.1".to_owned()];

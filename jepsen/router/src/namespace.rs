@@ -29,7 +29,7 @@ struct SpawnRequest {
 pub(crate) struct Namespace {
     orders: Option<SyncSender<SpawnRequest>>,
     /// Keeps the namespace alive, and lets other threads enter it.
-    door: OwnedFd,
+    handle: OwnedFd,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -54,10 +54,10 @@ impl Namespace {
             .spawn(live)
             .map_err(Error::Thread)?;
         let made = is_ready.recv().expect("the thread tells how it went");
-        let (door, device) = made?;
+        let (handle, device) = made?;
         let namespace = Self {
             orders: Some(orders),
-            door,
+            handle,
             thread: Some(thread),
         };
         Ok((namespace, device))
@@ -66,7 +66,7 @@ impl Namespace {
     /// Moves the calling thread into the namespace.
     pub(crate) fn enter(&self) -> io::Result<()> {
         let kind = Some(LinkNameSpaceType::Network);
-        move_into_link_name_space(self.door.as_fd(), kind)?;
+        move_into_link_name_space(self.handle.as_fd(), kind)?;
         Ok(())
     }
 
@@ -98,10 +98,10 @@ impl Spawner {
 /// Makes the namespace and its devices. Runs in the new thread.
 fn set_up(member: Member) -> Result<(OwnedFd, OwnedFd), Error> {
     system::leave_network().map_err(Error::Namespace)?;
-    let door = File::open("/proc/thread-self/ns/net").map_err(Error::Namespace)?;
+    let handle = File::open("/proc/thread-self/ns/net").map_err(Error::Namespace)?;
     let device = interface::open_device().map_err(Error::Device)?;
     interface::configure(member.address()).map_err(|source| Error::Configure { member, source })?;
-    Ok((door.into(), device))
+    Ok((handle.into(), device))
 }
 
 type Created = Result<(OwnedFd, OwnedFd), Error>;

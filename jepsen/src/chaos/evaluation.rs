@@ -12,8 +12,8 @@ use crate::nemesis::journal::HarnessViolation;
 use crate::workload;
 use crate::world::logs::{self, Log};
 
-/// The checks that collect the troubles of the journal.
-const CHECKS: [&str; 4] = ["liveness", "exits", "damage", "stderr"];
+/// The checks that collect the violations in the journal.
+const CHECKS: [&str; 4] = ["liveness", "exits", "corruption", "stderr"];
 
 impl Running {
     pub(super) async fn evidence(
@@ -100,12 +100,10 @@ impl Running {
     fn violation_of(&self, check: &'static str) -> CheckResult {
         let violations = self.journal.violations().into_iter();
         let verdict = violations
-            .filter(|violation_of| violation_of.check == check)
-            .map(|violation_of| {
-                let stalled_ms = self
-                    .probe
-                    .worst_ms(violation_of.from_ns, violation_of.until_ns);
-                weigh(&violation_of, stalled_ms, self.stall_max_ms())
+            .filter(|violation| violation.check == check)
+            .map(|violation| {
+                let stalled_ms = self.probe.worst_ms(violation.from_ns, violation.until_ns);
+                verdict_of(&violation, stalled_ms, self.stall_max_ms())
             })
             .fold(Verdict::Valid, Verdict::and);
         CheckResult {
@@ -159,21 +157,21 @@ fn panics(logs: &BTreeMap<String, Log>) -> CheckResult {
 }
 
 /// Slowness is no violation if this machine was stalled at that time.
-fn weigh(violation_of: &HarnessViolation, stalled_ms: u64, stall_max_ms: u64) -> Verdict {
-    let is_slowness = matches!(violation_of.check, "liveness" | "stderr");
+fn verdict_of(violation: &HarnessViolation, stalled_ms: u64, stall_max_ms: u64) -> Verdict {
+    let is_slowness = matches!(violation.check, "liveness" | "stderr");
     if is_slowness && stalled_ms > stall_max_ms {
         return Verdict::Unknown {
             reason: format!(
                 "{}; but this machine stalled for {stalled_ms} ms",
-                violation_of.reason
+                violation.reason
             ),
         };
     }
     Verdict::Invalid {
         reason: format!(
             "at {:.1} s: {}",
-            std::time::Duration::from_nanos(violation_of.from_ns).as_secs_f64(),
-            violation_of.reason
+            std::time::Duration::from_nanos(violation.from_ns).as_secs_f64(),
+            violation.reason
         ),
         operations: vec![],
     }
@@ -185,7 +183,7 @@ mod tests {
 
     #[test]
     fn a_stalled_machine_excuses_slowness_and_nothing_else() {
-        let violation_of = |check| HarnessViolation {
+        let violation = |check| HarnessViolation {
             check,
             node: None,
             reason: "n3".to_owned(),
@@ -193,13 +191,13 @@ mod tests {
             until_ns: 31_000_000_000,
         };
         for slow in ["liveness", "stderr"] {
-            let verdict = weigh(&violation_of(slow), 501, 500);
+            let verdict = verdict_of(&violation_of(slow), 501, 500);
             assert!(matches!(verdict, Verdict::Unknown { .. }), "{slow}");
-            let verdict = weigh(&violation_of(slow), 500, 500);
+            let verdict = verdict_of(&violation_of(slow), 500, 500);
             assert!(matches!(verdict, Verdict::Invalid { .. }), "{slow}");
         }
-        for wrong in ["exits", "damage"] {
-            let verdict = weigh(&violation_of(wrong), 9_000, 500);
+        for wrong in ["exits", "corruption"] {
+            let verdict = verdict_of(&violation_of(wrong), 9_000, 500);
             assert!(matches!(verdict, Verdict::Invalid { .. }), "{wrong}");
         }
     }

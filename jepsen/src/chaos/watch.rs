@@ -16,7 +16,7 @@ const EVERY: Duration = Duration::from_millis(500);
 const KEPT_MAX: usize = 3_000_000;
 
 /// From the last log line of a node that gave up joining. Without a quorum that is correct.
-const EXCUSES: [&str; 2] = ["no voter readmitted this node", "joining the cluster"];
+const EXPECTED_EXITS: [&str; 2] = ["no voter readmitted this node", "joining the cluster"];
 
 /// It ends with [`Monitor::end`], or when it is dropped.
 pub(super) struct Monitor {
@@ -90,7 +90,10 @@ fn ended_by_themselves(world: &World, fault_claims: &FaultClaims, journal: &Jour
             continue;
         };
         let last_words = last_words(&node);
-        if !EXCUSES.iter().any(|excuse| last_words.contains(excuse)) {
+        if !EXPECTED_EXITS
+            .iter()
+            .any(|excuse| last_words.contains(excuse))
+        {
             journal.violation(HarnessViolation {
                 check: "exits",
                 node: Some(node.name.clone()),

@@ -22,9 +22,6 @@ const PAUSE: Duration = Duration::from_millis(200);
 const MEASURED: usize = 40;
 
 /// Lets most clients be in the zone that is furthest from the leader, for `time`.
-///
-/// # Errors
-/// If likes fail.
 pub(crate) async fn check(region: &Region, time: Duration) -> Result<Vec<Finding>> {
     let busy = ZONES.len() - 1;
     region.lead_from(0).await?;

@@ -28,9 +28,6 @@ const BEHIND_MAX: Duration = Duration::from_secs(2);
 const EVERY: Duration = Duration::from_millis(500);
 
 /// Writes over lines that lose packets for `time`, then lets a node come and go for as long.
-///
-/// # Errors
-/// If there is no leader.
 pub(crate) async fn check(region: &Region, time: Duration) -> Result<Vec<Finding>> {
     // The writers are there. Otherwise leadership would follow them, which looks like an election.
     region.lead_from(0).await?;

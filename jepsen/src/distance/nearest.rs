@@ -18,9 +18,6 @@ const AS_GOOD: Duration = Duration::from_millis(5);
 const RIGHT_PERCENT_MIN: usize = 95;
 
 /// Asks in the quiet, then `settle` after a node died, and again `settle` after it came back.
-///
-/// # Errors
-/// If a node cannot be killed or does not come back.
 pub(crate) async fn check(region: &Region, settle: Duration) -> Result<Vec<Finding>> {
     sleep(settle).await;
     let mut findings = vec![query_all(region, "with all nodes").await?];

@@ -51,9 +51,6 @@ struct RoamingClient {
 }
 
 /// Sends `pairs` of a write and a read, with as many clients as there are users.
-///
-/// # Errors
-/// If that takes very long.
 pub(crate) async fn check(region: &Region, pairs: u64, seed: u64) -> Result<Vec<Finding>> {
     let tally = Arc::<Tally>::default();
     let nodes: Vec<String> = region.world.nodes().iter().map(|node| node.url()).collect();

@@ -24,9 +24,6 @@ pub(crate) struct Place {
 
 impl Place {
     /// Adds a place to the network.
-    ///
-    /// # Errors
-    /// If the namespace or its threads cannot be made.
     pub(crate) fn open(world: &Arc<World>, zone: usize) -> Result<Self> {
         let network = world
             .net
@@ -100,8 +97,6 @@ impl Reply {
 pub(crate) struct ZoneClient(reqwest::Client);
 
 impl ZoneClient {
-    /// # Errors
-    /// If the HTTP client cannot be made.
     pub(crate) fn new() -> Result<Self> {
         let http = reqwest::Client::builder().timeout(RESPONSE_MAX).build();
         Ok(Self(http.context("creating an HTTP client")?))
@@ -113,16 +108,11 @@ impl ZoneClient {
         self.send(Method::GET, node, request).await
     }
 
-    /// # Errors
-    /// As [`ZoneClient::get`].
     pub(crate) async fn post(&self, node: &str, request: &Request) -> Result<Reply> {
         self.send(Method::POST, node, request).await
     }
 
     /// Sends a request that must succeed.
-    ///
-    /// # Errors
-    /// If it does not.
     pub(crate) async fn read(&self, node: &str, request: &Request) -> Result<Reply> {
         let reply = self.get(node, request).await?;
         if !reply.is_done() {

@@ -53,9 +53,6 @@ pub(crate) struct Seen {
 impl Region {
     /// Starts the nodes in their zones, and registers users. The zones are apart from the beginning, since
     /// nodes remember the shortest round trips for minutes.
-    ///
-    /// # Errors
-    /// If something does not start.
     pub(crate) async fn start(environment: Environment, plan: Plan) -> Result<Self> {
         let options = world::Options {
             yin: plan.yin,
@@ -130,9 +127,6 @@ impl Region {
 
     /// Returns the leader, and all nodes that respond. Just after a handover, it waits until the votes have reached
     /// the new leader.
-    ///
-    /// # Errors
-    /// If no node leads for a long time.
     pub(crate) async fn leader(&self) -> Result<(Seen, Vec<Seen>)> {
         let led = harness::wait::within(TIMEOUT, || async {
             let all = self.seen().await;
@@ -144,9 +138,6 @@ impl Region {
     }
 
     /// Makes the voter in `zone` lead, if there is one there. Returns whether there is.
-    ///
-    /// # Errors
-    /// If it does not take over.
     pub(crate) async fn lead_from(&self, zone: usize) -> Result<bool> {
         let (leader, all) = self.leader().await?;
         if leader.zone == zone {
@@ -172,9 +163,6 @@ impl Region {
 }
 
 /// Returns how many requests a node has sent to other nodes.
-///
-/// # Errors
-/// If the node does not respond.
 pub(crate) async fn requests_sent(node: &Node) -> Result<u64> {
     let (_, text) = admin_request(&node.data, "metrics", TIMEOUT).await?;
     let lines = text
@@ -185,9 +173,6 @@ pub(crate) async fn requests_sent(node: &Node) -> Result<u64> {
 }
 
 /// Sends a read `count` times to the node at `url`, one after the other. Returns how long each took.
-///
-/// # Errors
-/// If one fails.
 pub(crate) async fn repeat(
     phone: &ZoneClient,
     url: &str,

@@ -27,9 +27,6 @@ const NOISE: Duration = Duration::from_millis(10);
 const READERS: usize = 4;
 
 /// Checks reads of clients that stay, and the first read after a move. Requests are counted for twice `window`.
-///
-/// # Errors
-/// If a read fails.
 pub(crate) async fn check(region: &Region, window: Duration) -> Result<Vec<Finding>> {
     let (leader, all) = region.leader().await?;
     let far = farthest(&leader, &all)?;

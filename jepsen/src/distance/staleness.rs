@@ -44,9 +44,6 @@ struct Observations {
 }
 
 /// Reads at all nodes for three times `third`. In the second third, one zone is cut off.
-///
-/// # Errors
-/// If a node does not respond at all.
 pub(crate) async fn check(region: &Region, third: Duration) -> Result<Vec<Finding>> {
     let (leader, all) = region.leader().await?;
     let acknowledged = Acknowledged::default();

@@ -293,7 +293,7 @@ impl Corrupted {
             return Some(format!("refused to start without its log ({status})"));
         }
         cx.journal.violation(HarnessViolation {
-            check: "damage",
+            check: "corruption",
             node: Some(self.node.name.clone()),
             reason: format!(
                 "{} lost its log but still runs under its old id",

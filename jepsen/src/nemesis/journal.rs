@@ -44,9 +44,6 @@ pub(crate) struct HarnessViolation {
 
 impl Journal {
     /// Also writes the events to `nemesis.jsonl`, in case the run is interrupted.
-    ///
-    /// # Errors
-    /// If the file cannot be made.
     pub(crate) fn new(dir: &Path, begun: RunStart) -> Result<Self> {
         let path = dir.join("nemesis.jsonl");
         let file = File::create(&path).with_context(|| format!("creating {}", path.display()))?;

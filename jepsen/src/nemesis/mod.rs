@@ -107,9 +107,6 @@ pub(crate) trait Nemesis: Send + Sync {
     }
 
     /// Checks whether it is possible on this machine and with this number of nodes.
-    ///
-    /// # Errors
-    /// The reason why not.
     fn is_possible(&self, capabilities: &Capabilities, nodes: usize) -> Result<(), String>;
 
     /// Starts the fault. Its choices follow from the random numbers and the state of the cluster.

@@ -161,9 +161,6 @@ impl Runner {
 }
 
 /// Runs one fault alone. It must have an effect, and heal.
-///
-/// # Errors
-/// If it does not.
 pub(crate) async fn prove(cx: &FaultContext, nemesis: &dyn Nemesis, seed: u64) -> Result<Proof> {
     let mut rng = Rng::named(seed, nemesis.name());
     let mut fault = match nemesis.install(cx, &mut rng).await {

@@ -9,7 +9,7 @@ use crate::evidence::{NodeStatus, Sample};
 /// With more faults than this, the bars have no tooltips, because the page would get too large.
 const TITLES_MAX: usize = 2_000;
 /// If no sample of a node came for longer than this, its state is drawn as unknown.
-const SAMPLE_LASTS_NS: u64 = 5_000_000_000;
+const SAMPLE_VALID_NS: u64 = 5_000_000_000;
 
 /// Returns a chart that consists of lanes.
 fn chart(id: &str, title: &str, note: &str, legend: &str, lanes: &str) -> String {
@@ -156,7 +156,7 @@ fn node_keys(view: &View<'_>) -> Vec<(String, String)> {
     ];
     let keys = keys.into_iter().filter(|(class, _)| is_seen(class));
     let always = [
-        ("reign-key", "leader change"),
+        ("election-key", "leader change"),
         ("gap-key", "no write succeeded for more than 1 s"),
     ];
     keys.chain(always)
@@ -227,7 +227,7 @@ fn states<'a>(samples: &'a [Sample], node: &str) -> Vec<State<'a>> {
     for sample in samples.iter().filter(|sample| sample.node == node) {
         let status = sample.status.as_ref();
         if let Some(last) = states.last_mut() {
-            last.until_ns = sample.time_ns.min(last.until_ns + SAMPLE_LASTS_NS);
+            last.until_ns = sample.time_ns.min(last.until_ns + SAMPLE_VALID_NS);
             if key(last.status) == key(status) && last.until_ns == sample.time_ns {
                 continue;
             }

@@ -103,7 +103,7 @@ pub(super) fn shared(view: &View<'_>) -> String {
         .iter()
         .map(|leader_change| {
             let (x, node, term) = (ms(leader_change.time_ns), escape(&leader_change.node), leader_change.term);
-            format!("<path class=\"reign\" d=\"M{x} 0V999\"><title>{node} leads, term {term}</title></path>")
+            format!("<path class=\"election\" d=\"M{x} 0V999\"><title>{node} leads, term {term}</title></path>")
         })
         .collect();
     let gaps: String = view

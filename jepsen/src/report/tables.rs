@@ -48,7 +48,7 @@ pub(super) fn workloads(view: &View<'_>) -> String {
         .map(|evaluated| {
             let reason = verdict::reason(&evaluated.verdict).unwrap_or_default();
             format!(
-                "<tr><th scope=\"row\">{}</th><td>{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td><td class=\"why\">{}</td></tr>\n",
+                "<tr><th scope=\"row\">{}</th><td>{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td><td class=\"reason\">{}</td></tr>\n",
                 escape(&evaluated.workload),
                 badge(&evaluated.verdict),
                 number(evaluated.ok as u64),
@@ -76,7 +76,7 @@ pub(super) fn cluster(view: &View<'_>) -> String {
         .map(|found| {
             let reason = verdict::reason(&found.verdict).unwrap_or_default();
             format!(
-                "<tr><th scope=\"row\">{}</th><td>{}</td><td class=\"why\">{}</td></tr>\n",
+                "<tr><th scope=\"row\">{}</th><td>{}</td><td class=\"reason\">{}</td></tr>\n",
                 escape(&found.check),
                 badge(&found.verdict),
                 escape(&clip(reason, WORDS_MAX)),
@@ -270,7 +270,7 @@ pub(super) fn errors(view: &View<'_>) -> String {
         .take(ERRORS_MAX)
         .map(|((outcome, error), count)| {
             format!(
-                "<tr><td class=\"n\">{}</td><td><i class=\"key {outcome}\"></i>{outcome}</td><td class=\"why\">{}</td></tr>\n",
+                "<tr><td class=\"n\">{}</td><td><i class=\"key {outcome}\"></i>{outcome}</td><td class=\"reason\">{}</td></tr>\n",
                 number(*count),
                 escape(&clip(error, WORDS_MAX)),
             )

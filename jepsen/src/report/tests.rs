@@ -102,7 +102,7 @@ fn a_clean_run_claims_no_more_than_it_may() {
         "id=\"behind\"",
         "id=\"nodes-lanes\"",
         "id=\"faults-lanes\"",
-        "class=\"reign\"",
+        "class=\"election\"",
         "class=\"gap\"",
         "no effect observed",
         "from clients",

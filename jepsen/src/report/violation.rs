@@ -46,7 +46,7 @@ fn one(evaluated: &WorkloadResult, view: &View<'_>) -> String {
     };
     let shown = choose(evaluated, operations, view);
     let head = format!(
-        "<article class=\"offence\"><h3>{}</h3><p class=\"why\">{}</p>\n",
+        "<article class=\"offence\"><h3>{}</h3><p class=\"reason\">{}</p>\n",
         escape(&evaluated.workload),
         escape(reason)
     );

@@ -27,9 +27,6 @@ pub(crate) struct Status {
 }
 
 /// Sends a request to the admin socket in `data`.
-///
-/// # Errors
-/// If the response is late or an error.
 pub(crate) async fn send_request(data: &Path, what: &str, timeout: Duration) -> Result<Value> {
     let (status, body) = admin_request(data, what, timeout).await?;
     if !status.is_success() {
@@ -39,9 +36,6 @@ pub(crate) async fn send_request(data: &Path, what: &str, timeout: Duration) -> 
 }
 
 /// Prepares a new cluster in `data` and returns its join token.
-///
-/// # Errors
-/// If the command fails.
 pub(crate) async fn init(yin: &Path, data: &Path) -> Result<String> {
     let printed = command(
         yin,
@@ -81,9 +75,6 @@ pub(crate) async fn transfer(yin: &Path, data: &Path, to: u64) -> Result<()> {
 }
 
 /// Returns what `yin --version` prints.
-///
-/// # Errors
-/// If it cannot be run.
 pub(crate) async fn version(yin: &Path) -> Result<String> {
     Ok(command(yin, &["--version"]).await?.trim().to_owned())
 }

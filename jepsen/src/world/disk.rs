@@ -21,9 +21,6 @@ pub(crate) struct Disk {
 
 impl Disk {
     /// Makes a file system in `image` and mounts it at `at`.
-    ///
-    /// # Errors
-    /// If a tool fails.
     pub(crate) async fn make(image: PathBuf, at: PathBuf) -> Result<Self> {
         std::fs::create_dir_all(&at).with_context(|| format!("creating {}", at.display()))?;
         let file = File::create(&image).with_context(|| format!("creating {}", image.display()))?;
@@ -36,18 +33,12 @@ impl Disk {
 
     /// From now on nothing reaches the disk. After [`Disk::power_up`], [`Disk::was_canary_lost`]
     /// tells whether any data was lost.
-    ///
-    /// # Errors
-    /// If the kernel rejects.
     pub(crate) fn cut_power(&self) -> Result<()> {
         std::fs::write(self.canary(), [7; 4_096]).context("writing the canary")?;
         power::cut(&self.at).context("cutting the power")
     }
 
     /// Mounts the disk again. No process may use the file system any more.
-    ///
-    /// # Errors
-    /// If a tool fails.
     pub(crate) async fn power_up(&self) -> Result<()> {
         self.unmount().await?;
         self.mount().await
@@ -61,9 +52,6 @@ impl Disk {
     }
 
     /// Writes until the disk is almost full.
-    ///
-    /// # Errors
-    /// If the disk rejects a write before that.
     pub(crate) fn fill(&self) -> Result<()> {
         let mut file = File::create(self.ballast()).context("creating the ballast file")?;
         let block = vec![1; 1 << 20];
@@ -77,9 +65,6 @@ impl Disk {
     }
 
     /// Removes the file that fills the disk.
-    ///
-    /// # Errors
-    /// If it cannot be removed.
     pub(crate) fn free(&self) -> Result<()> {
         std::fs::remove_file(self.ballast()).context("removing the ballast")?;
         // Otherwise a power cut could bring the file back.
@@ -117,9 +102,6 @@ impl Disk {
 }
 
 /// Changes one bit of a file in place.
-///
-/// # Errors
-/// If the file is too short or cannot be written.
 pub(crate) fn flip_bit(path: &Path, offset: u64, bit: u32) -> Result<()> {
     use std::os::unix::fs::FileExt as _;
     let file = File::options().read(true).write(true).open(path);

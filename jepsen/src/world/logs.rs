@@ -20,9 +20,6 @@ pub(crate) struct Log {
 }
 
 /// Creates an empty folder for the logs, so that the panics of an earlier run do not count.
-///
-/// # Errors
-/// If the folder cannot be emptied or made.
 pub(crate) fn make_folder(path: &Path) -> std::io::Result<()> {
     if path.exists() {
         std::fs::remove_dir_all(path)?;

@@ -66,9 +66,6 @@ pub(crate) struct Environment {
 
 impl Environment {
     /// Makes the namespaces. Call it first, on the main thread.
-    ///
-    /// # Errors
-    /// If something fails that should be possible here.
     pub(crate) fn prepare(seed: u64, nodes: usize, is_without_root: bool) -> Result<Self> {
         let capabilities = Capabilities::look(is_without_root);
         if capabilities.mounts.is_ok() {
@@ -100,9 +97,6 @@ pub(crate) struct World {
 
 impl World {
     /// Starts S3 and the nodes, and waits until all are ready.
-    ///
-    /// # Errors
-    /// If something does not start.
     pub(crate) async fn start(
         environment: Environment,
         mut options: Options,
@@ -161,9 +155,6 @@ impl World {
     }
 
     /// Runs a command of `yin` on the first node.
-    ///
-    /// # Errors
-    /// If the command fails.
     pub(crate) async fn administer(&self, arguments: &[&str]) -> Result<()> {
         let node = self.node(0);
         let arguments = [arguments, &["--data", text(&node.data)]].concat();
@@ -178,9 +169,6 @@ impl World {
     }
 
     /// Adds one more node, without starting it.
-    ///
-    /// # Errors
-    /// If the namespace or the disk cannot be made.
     pub(crate) async fn add_node(&self) -> Result<Arc<Node>> {
         let n = self.nodes.read().len();
         let member = match self.net.router() {

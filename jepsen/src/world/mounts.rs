@@ -23,9 +23,6 @@ pub(crate) fn is_possible() -> Result<(), String> {
 
 /// Starts this program again in a new mount namespace, unless it is in one. It keeps its process
 /// id.
-///
-/// # Errors
-/// If it cannot be started again.
 pub(crate) fn enter() -> Result<()> {
     if std::env::var_os(MARK).is_some() {
         return Ok(());

@@ -31,9 +31,6 @@ impl Net {
     }
 
     /// Starts a process in the namespace of `member`. It gets SIGKILL when the harness dies.
-    ///
-    /// # Errors
-    /// If it cannot be started.
     pub(crate) fn spawn(&self, member: Member, command: Command) -> io::Result<Child> {
         match self {
             Self::Router(network) => network.spawn(member, command),
@@ -42,9 +39,6 @@ impl Net {
     }
 
     /// Does the same. Both outputs of the process are appended to `log`.
-    ///
-    /// # Errors
-    /// If it cannot be started.
     pub(crate) fn start(
         &self,
         member: Member,
@@ -59,9 +53,6 @@ impl Net {
     }
 
     /// Returns where a node listens for clients and for other nodes.
-    ///
-    /// # Errors
-    /// If there is no free port.
     pub(crate) fn addresses(&self, member: Member) -> Result<(SocketAddr, SocketAddr)> {
         match self {
             Self::Router(network) => {
@@ -73,9 +64,6 @@ impl Net {
     }
 
     /// Returns another address on the same machine as `old`.
-    ///
-    /// # Errors
-    /// If there is no free port.
     pub(crate) fn another(&self, old: SocketAddr) -> Result<SocketAddr> {
         match self {
             Self::Router(_) => Ok((old.ip(), old.port() + 1).into()),
@@ -84,9 +72,6 @@ impl Net {
     }
 
     /// Returns where the S3 proxy listens.
-    ///
-    /// # Errors
-    /// If there is no free port.
     pub(crate) fn s3_address(&self) -> Result<SocketAddr> {
         match self {
             Self::Router(network) => Ok((network.address(Member::Clients), S3_PORT).into()),

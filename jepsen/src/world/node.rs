@@ -113,17 +113,11 @@ impl Node {
     }
 
     /// Starts the process, without waiting until it is ready.
-    ///
-    /// # Errors
-    /// If it already runs or cannot be started.
     pub(crate) fn start(&self, world: &World) -> Result<()> {
         self.start_with(world, None, USUAL)
     }
 
     /// Starts it with a standard error that is never read. A full pipe must not stop the node.
-    ///
-    /// # Errors
-    /// If it already runs or cannot be started.
     pub(crate) fn start_unread(&self, world: &World) -> Result<()> {
         let (reader, writer) = std::io::pipe().context("creating a pipe")?;
         rustix::pipe::fcntl_setpipe_size(&writer, PIPE_BYTES).context("shrinking a pipe")?;
@@ -189,8 +183,6 @@ impl Node {
         Ok(())
     }
 
-    /// # Errors
-    /// If the process does not run.
     pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
         let mut life = self.life.lock();
         let process = life.process.as_mut();
@@ -199,9 +191,6 @@ impl Node {
     }
 
     /// Sends SIGKILL, and waits until the process is gone.
-    ///
-    /// # Errors
-    /// If it did not run, or had ended by itself.
     pub(crate) async fn kill(&self) -> Result<()> {
         self.signal(Signal::KILL)?;
         let status = self.gone(GONE_TIMEOUT).await?;
@@ -212,9 +201,6 @@ impl Node {
     }
 
     /// Sends SIGKILL, unless the process has ended by itself, and waits until it is gone.
-    ///
-    /// # Errors
-    /// If it was never started, or is not gone in time.
     pub(crate) async fn end(&self) -> Result<ExitStatus> {
         if let Err(error) = self.signal(Signal::KILL)
             && self.ended().is_none()
@@ -225,9 +211,6 @@ impl Node {
     }
 
     /// Sends SIGTERM, and waits. A process that does not stop in time is killed.
-    ///
-    /// # Errors
-    /// If it did not run, or did not stop in time.
     pub(crate) async fn terminate(&self, timeout: Duration) -> Result<ExitStatus> {
         self.signal(Signal::TERM)?;
         match self.gone(timeout).await {
@@ -255,18 +238,12 @@ impl Node {
     }
 
     /// Returns what the node reports about itself.
-    ///
-    /// # Errors
-    /// If it does not respond in time.
     pub(crate) async fn status(&self) -> Result<Status> {
         let status = admin::send_request(&self.data, "status", RESPONSE).await?;
         serde_json::from_value(status).context("reading the status")
     }
 
     /// Asks the node whether it is ready.
-    ///
-    /// # Errors
-    /// If it is not ready, or does not respond.
     pub(crate) async fn is_ready(&self) -> Result<()> {
         let client = reqwest::Client::builder()
             .timeout(Duration::from_secs(2))
@@ -293,9 +270,6 @@ impl Node {
     }
 
     /// Waits until the node reports that it is ready.
-    ///
-    /// # Errors
-    /// If it does not get ready in time, or ends.
     pub(crate) async fn ready(&self, timeout: Duration) -> Result<()> {
         let ready = wait::within(timeout, || async {
             match self.is_ready().await {

@@ -12,9 +12,6 @@ const NO_LOG_FLUSH: u32 = 2;
 
 /// Nothing reaches the disk under `mount_point` any more, not even earlier writes that were not
 /// synced.
-///
-/// # Errors
-/// If it is not ext4, or the caller is not root.
 #[allow(
     unsafe_code,
     reason = "rustix offers no safe wrapper for this one request"

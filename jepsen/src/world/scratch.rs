@@ -18,8 +18,6 @@ pub(crate) struct Scratch {
 }
 
 impl Scratch {
-    /// # Errors
-    /// If a directory cannot be made.
     pub(crate) fn make() -> Result<Self> {
         let temporary = std::env::temp_dir();
         let memory = Path::new("/dev/shm");

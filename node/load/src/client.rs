@@ -32,9 +32,6 @@ pub struct Node {
 
 impl Node {
     /// Reads `http://host:port`, with or without a trailing slash.
-    ///
-    /// # Errors
-    /// A message for the operator that names the problem.
     pub fn parse(url: &str) -> Result<Self, String> {
         let rest = url
             .strip_prefix("http://")

@@ -107,9 +107,6 @@ impl Scenario {
     }
 
     /// Does one operation.
-    ///
-    /// # Errors
-    /// Every outcome other than a full success.
     pub async fn perform(self, world: &World, client: &mut Client) -> Result<(), LoadError> {
         match self {
             Self::Like => like(world, client).await,

@@ -15,8 +15,6 @@ use tokio::io::unix::AsyncFd;
 pub(crate) struct Timer(AsyncFd<OwnedFd>);
 
 impl Timer {
-    /// # Errors
-    /// When the kernel cannot create a timer.
     pub(crate) fn new() -> io::Result<Self> {
         let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
         let timer = timerfd_create(TimerfdClockId::Monotonic, flags)?;
@@ -30,9 +28,6 @@ impl Timer {
     }
 
     /// Returns at `moment`, or at once if `moment` is in the past.
-    ///
-    /// # Errors
-    /// When the kernel refuses to set or read the timer.
     pub(crate) async fn ring_at(&self, moment: Instant) -> io::Result<()> {
         let wait = moment.saturating_duration_since(Instant::now());
         // Zero would switch the timer off.

@@ -16,9 +16,6 @@ pub trait Work: Clone + Send + 'static {
     fn name(&self) -> &str;
 
     /// Creates client number `index` and connects it.
-    ///
-    /// # Errors
-    /// When the server cannot be reached.
     fn connect(
         &self,
         index: usize,
@@ -26,9 +23,6 @@ pub trait Work: Clone + Send + 'static {
     ) -> impl Future<Output = Result<Self::Client, LoadError>>;
 
     /// Does one operation.
-    ///
-    /// # Errors
-    /// Every outcome other than a full success.
     fn perform(&self, client: &mut Self::Client) -> impl Future<Output = Result<(), LoadError>>;
 
     /// Called after each operation, for callers that need more than the aggregated results. Latency

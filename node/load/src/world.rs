@@ -118,9 +118,6 @@ impl World {
 
     /// Registers users with names that begin with `prefix` (at most 16 letters and digits). Then
     /// publishes `clip` once for each video and lets the users like and follow. Blocks until done.
-    ///
-    /// # Errors
-    /// The first request that failed permanently.
     pub fn load(
         nodes: &[Node],
         connections: usize,
@@ -164,9 +161,6 @@ impl World {
 
     /// Registers `count` new users for [`Scenario::Login`], which replace the earlier ones there.
     /// Their passwords are hashed with the servers' current settings.
-    ///
-    /// # Errors
-    /// The first request that failed permanently.
     pub fn enrol(&mut self, nodes: &[Node], count: usize) -> Result<(), LoadError> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -215,12 +209,6 @@ impl World {
             None => Ok(()),
             Some(error) => Err(LoadError::Broken(format!("loading: {error}"))),
         }
-    }
-
-    /// Returns the path of the next like.
-    pub fn next_write(&self) -> String {
-        let (user, video, action) = self.next_like();
-        like_path(user, video, action)
     }
 
     pub(crate) fn count_done(&self) {

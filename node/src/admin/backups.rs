@@ -73,9 +73,6 @@ pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<Vec<ListedB
 
 /// If `edits` change `backup.to` or `backup.node`, checks that the location works on each node that may write
 /// there: `backup.node`, or else every live voter.
-///
-/// # Errors
-/// Reports which node fails, and why.
 pub(crate) async fn check_settings(
     admin: &AdminContext,
     edits: &[SettingEdit],

@@ -121,9 +121,6 @@ impl AdminContext {
 }
 
 /// Writes an operator's command to the log, and returns its reply.
-///
-/// # Errors
-/// When the cluster does not respond in time.
 pub(crate) async fn write(replica: &Replica, operation: Operation) -> anyhow::Result<Reply> {
     Ok(replica.propose(operation, TIMEOUT).await?)
 }

@@ -60,9 +60,6 @@ impl QuorumInfo {
 }
 
 /// Checks that `node` can be retired or revoked now, and that the cluster accepts writes afterwards.
-///
-/// # Errors
-/// Why the node cannot leave now, and what would help.
 pub(crate) fn check(members: &Availability, node: NodeId) -> Result<(), String> {
     let standing = &members.standing;
     // `zones` has every node that was ever admitted. One that was removed as unreachable may still return.
@@ -100,9 +97,6 @@ pub(crate) fn check(members: &Availability, node: NodeId) -> Result<(), String> 
 
 /// Returns the state of the cluster after the membership plan has done everything that follows from
 /// retiring `node`.
-///
-/// # Errors
-/// See [`check`].
 fn without(members: Availability, node: NodeId) -> Result<Standing, String> {
     check(&members, node)?;
     let mut standing = members.standing;

@@ -45,9 +45,6 @@ impl SettingsReport {
 }
 
 /// Checks the options that this node uses.
-///
-/// # Errors
-/// When the node is stopping.
 pub(crate) async fn on_this_node(
     used: Arc<ClusterOptions>,
     limits: NodeLimits,

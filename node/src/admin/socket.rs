@@ -46,9 +46,6 @@ pub(crate) fn bind(data: &Path, elsewhere: Option<&Path>) -> Result<UnixListener
 }
 
 /// Connects to the node that is running in `data`.
-///
-/// # Errors
-/// When no node listens there.
 pub(crate) async fn connect(data: &Path) -> Result<UnixStream> {
     let path = socket_path(data)?;
     let connected = async { UnixStream::connect(&ShortPath::of(&path)?.path).await };

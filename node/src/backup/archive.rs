@@ -86,9 +86,6 @@ impl Segment {
     }
 
     /// Reads its entries from `first` to `end`.
-    ///
-    /// # Errors
-    /// When it is missing or corrupt, or cannot be read.
     pub(crate) async fn read(&self, store: &BackupStore) -> Result<Vec<(u64, Bytes)>> {
         let path = self.path();
         let bytes = store.read_checked(&path, &self.sha256).await?;
@@ -243,9 +240,8 @@ mod tests {
 
     #[test]
     fn names_are_parsed_as_they_are_written() {
-        for name in ["3-5-a", "3-5-a-2.0000000b-000000000001-000000000002-9"] {
-            assert_eq!(Segment::parse(name).unwrap().path(), format!("log/{name}"));
-        }
+        let name = "3-5-a-2.0000000b-000000000001-000000000002-9";
+        assert_eq!(Segment::parse(name).unwrap().path(), format!("log/{name}"));
         assert_eq!(Segment::parse("3-5"), None);
         assert_eq!(Segment::parse("3-5-a-2"), None);
     }

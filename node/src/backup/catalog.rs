@@ -118,9 +118,6 @@ impl fmt::Display for BackupName {
 
 impl Catalog {
     /// Lists the folder of a cluster.
-    ///
-    /// # Errors
-    /// When the store does not respond.
     pub(crate) async fn load(store: &BackupStore) -> Result<Self> {
         let timeline = |name: &str| name.parse().ok();
         // In this order, because a manifest is written before its note is deleted.
@@ -151,9 +148,6 @@ impl Catalog {
     }
 
     /// Returns the catalogs of all clusters in a location, by cluster id.
-    ///
-    /// # Errors
-    /// When the store does not respond.
     pub(crate) async fn load_all(root: &BackupStore) -> Result<Vec<(String, Self)>> {
         let mut all = Vec::new();
         for cluster in root
@@ -182,9 +176,6 @@ impl Catalog {
     }
 
     /// Reads the origin of a timeline from its own file, or else from one of its manifests.
-    ///
-    /// # Errors
-    /// When none of them can be read.
     pub(crate) async fn timeline(&self, store: &BackupStore, id: TimelineId) -> Result<Timeline> {
         let stored = manifest::read_json(store, &format!("{TIMELINES}/{id}")).await;
         if stored.is_err() {
@@ -230,9 +221,6 @@ impl Catalog {
     }
 
     /// Checks that the key of `store` opens this folder. Returns whether it is encrypted; `None` if it is empty.
-    ///
-    /// # Errors
-    /// When the key is missing or wrong.
     pub(crate) async fn check_key(&self, store: &BackupStore) -> Result<Option<bool>> {
         let timelines = self
             .timelines
@@ -258,9 +246,6 @@ impl Catalog {
 
     /// Checks that `store` would write files in the same form as those that the folder has. Backups share
     /// files, so a folder has one key or none.
-    ///
-    /// # Errors
-    /// When the key is missing, wrong, or new.
     pub(crate) async fn check_key_for_writing(&self, store: &BackupStore) -> Result<()> {
         ensure!(
             self.check_key(store).await? != Some(false) || store.key_fingerprint().is_none(),
@@ -288,9 +273,6 @@ impl History {
     }
 
     /// Returns the digest of the entry `index`, if a segment or a backup ends there and has recorded it.
-    ///
-    /// # Errors
-    /// When the manifest of that backup cannot be read.
     pub(crate) async fn digest_at(&self, store: &BackupStore, index: u64) -> Result<Option<u64>> {
         let ends_there = |it: &&Segment| (it.last, it.end) == (index, index);
         if let Some(segment) = self.segments.iter().find(ends_there) {
@@ -330,7 +312,7 @@ mod tests {
     #[test]
     fn names_are_parsed_as_they_are_written() {
         for text in [
-            "20251222T071500Z-5012-3",
+            "20251222T071500Z-5012-3-2.0000000a-00000000000000ff-scheduled",
             "20251222T071500Z-5012-3-2.0000000a-00000000000000ff-extra",
         ] {
             let name = BackupName::parse(text).unwrap();
@@ -350,8 +332,9 @@ mod tests {
 
     #[test]
     fn a_gap_ends_what_can_be_restored() {
-        let segments =
-            ["3-5-a", "5-9-a", "9-10-a", "11-20-a"].map(|it| Segment::parse(it).unwrap());
+        let segments = ["3-5-a", "5-9-a", "9-10-a", "11-20-a"].map(|it| {
+            Segment::parse(&format!("{it}-2.0000000b-000000000001-000000000001-9")).unwrap()
+        });
         let history = History {
             backups: Vec::new(),
             segments: segments.to_vec(),

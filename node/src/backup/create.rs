@@ -163,9 +163,6 @@ pub(crate) async fn make(
 }
 
 /// Checks that the store has every file of a backup, without reading them.
-///
-/// # Errors
-/// Names the first file that is missing.
 pub(crate) async fn check_is_complete(
     store: &BackupStore,
     manifest: &BackupManifest,

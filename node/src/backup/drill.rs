@@ -62,9 +62,6 @@ impl Drop for DrillFolder {
 
 /// Returns whether this process is the restored node of a drill. Then it also ends as soon as the process that
 /// started it is gone, even if that was killed.
-///
-/// # Errors
-/// When a thread cannot be started.
 pub(crate) fn is_drilled() -> std::io::Result<bool> {
     if std::env::var_os(DRILL).is_none() {
         return Ok(false);
@@ -81,9 +78,6 @@ pub(crate) fn is_drilled() -> std::io::Result<bool> {
 }
 
 /// Removes what a drill left behind whose node was killed.
-///
-/// # Errors
-/// When the files cannot be deleted.
 pub(crate) fn remove_leftovers(data: &Path) -> Result<()> {
     remove(&data.join(SCHEDULED))
 }
@@ -137,9 +131,6 @@ pub(crate) async fn run(
 }
 
 /// Restores into the folder `name` in `data`, starts the result if `is_drill`, and deletes it.
-///
-/// # Errors
-/// As [`run`].
 pub(crate) async fn rehearse(
     data: &Path,
     name: &str,

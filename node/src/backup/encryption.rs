@@ -58,9 +58,6 @@ impl BackupKey {
     }
 
     /// Reads an identity file. Files are encrypted for each key in it.
-    ///
-    /// # Errors
-    /// When the file cannot be read, or contains no secret key.
     pub(crate) fn read(path: &Path) -> Result<Self> {
         let shown = path.display();
         let text = std::fs::read_to_string(path);
@@ -82,9 +79,6 @@ impl BackupKey {
     }
 
     /// Returns the encrypted form of `chunks`.
-    ///
-    /// # Errors
-    /// When the header cannot be built.
     pub(crate) fn encrypt<'a>(
         &self,
         chunks: BoxStream<'a, Result<Bytes>>,

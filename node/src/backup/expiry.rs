@@ -80,9 +80,6 @@ pub(crate) async fn run(
 }
 
 /// Removes log segments whose writer was killed. No round of archiving may be running.
-///
-/// # Errors
-/// When the location fails, or belongs to another cluster.
 pub(crate) async fn remove_unfinished(
     source: &BackupSource,
     location: &BackupLocation,

@@ -114,9 +114,6 @@ impl Backups {
 
     /// Requests a backup. Returns its number, see [`BackupProgress`]. A scheduled one that is in progress ends
     /// first.
-    ///
-    /// # Errors
-    /// When another one was requested and is not complete.
     pub(crate) fn order(&self, order: BackupParams) -> Result<u64> {
         let mut waiting = self.waiting();
         // Read under the lock, because `begin_ordered` changes both under it.

@@ -58,9 +58,6 @@ async fn list(store: &BackupStore) -> Result<Vec<JournalFile>> {
 
 /// Writes the entries that the location lacks. With `is_checking`, it first reads the existing files, and writes
 /// the entries of missing or corrupt ones again.
-///
-/// # Errors
-/// When the state cannot be read, or the store fails.
 pub(crate) async fn extend(
     source: &BackupSource,
     owned: &OwnedLocation,
@@ -116,9 +113,6 @@ pub(crate) async fn prune(store: &BackupStore, start: (TimelineId, u64)) -> Resu
 
 /// Returns the entries that the restored state `view` lacks, in order, and why some are missing. They come from
 /// its own timeline and all later ones.
-///
-/// # Errors
-/// When the state or the list of files cannot be read.
 pub(crate) async fn later_than(
     store: &BackupStore,
     view: &SharedView,

@@ -29,9 +29,6 @@ pub(crate) struct ListedBackup {
 }
 
 /// Returns the backups of all clusters in a location, the oldest of each first.
-///
-/// # Errors
-/// When the location does not respond.
 pub(crate) async fn of_location(root: &BackupStore) -> Result<Vec<ListedBackup>> {
     Ok(of_catalogs(root, &Catalog::load_all(root).await?).await)
 }

@@ -79,9 +79,6 @@ impl BackupManifest {
     }
 
     /// Returns all files that it needs: the state, the videos and covers, and their lists.
-    ///
-    /// # Errors
-    /// As [`BackupManifest::blobs`].
     pub(crate) async fn all_files(&self, store: &BackupStore) -> Result<Vec<StoredFile>> {
         let mut files = self.blobs(store).await?;
         files.extend(
@@ -95,9 +92,6 @@ impl BackupManifest {
 }
 
 /// Writes `value` as JSON after a line with its checksum.
-///
-/// # Errors
-/// As [`BackupStore::write_whole`].
 pub(crate) async fn write_json(
     store: &BackupStore,
     name: &str,

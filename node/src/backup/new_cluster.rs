@@ -119,9 +119,6 @@ pub(crate) struct Restored {
 
 impl NewDirectory {
     /// Checks that a directory is missing or empty, or holds the remains of a restore. Changes nothing.
-    ///
-    /// # Errors
-    /// When there is anything else in it.
     pub(crate) fn check(path: &Path) -> Result<()> {
         let shown = path.display();
         let entries = match std::fs::read_dir(path) {
@@ -143,9 +140,6 @@ impl NewDirectory {
     }
 
     /// Locks such a directory, and removes the remains of a restore.
-    ///
-    /// # Errors
-    /// As [`NewDirectory::check`].
     pub(crate) fn begin(path: &Path) -> Result<Self> {
         let directory = DataDirectory::lock(path)?;
         Self::check(path)?;
@@ -204,9 +198,6 @@ impl NewDirectory {
 
     /// Makes the identity of a new cluster, whose first node owns this directory. Its timeline follows
     /// `latest_number`, the highest one in the backup location.
-    ///
-    /// # Errors
-    /// When the copy is corrupt, or the disk fails.
     pub(crate) async fn bootstrap(
         &self,
         replayed: Replayed,

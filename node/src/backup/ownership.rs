@@ -188,9 +188,6 @@ pub(crate) async fn acquire(
 }
 
 /// Starts a timeline that supersedes everything in `location`, so that this cluster owns it from now on.
-///
-/// # Errors
-/// When the location fails, or there is no quorum.
 pub(crate) async fn claim(source: &BackupSource, location: &BackupLocation) -> Result<()> {
     let (_, catalog) = open(source, location).await?;
     let view = source.read().await?.0.view;

@@ -110,18 +110,12 @@ impl Handler for PeerHandler {
 }
 
 /// Queries how far the log of `peer` goes.
-///
-/// # Errors
-/// When it does not respond.
 pub(crate) async fn extent(network: &dyn Network, peer: PeerId) -> Result<LogExtent> {
     let response = network.request(peer, SAFETY, Bytes::new(), TIMEOUT).await?;
     Ok(postcard::take_from_bytes(&response)?.0)
 }
 
 /// Returns about 1 MiB of the entries of `peer` from `first` on; none if its log lacks that entry.
-///
-/// # Errors
-/// When it does not respond.
 pub(crate) async fn entries(
     network: &dyn Network,
     peer: PeerId,
@@ -136,9 +130,6 @@ pub(crate) async fn entries(
 }
 
 /// Has `peer` run [`probe`]. Returns its result.
-///
-/// # Errors
-/// When it does not respond.
 pub(crate) async fn probe_at(
     network: &dyn Network,
     peer: PeerId,
@@ -148,9 +139,6 @@ pub(crate) async fn probe_at(
 }
 
 /// Checks that this node can list `location`, write a file there and read it back. Deletion is not required.
-///
-/// # Errors
-/// Reports what does not work.
 pub(crate) async fn probe(
     access: &BackupAccess,
     cluster_id: &str,

@@ -92,9 +92,6 @@ pub(crate) async fn prune(owned: &OwnedLocation, retention: Retention) -> Result
 
 /// Keeps the blobs in the bucket that the backups in `location` may reference: see [`model::video::replaced`]. With
 /// `is_starting`, this includes a backup that is about to begin and needs them.
-///
-/// # Errors
-/// When there is no quorum.
 pub(crate) async fn hold_blobs(
     source: &BackupSource,
     location: &BackupLocation,

@@ -87,18 +87,12 @@ impl BackupSource {
     }
 
     /// Records results in the cluster's state.
-    ///
-    /// # Errors
-    /// When there is no quorum.
     pub(crate) async fn report(&self, events: Vec<BackupEvent>) -> Result<()> {
         self.write(Operation::ReportBackup(ReportBackup { events }))
             .await
     }
 
     /// Commits an operation.
-    ///
-    /// # Errors
-    /// As [`BackupSource::report`].
     pub(crate) async fn write(&self, operation: Operation) -> Result<()> {
         match self.replica.propose(operation, WRITE_TIMEOUT).await? {
             Reply::Rejected(rejection) => bail!(rejection),

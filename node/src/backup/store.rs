@@ -73,9 +73,6 @@ impl BackupAccess {
     }
 
     /// Opens a location, without sending a request.
-    ///
-    /// # Errors
-    /// When a setting, the credentials or the key file are missing.
     pub(crate) fn open(&self, location: &BackupLocation) -> Result<BackupStore> {
         let backend = match location {
             BackupLocation::Directory(path) => Backend::Directory(path.clone()),
@@ -166,9 +163,6 @@ impl BackupStore {
     }
 
     /// Returns the names in one of its folders that `parse` accepts.
-    ///
-    /// # Errors
-    /// As [`BackupStore::names`].
     pub(crate) async fn parse_names<T, C: FromIterator<T>>(
         &self,
         folder: &str,
@@ -253,9 +247,6 @@ impl BackupStore {
     }
 
     /// Reads a file and compares it with its checksum.
-    ///
-    /// # Errors
-    /// When it is missing or corrupt, or cannot be read.
     pub(crate) async fn check(&self, file: &StoredFile, throttle: &Throttle) -> Result<()> {
         let name = file.name();
         let found = StoredFile::measure(&file.path, self.read(&name).await?, throttle).await?;
@@ -278,9 +269,6 @@ impl BackupStore {
     }
 
     /// Returns the stored size of a file in bytes.
-    ///
-    /// # Errors
-    /// When it is missing, or the disk or the bucket fails.
     pub(crate) async fn size(&self, name: &str) -> Result<u64> {
         Ok(match &self.backend {
             Backend::Directory(path) => fs::metadata(path.join(name)).await?.len(),
@@ -331,9 +319,6 @@ impl BackupStore {
     }
 
     /// Deletes a file, if it exists.
-    ///
-    /// # Errors
-    /// When the disk or the bucket fails, or does not permit it.
     pub(crate) async fn delete(&self, name: &str) -> Result<()> {
         let deleted = match &self.backend {
             Backend::Directory(path) => match fs::remove_file(path.join(name)).await {

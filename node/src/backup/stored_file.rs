@@ -61,9 +61,6 @@ impl StoredFile {
     }
 
     /// Reads all of `chunks`, and returns their size and checksum.
-    ///
-    /// # Errors
-    /// When they cannot be read.
     pub(crate) async fn measure(
         path: &str,
         mut chunks: FileStream,

@@ -199,9 +199,6 @@ async fn check_contents(owned: &OwnedLocation, manifest: &BackupManifest) -> Res
 }
 
 /// Records the result of [`archive_log`] in the cluster's state.
-///
-/// # Errors
-/// When there is no quorum.
 pub(crate) async fn report_archiving(
     source: &BackupSource,
     location: &BackupLocation,
@@ -260,9 +257,6 @@ pub(crate) fn outcome(
 }
 
 /// Archives the rest of the log before a node stops.
-///
-/// # Errors
-/// When writes that this node has applied remain unrestorable.
 pub(crate) async fn archive_rest(
     source: &BackupSource,
     location: &BackupLocation,

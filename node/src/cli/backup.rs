@@ -97,9 +97,6 @@ impl AccessArgs {
     }
 
     /// Returns the settings in the configuration file, overridden by the flags.
-    ///
-    /// # Errors
-    /// When the configuration file cannot be read.
     pub(crate) fn read(&self) -> Result<BackupAccess> {
         let mut access = BackupAccess::of(&self.bucket.read()?);
         access.backup.key_file = self.key_file.clone().or(access.backup.key_file);
@@ -142,8 +139,6 @@ async fn forget(flags: &BackupArgs) -> Result<()> {
     Ok(())
 }
 
-/// # Errors
-/// When the backup fails, or the location is unreachable.
 pub(crate) async fn run(flags: &BackupArgs) -> Result<()> {
     match flags.action {
         Some(BackupAction::List) => return list(flags).await,

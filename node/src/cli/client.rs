@@ -43,9 +43,6 @@ pub(crate) async fn get<T: DeserializeOwned>(data: &Path, path: &str) -> Result<
 }
 
 /// Sends `POST path` with `body` as JSON.
-///
-/// # Errors
-/// See [`get`].
 pub(crate) async fn post<T: DeserializeOwned>(
     data: &Path,
     path: &str,
@@ -79,9 +76,6 @@ pub(crate) async fn upload<T: DeserializeOwned>(
 }
 
 /// Sends a request that scans the whole state. A short request first checks that the node responds at all.
-///
-/// # Errors
-/// See [`get`].
 pub(crate) async fn recount<T: DeserializeOwned>(data: &Path, path: &str) -> Result<T> {
     get::<IgnoredAny>(data, "/status").await?;
     parse(send(data, Method::GET, path, Full::default(), LONG_TIMEOUT).await?)

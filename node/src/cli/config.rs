@@ -128,8 +128,6 @@ pub(crate) struct ChangeNote {
     pub(crate) author: Option<String>,
 }
 
-/// # Errors
-/// When no node is running, or it rejects the request.
 pub(crate) async fn run(command: &ConfigCommand) -> Result<()> {
     match command {
         ConfigCommand::List(admin) => {

@@ -21,8 +21,6 @@ pub(crate) struct InviteArgs {
     note: String,
 }
 
-/// # Errors
-/// When the cluster rejects the request.
 pub(crate) async fn run(flags: &InviteArgs) -> Result<()> {
     let request = InviteRequest {
         uses: flags.uses,

@@ -20,8 +20,6 @@ pub(crate) struct LimitsArgs {
     pub(crate) reset: bool,
 }
 
-/// # Errors
-/// When the node does not respond, or a limit is invalid.
 pub(crate) async fn run(args: &LimitsArgs) -> Result<()> {
     let data = &args.admin.data;
     if args.reset || !args.set.is_empty() {

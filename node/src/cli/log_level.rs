@@ -17,8 +17,6 @@ pub(crate) struct LogLevelArgs {
     pub(crate) reset: bool,
 }
 
-/// # Errors
-/// When no node is running, or the filter is invalid.
 pub(crate) async fn run(flags: &LogLevelArgs) -> Result<()> {
     let data = &flags.admin.data;
     let filter: String = match flags.filter.as_deref().or(flags.reset.then_some("")) {

@@ -44,9 +44,6 @@ pub(crate) async fn run(flags: &RetireArgs) -> Result<()> {
 }
 
 /// Waits until the node is no longer a member. `is_queried_node` reports whether it is the node being queried.
-///
-/// # Errors
-/// When it is still a member after a minute.
 async fn until_gone(args: &AdminArgs, node: u64, mut is_queried_node: bool) -> Result<()> {
     let is_member =
         |status: &StatusResponse| status.voters.contains(&node) || status.learners.contains(&node);

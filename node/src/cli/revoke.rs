@@ -21,9 +21,6 @@ pub(crate) struct RevokeArgs {
 
 /// Revokes a node, and prints what is left to do. Exits with 3 if its machine may still be a member, or join
 /// again.
-///
-/// # Errors
-/// When the cluster rejects the command.
 pub(crate) async fn run(flags: &RevokeArgs) -> Result<ExitCode> {
     let path = format!("/revoke?keep_tokens={}", flags.keep_tokens);
     let done: RevokeResponse = client::post(&flags.admin.data, &path, &flags.node).await?;

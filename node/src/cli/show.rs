@@ -61,8 +61,6 @@ pub(crate) struct ShowArgs {
     pub(crate) local: bool,
 }
 
-/// # Errors
-/// When there is no such record, or the node does not respond.
 pub(crate) async fn run(command: ShowCommand) -> Result<()> {
     let (args, request) = request(command);
     let shown: ShowResponse = client::post(&args.admin.data, "/show", &request).await?;

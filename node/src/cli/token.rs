@@ -59,8 +59,6 @@ struct TokenLimits {
     pub(crate) ttl_hours: u32,
 }
 
-/// # Errors
-/// When the cluster rejects the request.
 pub(crate) async fn run(flags: TokenArgs) -> Result<()> {
     let (admin, withdraw) = match flags.command {
         None => return create(&flags.admin.context("specify --data")?, &flags.limits).await,

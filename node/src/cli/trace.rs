@@ -12,8 +12,6 @@ use crate::telemetry::traces::tree::{Span, Trace};
 /// The width of the first column.
 const NAME_WIDTH: usize = 34;
 
-/// # Errors
-/// When the node does not respond.
 pub(crate) async fn run(args: &AdminArgs) -> Result<()> {
     let traces: RecentTraces = client::get(&args.data, "/trace").await?;
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?;

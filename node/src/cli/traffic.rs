@@ -20,8 +20,6 @@ pub(crate) struct TrafficArgs {
     pub(crate) days: u64,
 }
 
-/// # Errors
-/// When the node does not respond.
 pub(crate) async fn run(flags: &TrafficArgs) -> Result<()> {
     let path = format!("/traffic?days={}", flags.days);
     let traffic: TrafficResponse = client::get(&flags.admin.data, &path).await?;

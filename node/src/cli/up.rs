@@ -24,9 +24,6 @@ pub(crate) struct UpArgs {
 }
 
 /// Initialises the data directory if it is new, and returns the node's configuration.
-///
-/// # Errors
-/// When a setting is invalid, or the directory cannot be used.
 pub(crate) fn prepare(
     UpArgs {
         domain,

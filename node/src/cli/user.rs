@@ -28,8 +28,6 @@ pub(crate) struct UserArgs {
     name: String,
 }
 
-/// # Errors
-/// When there is no such user, or the cluster is unavailable.
 pub(crate) async fn run(command: &UserCommand) -> Result<()> {
     match command {
         UserCommand::Moderate(action) => moderation::run_for_user(action).await,

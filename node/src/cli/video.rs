@@ -22,8 +22,6 @@ pub(crate) struct DeleteArgs {
     id: u64,
 }
 
-/// # Errors
-/// When there is no such video, or the cluster is unavailable.
 pub(crate) async fn run(command: &VideoCommand) -> Result<()> {
     let flags = match command {
         VideoCommand::Delete(flags) => flags,

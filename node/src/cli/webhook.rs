@@ -41,8 +41,6 @@ enum HookName {
     Cdn,
 }
 
-/// # Errors
-/// When the cluster rejects the request.
 pub(crate) async fn run(command: WebhookCommand) -> Result<()> {
     let (args, change) = match command {
         WebhookCommand::List(admin) => {

@@ -34,9 +34,6 @@ pub(crate) enum BackupLocation {
 
 impl BackupLocation {
     /// Parses an absolute path, or `s3://BUCKET/FOLDER`.
-    ///
-    /// # Errors
-    /// Reports what is allowed.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         if Path::new(text).is_absolute() {
             return Ok(Self::Directory(Path::new(text).components().collect()));
@@ -61,9 +58,6 @@ impl BackupLocation {
     }
 
     /// Parses a command-line argument, in which a path may be relative.
-    ///
-    /// # Errors
-    /// Reports what is allowed.
     pub(crate) fn from_argument(text: &str) -> Result<Self> {
         if text.contains("://") {
             return Self::parse(text).map_err(anyhow::Error::msg);
@@ -74,9 +68,6 @@ impl BackupLocation {
 
     /// Checks that no node deletes what is stored here. `video_bucket` is the bucket of the videos, if it is on
     /// the same server.
-    ///
-    /// # Errors
-    /// Names the folder that is cleared.
     pub(crate) fn check_is_permanent(&self, video_bucket: Option<&str>) -> Result<()> {
         match self {
             Self::Directory(path) => {

@@ -35,17 +35,11 @@ impl Default for BackupOptions {
 
 impl BackupOptions {
     /// Checks what the ranges of the settings do not cover.
-    ///
-    /// # Errors
-    /// Reports what a location looks like.
     pub(crate) fn check(&self) -> Result<(), String> {
         self.location().map(drop)
     }
 
     /// Returns where scheduled backups are kept; `None` if there are none.
-    ///
-    /// # Errors
-    /// As [`BackupLocation::parse`].
     pub(crate) fn location(&self) -> Result<Option<BackupLocation>, String> {
         self.to.as_deref().map(BackupLocation::parse).transpose()
     }

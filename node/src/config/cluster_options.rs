@@ -177,9 +177,6 @@ impl ClusterOptions {
 }
 
 /// Validates a new value before it is proposed. Returns its canonical form.
-///
-/// # Errors
-/// Reports which values are allowed.
 pub(crate) fn check(name: &str, value: &str) -> Result<String, String> {
     let known = specs().find(|spec| spec.name == name);
     let kind = known.ok_or_else(|| unknown(name))?.kind;
@@ -194,9 +191,6 @@ pub(crate) fn check(name: &str, value: &str) -> Result<String, String> {
 }
 
 /// Checks limits for a single node, whose names may lack `api.limits.`.
-///
-/// # Errors
-/// Reports which values are allowed.
 pub(crate) fn check_own_limits(requested: OwnLimits) -> Result<OwnLimits, String> {
     let checked = requested.into_iter().map(|(name, limit)| {
         let name = format!("{LIMITS}{}", name.strip_prefix(LIMITS).unwrap_or(&name));

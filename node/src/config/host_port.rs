@@ -34,8 +34,6 @@ impl From<SocketAddr> for HostPort {
 impl FromStr for HostPort {
     type Err = String;
 
-    /// # Errors
-    /// The reason why no address was found.
     fn from_str(text: &str) -> Result<Self, String> {
         let full = if text.starts_with(':') {
             format!("0.0.0.0{text}")

@@ -12,9 +12,6 @@ pub(crate) fn get(options: &impl Serialize, path: &str) -> String {
 }
 
 /// Returns the same options with another value for one. `value` is checked for its `kind` already.
-///
-/// # Errors
-/// Reports why the option cannot have this value.
 pub(crate) fn with<T: Serialize + DeserializeOwned>(
     options: &T,
     path: &str,

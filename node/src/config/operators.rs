@@ -78,9 +78,6 @@ impl Default for TraceConfig {
 
 impl TraceConfig {
     /// Returns the collector's URL. The default path is `/v1/traces`.
-    ///
-    /// # Errors
-    /// When the endpoint is not an HTTP URL.
     pub(crate) fn collector(&self) -> Result<Option<Url>> {
         let Some(endpoint) = self.endpoint.as_deref().filter(|it| !it.is_empty()) else {
             return Ok(None);

@@ -446,9 +446,6 @@ impl Config {
 
     /// Returns the join token: from its setting, which may be `@FILE` (`@-`: standard input), or from its
     /// file.
-    ///
-    /// # Errors
-    /// When the file cannot be read.
     pub(crate) fn join_token(&self) -> Result<Option<String>> {
         let token = self.cluster.token.as_deref().map(str::trim);
         let file = match token.map(|token| token.strip_prefix('@').ok_or(token)) {

@@ -77,9 +77,6 @@ impl MonitoredBucket {
     }
 
     /// Builds the client. On a first start, also checks the bucket.
-    ///
-    /// # Errors
-    /// On a first start, when a setting cannot work.
     pub(crate) async fn open(s3: &S3Config, is_first_start: bool) -> Result<Self> {
         let bucket = match build(s3) {
             Ok(bucket) => bucket,
@@ -109,9 +106,6 @@ impl MonitoredBucket {
     }
 
     /// Opens the videos of a site that began on the local disk; `None` for other nodes.
-    ///
-    /// # Errors
-    /// When the directory cannot be used.
     pub(crate) fn open_local(
         configured: &S3Config,
         directory: &Arc<DataDirectory>,
@@ -179,9 +173,6 @@ impl MonitoredBucket {
     }
 
     /// Checks that other nodes can reach all videos.
-    ///
-    /// # Errors
-    /// Reports how to move them.
     pub(crate) fn check_may_grow(&self) -> Result<()> {
         ensure!(
             !self.is_local(),
@@ -345,9 +336,6 @@ async fn check(bucket: &S3Bucket) -> Result<(), Problem> {
 }
 
 /// Makes the client of a bucket, without a request.
-///
-/// # Errors
-/// When a setting or a key cannot work.
 pub(crate) fn build(s3: &S3Config) -> Result<S3Bucket> {
     let endpoint = s3.endpoint.clone().unwrap_or_default();
     let is_plain = endpoint.starts_with("http://");

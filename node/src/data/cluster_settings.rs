@@ -220,9 +220,6 @@ impl ClusterSettings {
     }
 
     /// Does the same for one node.
-    ///
-    /// # Errors
-    /// When it does not respond.
     pub(crate) async fn send_request(&self, node: NodeId, revision: u64) -> Result<UsedSettings> {
         let peer = PeerId(node.0);
         if peer == self.network.me() {

@@ -223,9 +223,6 @@ impl DataDirectory {
     }
 
     /// Checks that a new node would not delete somebody's files, such as those in `~/videos`.
-    ///
-    /// # Errors
-    /// When a folder that the node clears is not empty.
     pub(crate) fn check_unused(&self) -> Result<()> {
         // A start that failed leaves its logs.
         for name in CLEARED.into_iter().filter(|name| *name != "logs") {
@@ -287,9 +284,6 @@ impl DataDirectory {
     }
 
     /// Changes `identity.json`. Concurrent changes wait for each other.
-    ///
-    /// # Errors
-    /// When there is no identity, or the file cannot be written.
     pub(crate) fn change_identity(
         &self,
         change: impl FnOnce(&mut StoredIdentity),

@@ -149,9 +149,6 @@ pub(crate) fn check_space(path: &Path, bytes: u64, spare_bytes: u64) -> Result<(
 }
 
 /// Returns whether two paths are on the same disk. Neither has to exist yet.
-///
-/// # Errors
-/// When a disk does not respond.
 pub(crate) fn is_same_disk(one: &Path, other: &Path) -> Result<bool> {
     let disk = |path: &Path| {
         let metadata = existing(path).metadata();

@@ -41,9 +41,6 @@ impl Dump {
     }
 
     /// Opens an RDB file, `-` for standard input, or `redis://HOST:PORT`.
-    ///
-    /// # Errors
-    /// As [`Dump::of_mysql`].
     pub(crate) fn of_redis(place: &str) -> Result<Self> {
         let Some(server) = DatabaseServer::parse(place, "redis", 6379)? else {
             return Self::file(place);
@@ -54,9 +51,6 @@ impl Dump {
     }
 
     /// Reads what is left, and checks that the tool succeeded.
-    ///
-    /// # Errors
-    /// When the dump is not complete.
     pub(crate) fn finish(mut self) -> Result<()> {
         io::copy(&mut self.input, &mut io::sink()).context("reading the end of a dump")?;
         if let Some((mut child, tool)) = self.tool.take() {

@@ -126,9 +126,6 @@ impl Default for GoyinData {
 
 impl GoyinData {
     /// Reads the tables in a dump of `mysqldump`.
-    ///
-    /// # Errors
-    /// When this is no such dump, or a column is missing.
     pub(crate) fn read_mysql(&mut self, dump: impl Read) -> Result<()> {
         read_rows(dump, &TABLES, |table, row| match table {
             "user" => self.add_user(row),
@@ -141,9 +138,6 @@ impl GoyinData {
     }
 
     /// Reads follows and videos in a dump of Redis.
-    ///
-    /// # Errors
-    /// When this is no such dump.
     pub(crate) fn read_redis(&mut self, dump: impl Read) -> Result<()> {
         self.follows.get_or_insert_default();
         read_keys(dump, |key, value| {

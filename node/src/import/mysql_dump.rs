@@ -30,9 +30,6 @@ pub(crate) struct DumpedRow<'a> {
 
 impl DumpedRow<'_> {
     /// Returns the text in `column`, empty for NULL.
-    ///
-    /// # Errors
-    /// When the table has no such column.
     pub(crate) fn text(&mut self, column: &str) -> Result<String> {
         let index = self.columns.iter().position(|name| name == column);
         let index = index.with_context(|| format!("there is no column `{column}`"))?;
@@ -40,9 +37,6 @@ impl DumpedRow<'_> {
     }
 
     /// Returns the number in `column`; `None` if it is NULL, negative or no number.
-    ///
-    /// # Errors
-    /// When the table has no such column.
     pub(crate) fn number(&mut self, column: &str) -> Result<Option<u64>> {
         Ok(self.text(column)?.parse().ok())
     }

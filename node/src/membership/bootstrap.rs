@@ -17,9 +17,6 @@ use crate::data::directory::{DataDirectory, PendingBootstrap, StoredIdentity, ar
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Bootstraps the cluster if `yin init` prepared it and no earlier start has done so.
-///
-/// # Errors
-/// When a write to the log fails.
 pub(crate) async fn bootstrap_cluster(
     directory: &DataDirectory,
     identity: &StoredIdentity,

@@ -14,9 +14,6 @@ use crate::random;
 pub(crate) const FIRST_NODE: u64 = 1;
 
 /// Writes the identity to an empty data directory. Returns the cluster id and a join token.
-///
-/// # Errors
-/// When the directory is not empty or cannot be written.
 pub(crate) fn create_cluster(
     data: &Path,
     zone: &str,

@@ -45,9 +45,6 @@ pub(crate) fn token(config: &Config, directory: &DataDirectory) -> Result<PlainJ
 }
 
 /// Joins a cluster and stores the identity that the cluster returns.
-///
-/// # Errors
-/// When no node responds, or the cluster rejects the token.
 pub(crate) async fn join(
     config: &Config,
     directory: &DataDirectory,

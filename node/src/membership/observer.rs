@@ -119,9 +119,6 @@ impl Observer {
     }
 
     /// Returns everything that the membership plan needs.
-    ///
-    /// # Errors
-    /// See [`Observer::retired`].
     pub(crate) async fn standing(&self) -> Result<Standing> {
         let reading = self.replica.read(Consistency::Local, READ_TIMEOUT).await?;
         let members = self.members.borrow().clone();

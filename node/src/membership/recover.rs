@@ -402,9 +402,6 @@ fn list<'a>(nodes: impl Iterator<Item = &'a NodeId>) -> String {
 
 /// Retires the former voters at the first start after `yin recover`. If one of them returns with its old data, it
 /// learns this and exits.
-///
-/// # Errors
-/// When the log does not accept it.
 pub(crate) async fn retire_former(
     directory: &DataDirectory,
     replica: &Replica,

@@ -55,9 +55,6 @@ pub(crate) struct Acme {
 }
 
 /// Loads the certificate from the configured files, or the one that this node stored last.
-///
-/// # Errors
-/// When a file that the settings name cannot be used.
 pub(crate) fn open(
     config: &Config,
     directory: &DataDirectory,
@@ -86,9 +83,6 @@ pub(crate) fn open(
 }
 
 /// Serves challenges and redirects on `https.redirect_listen`, if it is set, until `stop`.
-///
-/// # Errors
-/// When the port cannot be opened.
 pub(crate) async fn serve_redirects(
     config: &Config,
     https: Option<&Https>,

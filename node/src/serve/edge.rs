@@ -71,7 +71,7 @@ impl ClusterEdge {
         let others = members.values().filter(|it| it.is_alive && it.peer != me);
         let others: BTreeSet<PeerId> = others.map(|it| it.peer).collect();
         greeted.retain(|peer| others.contains(peer));
-        let news = self.edge.take_news();
+        let news = self.edge.take_measurements();
         let sent = others.into_iter().map(|peer| {
             let mut measurements = news.clone();
             if greeted.insert(peer) {

@@ -83,9 +83,6 @@ impl Job for UpdateReadiness {
 }
 
 /// Connects the API with this node's parts.
-///
-/// # Errors
-/// When a setting is invalid.
 pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
     let load = Load::default();
     let disks = UploadDisks::new(&parts.data, &parts.config.storage);

@@ -65,9 +65,6 @@ pub(crate) enum ExitReason {
 }
 
 /// Runs a node until it is stopped, moves to a new address, or its data turns out to be corrupt.
-///
-/// # Errors
-/// When it cannot start, or a part of it fails.
 pub(crate) async fn run(config: Config) -> Result<ExitReason> {
     signals::ignore_reload_signals()?;
     let metrics = telemetry::metrics()?;

@@ -31,9 +31,6 @@ pub(crate) struct ClusterServices {
 
 impl ClusterServices {
     /// Makes them, and adds their services to those of the replica.
-    ///
-    /// # Errors
-    /// When the URL of the collector for traces is invalid.
     pub(crate) fn add(
         handlers: &mut Handlers,
         config: &Config,

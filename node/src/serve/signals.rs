@@ -4,9 +4,6 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// Makes the signals harmless from now on that log rotation sends. A service manager also sends SIGHUP, on
 /// reload.
-///
-/// # Errors
-/// When the system does not allow waiting for signals.
 pub(crate) fn ignore_reload_signals() -> Result<()> {
     for (name, kind) in [
         ("SIGHUP", SignalKind::hangup()),

@@ -39,9 +39,6 @@ pub(crate) struct Startup {
 
 impl Startup {
     /// Responds with "not ready" at `listener`.
-    ///
-    /// # Errors
-    /// When the system cannot duplicate the listener.
     pub(crate) fn begin(
         listener: TcpListener,
         options: &api::Options,
@@ -131,9 +128,6 @@ impl Startup {
     /// Waits until this machine's clock has reached the first day of the node's certificates. Some machines
     /// boot with a wrong clock and set it a moment later. After [`CLOCK_TIMEOUT`] the start continues anyway:
     /// perhaps the certificate's date came from a wrong clock.
-    ///
-    /// # Errors
-    /// When a certificate cannot be read.
     pub(crate) async fn wait_for_clock(&self, identity: &StoredIdentity) -> Result<()> {
         let mut begin = SystemTime::UNIX_EPOCH;
         for certificate in [&identity.ca_certificate, &identity.certificate] {

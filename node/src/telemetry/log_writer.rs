@@ -94,9 +94,6 @@ pub(crate) struct StderrWriter {
 
 impl StderrWriter {
     /// Starts the thread that writes to `out`.
-    ///
-    /// # Errors
-    /// When the system gives no thread.
     pub(crate) fn start(format: LineFormat, out: impl Write + Send + 'static) -> io::Result<Self> {
         let (queue, messages) = sync_channel(LINES_MAX);
         let dropped = Arc::<AtomicU64>::default();

@@ -69,9 +69,6 @@ impl LogOutputs {
 
 /// Starts logging to standard error, by the [`filter`] of `YIN_LOG`. The returned value can flush the last
 /// lines.
-///
-/// # Errors
-/// When no thread can be started.
 pub(crate) fn logs() -> std::io::Result<LogOutputs> {
     let format = LineFormat {
         is_json: !std::io::stderr().is_terminal(),
@@ -236,9 +233,6 @@ fn log_panic(panic: &PanicHookInfo<'_>) {
 const UPKEEP_EVERY: Duration = Duration::from_secs(5);
 
 /// Installs the recorder for `/metrics`. It stays small even if no Prometheus reads it.
-///
-/// # Errors
-/// When a recorder is already installed.
 pub(crate) fn metrics() -> Result<PrometheusHandle> {
     let metrics = recorder()?
         .install_recorder()

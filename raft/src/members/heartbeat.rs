@@ -58,9 +58,6 @@ pub(crate) async fn run(core: Arc<Core>) {
 ///
 /// To the leader, the response means that this node voted for no other leader before the heartbeat came. That
 /// is certain without the entries, if the vote itself is on the disk.
-///
-/// # Errors
-/// When openraft has ended.
 pub(crate) async fn respond(
     raft: &Raft,
     vote: Vote,

@@ -72,9 +72,6 @@ impl Replay {
 
     /// Returns whether `entries` have the last applied entry and so belong to the same history. After `yin
     /// recover`, other entries may have the same indexes.
-    ///
-    /// # Errors
-    /// When an entry cannot be decoded.
     pub fn fits(&self, entries: &[(u64, Bytes)]) -> Result<bool, Fault> {
         let last = entries.iter().find(|(index, _)| *index == self.index());
         let last = last.map(|(_, bytes)| codec::decode_entry(bytes));
@@ -82,9 +79,6 @@ impl Replay {
     }
 
     /// Applies the next entries, with their indexes. Entries that are already applied are skipped.
-    ///
-    /// # Errors
-    /// When entries in between are missing or cannot be decoded, or the disk fails.
     pub fn apply(&mut self, entries: Vec<(u64, Bytes)>) -> Result<(), Fault> {
         let mut taken = Vec::new();
         for (index, bytes) in entries {
@@ -122,17 +116,11 @@ impl Replay {
 }
 
 /// Returns the index of the last entry in a state with this marker.
-///
-/// # Errors
-/// When the marker cannot be decoded.
 pub fn last_index(marker: &[u8]) -> Result<u64, Fault> {
     Ok(codec::marker_index(marker)?)
 }
 
 /// Checks that a replica could start with this metadata.
-///
-/// # Errors
-/// When it cannot be read or decoded.
 pub fn check_metadata(metadata: &dyn storage::metadata::MetadataStore) -> Result<(), Fault> {
     if let Some(saved) = metadata.load()? {
         let _: super::stale_copy::StartRecords =
@@ -142,9 +130,6 @@ pub fn check_metadata(metadata: &dyn storage::metadata::MetadataStore) -> Result
 }
 
 /// Returns the number of voters and learners in a state with this marker.
-///
-/// # Errors
-/// When the marker cannot be decoded.
 pub fn member_count(marker: &[u8]) -> Result<usize, Fault> {
     Ok(codec::decode_marker(marker)?
         .last_membership
@@ -154,9 +139,6 @@ pub fn member_count(marker: &[u8]) -> Result<usize, Fault> {
 }
 
 /// Returns the latest stamp of the commands in an encoded entry; `None` if it has no command.
-///
-/// # Errors
-/// When the entry cannot be decoded.
 pub fn entry_stamp(entry: &Bytes) -> Result<Option<Timestamp>, Fault> {
     latest_stamp(&codec::decode_entry(entry)?)
 }

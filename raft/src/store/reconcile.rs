@@ -18,9 +18,6 @@ use crate::types::{LogId, index_of};
 ///
 /// After a failed sync, or a kill before the sync, a log still shows its last entries. openraft would repeat
 /// a vote and acknowledge entries that it finds there, without a new write.
-///
-/// # Errors
-/// When the disk fails, or has failed before.
 pub(crate) async fn confirm(log: &dyn LogStore) -> io::Result<()> {
     match log.status().vote {
         // The log keeps all writes in order: once this one is on the disk, all earlier ones are too.

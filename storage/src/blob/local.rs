@@ -28,9 +28,6 @@ pub struct LocalBlobs {
 
 impl LocalBlobs {
     /// Prepares a new directory for [`LocalBlobs::open`].
-    ///
-    /// # Errors
-    /// When it cannot be written.
     pub fn create_directory(directory: &Path) -> io::Result<()> {
         Disk::create_directory(directory)
     }

@@ -230,9 +230,6 @@ impl SharedLog {
     }
 
     /// Begins to close the log. The writer finishes the queue; later records fail.
-    ///
-    /// # Errors
-    /// When an earlier write failed.
     pub(super) fn begin_close(&self) -> io::Result<()> {
         let mut state = self.lock();
         let failed = state.closed.clone().filter(|_| !state.is_closing);

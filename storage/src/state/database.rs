@@ -175,9 +175,6 @@ impl Database {
     }
 
     /// Checks that no corruption was found.
-    ///
-    /// # Errors
-    /// When corruption was found.
     pub(super) fn check(&self) -> Result<(), Fault> {
         match self.corruption.get() {
             Some(what) => Err(Fault(format!("it is corrupt: {what}"))),

@@ -22,7 +22,7 @@ use crate::directory_owner::DirectoryOwner;
 
 const SNAPSHOTS: &str = "snapshots";
 /// New views wait for commits of at most this many changes. A node that catches up makes larger ones.
-const CHANGES_HELD_UP_FOR: usize = 1024;
+const BLOCKING_CHANGES_MAX: usize = 1024;
 /// While the disk accepts no files, a memtable may grow to this many times its size.
 const UNWRITTEN_MAX: usize = 4;
 const COMPACTION: &str = "state-compact";
@@ -104,7 +104,7 @@ impl StateEngine {
         // A large commit would block readers for too long: `pinned` keeps the old version instead.
         let mut latest = self.latest_view.lock();
         *latest = None;
-        let is_long = changes.len() > CHANGES_HELD_UP_FOR;
+        let is_long = changes.len() > BLOCKING_CHANGES_MAX;
         let pinned = is_long.then(|| tree.view());
         let locked = (!is_long).then_some(latest);
         self.cache.commit(changes, tree.version() + 1);

@@ -176,9 +176,6 @@ impl Cluster {
     }
 
     /// Lets the first node recount all counters and indexes of its state.
-    ///
-    /// # Errors
-    /// When one of them does not match the data.
     pub(crate) fn verify(&self) -> Result<()> {
         let mut command = command(&self.yin);
         command.args(["verify", "--data"]);

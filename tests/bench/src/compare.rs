@@ -63,9 +63,6 @@ fn scenario(name: &str) -> Result<Scenario, String> {
 
 impl Compare {
     /// Measures both builds and prints their medians.
-    ///
-    /// # Errors
-    /// Also when the new build takes too long.
     pub(crate) fn run(&self) -> Result<()> {
         ensure!(
             self.pairs > 0 && self.seconds > 0.0,

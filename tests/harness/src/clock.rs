@@ -21,18 +21,12 @@ pub struct Clock {
 }
 
 /// Builds the library that all clocks of a run share.
-///
-/// # Errors
-/// When there is no C compiler.
 pub fn build(dir: &Path) -> Result<PathBuf> {
     preload::build(dir, "clock.so", SOURCE)
 }
 
 impl Clock {
     /// Builds the library and a clock that uses it, both into `dir`.
-    ///
-    /// # Errors
-    /// When there is no C compiler.
     pub fn build(dir: &Path) -> Result<Self> {
         Self::new(build(dir)?, dir.join("clock"))
     }
@@ -48,9 +42,6 @@ impl Clock {
     }
 
     /// From now on the clock is `offset_ns` ahead and gains `rate_ppm` microseconds a second.
-    ///
-    /// # Errors
-    /// When the file cannot be written.
     pub fn set(&self, offset_ns: i64, rate_ppm: i64) -> Result<()> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.context("this machine's clock is before 1970")?;
@@ -66,9 +57,6 @@ impl Clock {
     }
 
     /// From now on the clock is `seconds` ahead; negative: behind.
-    ///
-    /// # Errors
-    /// When the file cannot be written.
     pub fn set_ahead(&self, seconds: i64) -> Result<()> {
         self.set(seconds * 1_000_000_000, 0)
     }

@@ -70,9 +70,6 @@ pub fn serve(data: &Path, http: SocketAddr, cluster: &str, s3: SocketAddr) -> Ve
 }
 
 /// Sends a command, such as `status`, to the node with this data directory. Returns its response.
-///
-/// # Errors
-/// The output of the command when it failed.
 pub fn admin(yin: &Path, data: &Path, request: &str) -> Result<Value, String> {
     let mut pending = command(yin);
     pending.args([request, "--output", "json", "--data"]);
@@ -95,9 +92,6 @@ pub struct S3 {
 
 impl S3 {
     /// It will keep its buckets in `dir`, and print to `log`.
-    ///
-    /// # Errors
-    /// When no port is free.
     pub fn new(dir: PathBuf, log: PathBuf) -> Result<Self> {
         Ok(Self {
             address: free_address()?,
@@ -109,9 +103,6 @@ impl S3 {
 
     /// Starts `command`, which is `yin dev s3` or takes the same flags, without waiting until it
     /// listens.
-    ///
-    /// # Errors
-    /// When it cannot be started.
     pub fn start(&mut self, mut command: Command) -> Result<&mut Process> {
         command.args(s3(self.address, &self.dir));
         Ok(self.process.insert(Process::start(command, &self.log)?))
@@ -147,9 +138,6 @@ pub struct Node {
 
 impl Node {
     /// It will keep its data in `data`, and print to `log`.
-    ///
-    /// # Errors
-    /// When no port is free.
     pub fn new(data: PathBuf, log: PathBuf) -> Result<Self> {
         Ok(Self {
             data,
@@ -182,9 +170,6 @@ impl Node {
     }
 
     /// Starts the process, without waiting until it is ready.
-    ///
-    /// # Errors
-    /// When it cannot be started.
     pub fn start(&mut self, command: Command) -> Result<()> {
         self.process = Some(Process::start(command, &self.log)?);
         Ok(())
@@ -214,9 +199,6 @@ impl Node {
     }
 
     /// Sends a command, such as `status`, over the admin socket.
-    ///
-    /// # Errors
-    /// The output of the command when it failed.
     pub fn admin(&self, request: &str) -> Result<Value, String> {
         admin(&yin(), &self.data, request)
     }

@@ -23,9 +23,6 @@ const BLOCK: usize = 32;
 /// taken before the server listens, or while the server is down. Even the connection that checks
 /// whether the server is up may get it, and then talks to itself. No address is returned twice, also
 /// not to another process that runs at the same time.
-///
-/// # Errors
-/// Every port is in use.
 pub fn free_address() -> io::Result<SocketAddr> {
     static SUPPLY: LazyLock<Mutex<PortPool>> = LazyLock::new(|| {
         let ports = ports(&outgoing());

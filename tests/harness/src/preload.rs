@@ -6,9 +6,6 @@ use anyhow::{Context, Result, ensure};
 
 /// Builds a library into `dir`. A process that gets it in `LD_PRELOAD` calls its functions instead
 /// of the system's.
-///
-/// # Errors
-/// When there is no C compiler, or it rejects the source.
 pub fn build(dir: &Path, name: &str, source: &str) -> Result<PathBuf> {
     let (code, library) = (dir.join(name).with_extension("c"), dir.join(name));
     std::fs::write(&code, source).with_context(|| format!("writing {}", code.display()))?;

@@ -23,9 +23,6 @@ pub struct Process {
 
 impl Process {
     /// Starts a program. Both its outputs are appended to `log`.
-    ///
-    /// # Errors
-    /// When it cannot be started, or the log cannot be opened.
     pub fn start(mut command: Command, log: &Path) -> Result<Self> {
         print_to(&mut command, log)?;
         let child = command.spawn();
@@ -47,9 +44,6 @@ impl Process {
 
     /// Returns the memory that belongs to this process alone, in bytes, without its program and other files. Looks
     /// for some seconds and takes the smallest value, since responses that are in progress need some, too.
-    ///
-    /// # Errors
-    /// When the process has ended.
     pub async fn memory(&self) -> Result<u64> {
         let file = format!("/proc/{}/status", self.pid());
         let begun = Instant::now();
@@ -68,18 +62,12 @@ impl Process {
     }
 
     /// Returns how the process ended, or `None` while it runs.
-    ///
-    /// # Errors
-    /// When the kernel rejects.
     pub fn exit_status(&mut self) -> Result<Option<ExitStatus>> {
         let status = self.child.try_wait();
         status.with_context(|| format!("checking whether {} has exited", self.name()))
     }
 
     /// Sends a signal.
-    ///
-    /// # Errors
-    /// When the process has ended.
     pub fn signal(&mut self, signal: Signal) -> Result<()> {
         match self.exit_status()? {
             Some(status) => bail!("{} has ended ({status})", self.name()),
@@ -88,9 +76,6 @@ impl Process {
     }
 
     /// Sends SIGTERM, unless the process has ended already.
-    ///
-    /// # Errors
-    /// When the kernel rejects.
     pub fn request_exit(&mut self) -> Result<()> {
         match self.exit_status()? {
             Some(_) => Ok(()),
@@ -140,9 +125,6 @@ impl Process {
     }
 
     /// Waits until the process accepts connections at `address`.
-    ///
-    /// # Errors
-    /// When it ends before, or does not listen in time.
     pub async fn listening(&mut self, address: SocketAddr) -> Result<()> {
         let begun = Instant::now();
         while tokio::net::TcpStream::connect(address).await.is_err() {
@@ -154,9 +136,6 @@ impl Process {
 
     /// Fails when waiting longer makes no sense: the process has ended before it was `ready`, or
     /// [`TIMEOUT`] is over since `begun`. The error shows the end of the log.
-    ///
-    /// # Errors
-    /// In these two cases.
     pub fn check(&mut self, ready: &str, begun: Instant) -> Result<()> {
         if let Some(status) = self.exit_status()? {
             bail!(
@@ -211,9 +190,6 @@ impl Drop for Process {
 }
 
 /// Lets a command print to the end of `log`, and read nothing.
-///
-/// # Errors
-/// When the log cannot be opened.
 pub fn print_to(command: &mut Command, log: &Path) -> Result<()> {
     let mut options = OpenOptions::new();
     let output = options.create(true).append(true).open(log);
@@ -246,9 +222,6 @@ pub fn run(mut command: Command) -> Result<String> {
 }
 
 /// Does the same without blocking a thread. A command that takes longer than the `limit` is killed.
-///
-/// # Errors
-/// When it fails or takes too long.
 pub async fn run_within(limit: Duration, command: Command) -> Result<String> {
     let mut command = tokio::process::Command::from(command);
     let running = command.stdin(Stdio::null()).kill_on_drop(true).output();
@@ -364,7 +337,9 @@ mod tests {
     #[tokio::test]
     async fn short_commands_print_or_fail() {
         assert_eq!(run(shell("echo yes")).unwrap(), "yes\n");
-        let error = run(shell("echo why >&2; exit 1")).unwrap_err().to_string();
+        let error = run(shell("echo reason >&2; exit 1"))
+            .unwrap_err()
+            .to_string();
         assert!(
             error.contains("`sh -c` failed") && error.contains("reason"),
             "{error}"

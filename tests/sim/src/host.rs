@@ -158,9 +158,6 @@ impl Host {
     }
 
     /// Starts the process with the contents of the disk.
-    ///
-    /// # Errors
-    /// When no runtime can be made.
     pub(crate) fn start(&mut self) -> std::io::Result<()> {
         self.lives += 1;
         let runtime = Builder::new_current_thread()

@@ -30,9 +30,6 @@ struct Inner {
 
 impl Trace {
     /// Returns a trace that is also written to this file.
-    ///
-    /// # Errors
-    /// When the file cannot be made.
     pub fn to_file(path: &Path) -> io::Result<Self> {
         let inner = Inner {
             file: Some(BufWriter::new(File::create(path)?)),
@@ -71,9 +68,6 @@ impl Trace {
     }
 
     /// Writes buffered lines to the file.
-    ///
-    /// # Errors
-    /// When a line could not be written.
     pub fn finish(&self) -> io::Result<()> {
         let mut inner = self.0.lock();
         if let Some(error) = inner.broken.take() {

@@ -137,9 +137,6 @@ pub fn warm_up() {
 }
 
 /// Runs a seed.
-///
-/// # Errors
-/// When the simulator itself fails.
 pub fn run(options: Options) -> Result<Outcome, String> {
     let mut world = World::new(options).map_err(|error| error.to_string())?;
     let went = world.play();

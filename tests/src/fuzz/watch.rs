@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn what_grows_is_reported_from_what_is_flat() {
+    fn what_grows_is_distinguished_from_what_is_flat() {
         let warm_up = |n: u64| n.min(250) * 100;
         let flat: Vec<u64> = (0..1_000)
             .map(|n| warm_up(n) + if n % 10 == 0 { 90_000 } else { 0 })

@@ -125,6 +125,7 @@ pub(super) struct Oracle {
     is_import: bool,
     /// The only user who is ever imported.
     imported: Option<UserId>,
+    imported_videos: BTreeSet<u64>,
     pub(super) purges: BTreeSet<model::privacy::purge::PurgeId>,
     pub(super) site: site::Site,
     used: BTreeSet<String>,

@@ -184,7 +184,7 @@ fn files_respect_the_length_limit() {
 }
 
 #[test]
-fn every_file_reports_why_it_exists() {
+fn every_file_has_a_module_comment() {
     let violations = violations_of(File::is_rust, |file| {
         missing_module_comment(&file.path, &file.text)
     });

@@ -10,7 +10,7 @@ use crate::source::{self, File, words};
 
 const FOLDER: &str = "deploy/monitoring/";
 /// The tests that bring about the causes of alerts.
-const LIVE: &str = "tests/tests/blackbox/alerts/";
+const LIVE: &str = "tests/tests/blackbox/operations/alerts/";
 /// Labels that Prometheus adds.
 const ADDED: [&str; 5] = ["alertname", "alertstate", "instance", "job", "le"];
 /// What comes before a list of labels in an expression.

@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn unit_tests_are_described_from_what_ships() {
+    fn unit_tests_are_distinguished_from_what_ships() {
         let text = "#[cfg(test)]\nmod stub;\nfn a() {}\n#[cfg(test)]\nmod tests {\n}\n";
         let (product_code, tests) = split_tests(text);
         assert!(product_code.ends_with("fn a() {}\n"));

@@ -45,7 +45,7 @@ fn text(bytes: &[u8]) -> String {
 
 /// Runs `run` on a thread for which the system rejects these calls, like the profile of a
 /// container.
-pub(crate) fn where_refused<T: Send>(calls: &[i64], run: impl FnOnce() -> T + Send) -> T {
+pub(crate) fn without_syscalls<T: Send>(calls: &[i64], run: impl FnOnce() -> T + Send) -> T {
     let rules = calls.iter().map(|&call| (call, Vec::new())).collect();
     let reject = SeccompAction::Errno(libc::EPERM.cast_unsigned());
     let processor = TargetArch::try_from(std::env::consts::ARCH).unwrap();
@@ -176,7 +176,7 @@ fn a_decoder_that_is_compromised_can_do_nothing() {
             fs::write(folder.path().join(name), name).unwrap();
         }
         let test = "sandbox::a_decoder_that_is_compromised_can_do_nothing";
-        let done = where_refused(rejected, || run_again(test, folder.path()));
+        let done = without_syscalls(rejected, || run_again(test, folder.path()));
         let (output, complained) = (text(&done.stdout), text(&done.stderr));
         assert!(output.contains("could []"), "{violation}: {output}");
         assert!(complained.starts_with(violation), "{complained}");
@@ -191,7 +191,7 @@ fn a_decoder_that_is_compromised_can_do_nothing() {
 fn a_system_that_rejects_every_protection_gets_its_covers() {
     let folder = tempfile::tempdir().unwrap();
     let output = folder.path().join("cover");
-    let done = where_refused(&[LANDLOCK, SECCOMP], || decode(&output));
+    let done = without_syscalls(&[LANDLOCK, SECCOMP], || decode(&output));
     assert!(done.status.success(), "{done:?}");
     assert!(text(&done.stdout).contains("\"made\""), "{done:?}");
     let complained = text(&done.stderr);

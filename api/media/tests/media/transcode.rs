@@ -300,7 +300,7 @@ async fn ffmpeg_dies_with_the_server() {
 
 #[test]
 fn ffmpeg_on_the_path_is_used_only_in_a_sandbox() {
-    use crate::sandbox::{LANDLOCK, SECCOMP, has_landlock, where_refused};
+    use crate::sandbox::{LANDLOCK, SECCOMP, has_landlock, without_syscalls};
     let (Some(ffmpeg), true) = (ffmpeg(), has_landlock()) else {
         return;
     };
@@ -327,7 +327,7 @@ fn ffmpeg_on_the_path_is_used_only_in_a_sandbox() {
         (&[], Some(&no_x264), path, true, "lacks the libx264 encoder"),
     ] {
         let mut worker = cover_worker();
-        where_refused(rejected, || {
+        without_syscalls(rejected, || {
             let runtime = tokio::runtime::Runtime::new().unwrap();
             runtime.block_on(worker.find_ffmpeg(configured, path));
         });

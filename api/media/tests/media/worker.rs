@@ -278,9 +278,9 @@ async fn cancellation_kills_the_child() {
 }
 
 #[tokio::test]
-async fn crashes_and_nonsense_are_described_apart() {
+async fn crashes_and_nonsense_are_distinguished() {
     let (_dir, output) = output();
-    let crash = shell("echo why >&2; kill -SEGV $$", &output, TIMEOUT).await;
+    let crash = shell("echo reason >&2; kill -SEGV $$", &output, TIMEOUT).await;
     assert!(
         matches!(&crash, Err(CoverWorkerError::Crashed { status, stderr }) if status.contains("signal: 11") && stderr == "reason"),
         "{crash:?}"

@@ -55,7 +55,7 @@ async fn the_object_of_a_killed_check_is_deleted_when_it_is_old() {
 }
 
 #[tokio::test]
-async fn wrong_settings_are_described_apart() {
+async fn wrong_settings_are_distinguished() {
     let running = Running::start().await;
     let cases = [
         (
@@ -98,7 +98,7 @@ async fn wrong_settings_are_described_apart() {
 }
 
 #[tokio::test]
-async fn a_store_that_is_only_down_is_reported_from_wrong_settings() {
+async fn a_store_that_is_only_down_is_distinguished_from_wrong_settings() {
     let running = Running::start().await;
     let config = BucketConfig {
         response_timeout: Duration::from_millis(1200),

@@ -186,7 +186,7 @@ mod tests {
                     right: Permission::PutObject,
                     reason: reason(),
                 },
-                "rejects s3:PutObject: why",
+                "rejects s3:PutObject: reason",
             ),
         ] {
             let line = of(&problem, &s3("http://127.0.0.1:9000", true));

@@ -87,9 +87,6 @@ impl DiskLog {
     }
 
     /// Starts to write. With `None`, all lines are dropped from now on: this program keeps no log.
-    ///
-    /// # Errors
-    /// When the system gives no thread.
     pub(crate) fn start(&self, options: Option<DiskOptions>) -> io::Result<()> {
         let unread = self.unread.lock().take();
         let (Some(commands), Some(options)) = (unread, options) else {
@@ -129,9 +126,6 @@ impl DiskLog {
 }
 
 /// Returns the files of the log with their numbers, oldest first. None if the folder is missing.
-///
-/// # Errors
-/// When the folder cannot be read.
 pub(crate) fn files(folder: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     let entries = match fs::read_dir(folder) {
         Ok(entries) => entries,

@@ -17,9 +17,6 @@ struct Resolved {
 }
 
 /// Returns the file for `go tool pprof`. Takes up to some seconds, because it reads the program's tables.
-///
-/// # Errors
-/// See [`StackTable::finish`].
 pub(crate) fn file(samples: &StackSamples) -> io::Result<Vec<u8>> {
     let mut table = StackTable::new([["samples", "count"], ["cpu", "nanoseconds"]]);
     let mut resolved: HashMap<usize, Resolved> = HashMap::new();

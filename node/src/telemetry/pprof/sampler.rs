@@ -78,9 +78,6 @@ impl Sampling {
     }
 
     /// Ends the profile. Blocks until no thread writes to it any more, usually for less than a millisecond.
-    ///
-    /// # Errors
-    /// When a thread did not get a processor for seconds.
     pub(crate) fn end(self) -> io::Result<StackSamples> {
         let lasted = self.begun.elapsed();
         drop(self);

@@ -87,9 +87,6 @@ impl StackTable {
 
     /// Returns the file. `lasted` is how long the profile took, and `period` how much of the second unit lies
     /// between two samples.
-    ///
-    /// # Errors
-    /// None in practice, because all is in memory.
     pub(crate) fn finish(mut self, lasted: Duration, period: u64) -> io::Result<Vec<u8>> {
         for (stack, sums) in &self.sums {
             let mut sample = Fields::default();

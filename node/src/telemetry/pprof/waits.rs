@@ -61,9 +61,6 @@ impl Waits {
     }
 
     /// Returns the file for `go tool pprof`, without the waits that ended `before`.
-    ///
-    /// # Errors
-    /// See [`StackTable::finish`].
     pub(crate) fn file(&self, before: &Self, lasted: Duration) -> io::Result<Vec<u8>> {
         // The same names as in Go.
         let mut table = StackTable::new([["contentions", "count"], ["delay", "nanoseconds"]]);

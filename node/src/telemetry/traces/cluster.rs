@@ -85,9 +85,6 @@ pub(crate) struct ClusterTraces {
 
 impl ClusterTraces {
     /// Adds the service through which other nodes request traces.
-    ///
-    /// # Errors
-    /// When the collector's URL is invalid.
     pub(crate) fn add(
         handlers: &mut Handlers,
         config: &TraceConfig,

@@ -45,7 +45,7 @@ async fn a_connection_by_address_continues_when_the_node_becomes_known() {
 }
 
 #[tokio::test]
-async fn who_claims_anothers_address_does_not_get_its_messages() {
+async fn a_node_that_claims_an_address_does_not_get_its_messages() {
     let cluster = Cluster::new();
     let (one, two) = (cluster.node(1), cluster.node(2));
     two.serve(echo());
@@ -80,7 +80,7 @@ async fn long_messages_pass_and_too_long_ones_are_dropped() {
 }
 
 #[tokio::test]
-async fn a_flood_into_the_void_blocks_nobody() {
+async fn a_flood_to_a_dead_address_blocks_no_other_peer() {
     let cluster = Cluster::new();
     let (one, two) = cluster.pair(echo());
     let mut inbox = two.messages().unwrap();

@@ -370,7 +370,7 @@ mod tests {
         assert_eq!(VOTERS.kind.range(), "1, 3 or 5");
         assert_eq!(SettingKind::Choice(&[7]).range(), "7");
         let words = SettingKind::Word(&["pass", "mask", "reject"]);
-        assert_eq!(words.range(), "pass, mask or refuse");
+        assert_eq!(words.range(), "pass, mask or reject");
     }
 
     #[test]

@@ -324,7 +324,7 @@ fn every_changed_number_is_found() {
     let unknown = [
         "Comment",
         "SettingChange",
-        "crate::viewing::Batch",
+        "crate::video::viewing::Batch",
         "Account",
         "Node",
         "()",

@@ -55,7 +55,7 @@ pub(crate) fn records(out: &mut String) {
     let preferences = viewing::preferences(&restored, user).unwrap();
     assert_eq!(preferences.generation, 1);
     let progress = viewing::progress(view).unwrap();
-    line(out, "crate::viewing::Progress", &progress);
-    line(out, "crate::viewing::Batch", &batch.unwrap().1);
-    line(out, "crate::viewing::Preferences", &preferences);
+    line(out, "crate::video::viewing::Progress", &progress);
+    line(out, "crate::video::viewing::Batch", &batch.unwrap().1);
+    line(out, "crate::video::viewing::Preferences", &preferences);
 }

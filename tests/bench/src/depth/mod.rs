@@ -14,7 +14,7 @@ use crate::Run;
 use crate::depth::side::Side;
 use crate::sample::Sample;
 
-/// The sizes that the goals name.
+/// In objects.
 const DEFAULT_SIZES: [usize; 2] = [10_000, 10_000_000];
 /// With fewer users there are too few new likes; with fewer videos the feed has no full page.
 const OBJECTS_MIN: usize = 10_000;
@@ -52,9 +52,6 @@ pub(crate) struct Round {
 }
 
 /// Checks the two wanted sizes.
-///
-/// # Errors
-/// Unless there are two sizes, the smaller one first.
 pub(crate) fn sizes(requested: &[usize]) -> Result<[usize; 2]> {
     match *requested {
         [few, many] if OBJECTS_MIN <= few && few < many => Ok([few, many]),

@@ -11,9 +11,6 @@ const TRIES: usize = 5;
 
 impl Client {
     /// Logs in. No checker looks at this write, so it may be repeated.
-    ///
-    /// # Errors
-    /// When the node does not take it, although there are no faults.
     pub(crate) async fn write_at_last(&mut self, node: u64) -> Result<(), String> {
         let path = "/douyin/user/login/?username=user0&password=secret";
         for _ in 0..TRIES {

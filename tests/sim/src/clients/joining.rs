@@ -22,9 +22,6 @@ const TRIES: usize = 200;
 
 impl ClientContext {
     /// Makes the token, and admits all first nodes except the founder.
-    ///
-    /// # Errors
-    /// Which step failed, and why.
     pub(super) async fn admit_first(&self, rng: &mut Rng) -> Result<(), String> {
         let token = CreateJoinToken {
             token: TOKEN,

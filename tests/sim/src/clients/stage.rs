@@ -56,9 +56,6 @@ pub(crate) fn proposal(rng: &mut Rng, operation: Operation) -> Proposal {
 
 impl ClientContext {
     /// Bootstraps a cluster, with users and videos.
-    ///
-    /// # Errors
-    /// Which step failed, and why.
     pub(crate) async fn set_stage(&self, mut rng: Rng) -> Step<Setup> {
         self.bootstrap(&mut rng).await?;
         if self.run_config.is_planned {

@@ -325,9 +325,6 @@ impl World {
 
     /// Are there three voters, one in each zone that has a node, and are the members exactly the running
     /// nodes?
-    ///
-    /// # Errors
-    /// What is not so yet.
     pub(super) fn is_as_wanted(&self) -> Result<(), String> {
         let leader = self.leader().and_then(|id| self.hosts.get(&id));
         let (status, _) = leader.and_then(stand).ok_or("no node leads")?;

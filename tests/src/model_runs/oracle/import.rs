@@ -29,6 +29,9 @@ impl Oracle {
     ) -> Result<ImportResult, Rejection> {
         match (record, self.imported) {
             (OldRecord::User(_), Some(_)) => return Ok(ImportResult::Known),
+            (OldRecord::Video(it), _) if self.imported_videos.contains(&it.old) => {
+                return Ok(ImportResult::Known);
+            }
             (OldRecord::User(it), None) => {
                 self.imported = Some(self.add_user(&it.name, &it.password_hash, None)?);
             }
@@ -42,6 +45,7 @@ impl Oracle {
                     ..Publish::default()
                 };
                 let reply = self.publish(author, &publish, stamp)?;
+                self.imported_videos.insert(it.old);
                 if matches!(reply, Reply::Published { published, .. } if published.0 >= stamp.0 + 1_000)
                 {
                     return Ok(ImportResult::Late);

@@ -308,7 +308,7 @@ async fn a_flood_of_one_kind_leaves_the_others_responding() {
         let clients = rejected.as_array()?.iter();
         let mut clients =
             clients.filter(|it| it["limit"] == "lists" && it["client"] == "127.0.0.9");
-        clients.next()?["refused"].as_u64()
+        clients.next()?["rejected"].as_u64()
     })
     .await;
 }

@@ -90,7 +90,7 @@ async fn a_revoked_node_is_rejected_by_every_other() {
         "{output}"
     );
     let token = requested.admin("token").expect("a token");
-    let withdraw = format!("--withdraw {}", token["id"].as_str().expect("an id"));
+    let withdraw = format!("token withdraw {}", token["id"].as_str().expect("an id"));
     let (is_done, output) = command(requested, &["revoke", &number, "--keep-tokens"]);
     assert!(!is_done && output.contains(&withdraw), "{output}");
     let (is_done, output) = command(requested, &["revoke", "77"]);

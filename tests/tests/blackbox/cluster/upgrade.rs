@@ -23,7 +23,7 @@ use crate::http::contract;
 use crate::load::Load;
 
 /// The kinds of keys that a restore or a repair changes.
-const VOLATILE: &str = "ClusterIdentity Member Watermarks Erasure";
+const VOLATILE: &str = "ClusterIdentity CurrentTimeline Member Watermarks Erasure";
 
 /// Returns release 0.9.0, which `make test-long` compiles (`tests/scripts/old-yin.sh`).
 fn old_yin() -> PathBuf {
@@ -237,7 +237,14 @@ fn data_of_an_unsupported_level_is_rejected_and_unchanged() {
     let file = data.join("identity.json");
     let contents = || {
         Command::new("tar")
-            .args(["-c", "--mtime=@0", path(&data)])
+            // That file counts failed starts.
+            .args([
+                "-c",
+                "--mtime=@0",
+                "--sort=name",
+                "--exclude=failures.json",
+                path(&data),
+            ])
             .output()
             .expect("tar")
             .stdout

@@ -54,7 +54,7 @@ fn counts(report: &Value) -> Vec<(String, [u64; 4])> {
     let tallies = report["tallies"].as_array().expect("a list");
     let count = |tally: &Value| {
         let number = |name: &str| tally[name].as_u64().expect("a number");
-        let rejected = tally["refused"].as_object().expect("reasons");
+        let rejected = tally["rejected"].as_object().expect("reasons");
         let rejected = rejected.values().filter_map(Value::as_u64).sum();
         let noun = tally["noun"].as_str().expect("a noun").to_owned();
         (
@@ -125,7 +125,7 @@ async fn a_dump_is_imported_once_however_often_it_is_read() {
     ];
     let expected = expected.map(|(noun, counts)| (noun.to_owned(), counts));
     assert_eq!(counts(&report), expected, "{report:#}");
-    assert_eq!(report["tallies"][1]["refused"]["its file is missing"], 1);
+    assert_eq!(report["tallies"][1]["rejected"]["its file is missing"], 1);
     let notes = report["notes"].to_string();
     assert!(notes.contains("ann-2"), "{notes}");
     assert!(notes.contains("José") && notes.contains("jose"), "{notes}");

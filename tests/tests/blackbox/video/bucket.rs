@@ -105,7 +105,7 @@ async fn a_setting_that_cannot_work_ends_a_first_start_before_it_joins() {
 }
 
 #[tokio::test]
-async fn a_later_start_continues_without_a_bucket_and_reports_why() {
+async fn a_later_start_continues_without_a_bucket_and_reports_the_reason() {
     let mut cluster = Cluster::start(1).await;
     let (http, address) = (cluster.nodes[0].http, cluster.nodes[0].cluster);
     let (http, address) = (http.to_string(), address.to_string());

@@ -382,7 +382,7 @@ impl Player {
     fn cluster_operation(&self, word: &str, args: &Args) -> Operation {
         let node_id = |text: &str| NodeId(text.parse().expect("a node id"));
         match word {
-            "found" => Operation::Bootstrap(Bootstrap {
+            "bootstrap" => Operation::Bootstrap(Bootstrap {
                 identity: identity(),
                 node: node(1),
             }),
