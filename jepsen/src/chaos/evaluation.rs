@@ -191,13 +191,13 @@ mod tests {
             until_ns: 31_000_000_000,
         };
         for slow in ["liveness", "stderr"] {
-            let verdict = verdict_of(&violation_of(slow), 501, 500);
+            let verdict = verdict_of(&violation(slow), 501, 500);
             assert!(matches!(verdict, Verdict::Unknown { .. }), "{slow}");
-            let verdict = verdict_of(&violation_of(slow), 500, 500);
+            let verdict = verdict_of(&violation(slow), 500, 500);
             assert!(matches!(verdict, Verdict::Invalid { .. }), "{slow}");
         }
         for wrong in ["exits", "corruption"] {
-            let verdict = verdict_of(&violation_of(wrong), 9_000, 500);
+            let verdict = verdict_of(&violation(wrong), 9_000, 500);
             assert!(matches!(verdict, Verdict::Invalid { .. }), "{wrong}");
         }
     }

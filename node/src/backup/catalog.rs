@@ -340,7 +340,9 @@ mod tests {
             segments: segments.to_vec(),
         };
         let reached = [2, 3, 7, 10, 11, 30].map(|index| {
-            let backup = BackupName::parse(&format!("20251222T071500Z-{index}-3"));
+            let backup = BackupName::parse(&format!(
+                "20251222T071500Z-{index}-3-2.0000000b-00000000000000ff-extra"
+            ));
             history.reach(&backup.unwrap()).index
         });
         assert_eq!(reached, [2, 10, 10, 10, 20, 30]);

@@ -23,7 +23,7 @@ use crate::http::contract;
 use crate::load::Load;
 
 /// The kinds of keys that a restore or a repair changes.
-const VOLATILE: &str = "ClusterIdentity CurrentTimeline Member Watermarks Erasure";
+const VOLATILE: &str = "ClusterIdentity CurrentTimeline Member Watermarks Erasure Backups Expiry Joining UploadOf UploadExpiry";
 
 /// Returns release 0.9.0, which `make test-long` compiles (`tests/scripts/old-yin.sh`).
 fn old_yin() -> PathBuf {
