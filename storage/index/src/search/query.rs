@@ -8,7 +8,8 @@ const LOOSE_BYTES_MAX: usize = 63;
 /// The kinds of matches, from worst to best.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Match {
-    /// A title has a Chinese or Japanese term in pieces, or a name is spelled by the query.
+    /// A title has a Chinese or Japanese term in pieces, a name is spelled by the query, or the last Korean syllable
+    /// is incomplete.
     Loose,
     /// The document has each term. A term in a script with spaces must begin a word.
     Words,
@@ -20,6 +21,8 @@ pub(super) enum Match {
 pub struct Query {
     pub(super) key: String,
     terms: Vec<String>,
+    /// The keystrokes of the last term, if it is Korean and longer than the syllable that may still be incomplete.
+    typed: Option<String>,
 }
 
 impl Query {
@@ -41,7 +44,12 @@ impl Query {
             terms.push(term);
         }
         let key = terms.concat();
-        Self { key, terms }
+        let is_hangul = |it| matches!(it, '\u{1100}'..='\u{11ff}' | '\u{ac00}'..='\u{d7a3}');
+        let last = terms
+            .last()
+            .filter(|it| it.ends_with(is_hangul) && key.matches(is_hangul).count() > 1);
+        let typed = last.map(|it| text::keystrokes(it));
+        Self { key, terms, typed }
     }
 
     /// Returns grams that each match of this kind has; none if there can be no such match.
@@ -52,6 +60,15 @@ impl Query {
             (Match::Key, _) => vec![text::key_gram(&self.key)],
             (Match::Words, _) => self.terms.iter().flat_map(words).collect(),
             (Match::Loose, _) if self.key.len() > LOOSE_BYTES_MAX => Vec::new(),
+            (Match::Loose, _) if self.typed.is_some() => {
+                let complete = self
+                    .key
+                    .chars()
+                    .rev()
+                    .skip(1)
+                    .filter(|it| Class::of(*it) == Class::Dense);
+                complete.flat_map(|it| words(&it.to_string())).collect()
+            }
             (Match::Loose, Kind::Names) if self.key.len() == 1 => {
                 text::spelling_grams(&format!(" {}", self.key), |_| [])
             }
@@ -82,8 +99,12 @@ impl Query {
         let Some(first) = missing.next() else {
             return Some(Match::Words);
         };
+        let is_begun = |typed: &String| {
+            self.terms.last() == Some(first) && text::keystrokes(document).contains(typed)
+        };
         let is_loose = self.key.len() <= LOOSE_BYTES_MAX
             && match kind {
+                _ if self.typed.as_ref().is_some_and(is_begun) => true,
                 Kind::Names => text::keys(document).any(|name| spells(&self.key, name)),
                 Kind::Titles => {
                     has_pieces(document, first) && missing.all(|it| has_pieces(document, it))

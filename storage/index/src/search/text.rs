@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use caseless::Caseless as _;
 use pinyin::ToPinyinMulti as _;
 use unicode_normalization::UnicodeNormalization as _;
+use unicode_normalization::char::canonical_combining_class;
 use unicode_normalization::char::is_combining_mark;
 
 /// Grams are hashed to this many bits, which bounds the number of lists. A collision only adds candidates.
@@ -56,8 +57,9 @@ impl Class {
 /// precede one, as in `好看#猫咪#可爱`. The fragment of a URL is none.
 #[must_use]
 pub fn tags(title: &str) -> Vec<&str> {
-    let is_inner =
-        |it: char| it.is_alphanumeric() || is_combining_mark(it) || matches!(it, '_' | '\u{200c}');
+    let is_inner = |it: char| {
+        it.is_alphanumeric() || is_combining_mark(it) || matches!(it, '_' | '\u{200c}' | '\u{200d}')
+    };
     let (mut tags, mut parts) = (Vec::new(), title.split(['#', '＃']));
     let mut before = parts.next().unwrap_or_default();
     for part in parts {
@@ -79,7 +81,12 @@ pub(super) fn fold(text: &str) -> String {
     let is_ignored = |it: char| {
         let is_accent_or_skin_tone =
             matches!(it, '\u{300}'..='\u{36f}' | '\u{1f3fb}'..='\u{1f3ff}');
-        is_accent_or_skin_tone || model::text::is_hidden(it)
+        // By their combining classes: the nukta of Indic scripts, and the vowel points of Hebrew, Arabic and Syriac.
+        let is_optional = matches!(canonical_combining_class(it), 7 | 10..=36);
+        // Tatweel, and the other Arabic marks, to which decomposition moves hamza and madda.
+        let is_arabic_mark =
+            it == '\u{640}' || (matches!(it, '\u{600}'..='\u{6ff}') && is_combining_mark(it));
+        is_optional || is_arabic_mark || is_accent_or_skin_tone || model::text::is_hidden(it)
     };
     let plain = text.nfkd().filter(|it| !is_ignored(*it));
     let folded = plain
@@ -91,6 +98,11 @@ pub(super) fn fold(text: &str) -> String {
             'ı' => 'i',
             'ł' => 'l',
             'ø' => 'o',
+            // Alef wasla, teh marbuta, alef maksura and Persian yeh, and Persian kaf.
+            '\u{671}' => '\u{627}',
+            '\u{629}' => '\u{647}',
+            '\u{649}' | '\u{6cc}' => '\u{64a}',
+            '\u{6a9}' => '\u{643}',
             _ if Class::of(character) == Class::Separator => ' ',
             '\0'..='\u{33ff}' => character,
             _ => *SIMPLIFIED.get(&character).unwrap_or(&character),
@@ -103,15 +115,49 @@ pub(super) fn key(name: &str) -> String {
     fold(name).replace(' ', "")
 }
 
-/// Returns `text#key#key`: the folded text and the distinct keys of `names`.
+/// Returns `text#key#key`: the folded text, its Arabic words without their article, and the distinct keys of `names`.
 pub(super) fn document<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> String {
-    let mut document = fold(text);
+    let folded = fold(text);
+    let mut document = folded.clone();
+    for stem in folded.split(' ').filter_map(without_article) {
+        document.extend([" ", stem]);
+    }
     for key in names.into_iter().map(key) {
         if !key.is_empty() && !keys(&document).any(|it| it == key) {
             document.extend(["#", &key]);
         }
     }
     document
+}
+
+/// Removes the Arabic article from a folded word, with a conjunction and a preposition before it.
+fn without_article(word: &str) -> Option<&str> {
+    let word = word.strip_prefix(['و', 'ف']).unwrap_or(word);
+    let stem = ["ال", "بال", "كال", "لل"]
+        .into_iter()
+        .find_map(|it| word.strip_prefix(it));
+    stem.filter(|it| it.chars().count() >= 2)
+}
+
+/// Returns Korean text as the letters that are typed. While typing, a consonant first ends one syllable, and then
+/// moves to the next one, so final consonants become initial ones.
+pub(super) fn keystrokes(text: &str) -> String {
+    const FINALS: &str = "ㄱ ㄲ ㄱㅅ ㄴ ㄴㅈ ㄴㅎ ㄷ ㄹ ㄹㄱ ㄹㅁ ㄹㅂ ㄹㅅ ㄹㅌ ㄹㅍ ㄹㅎ ㅁ ㅂ ㅂㅅ ㅅ ㅆ ㅇ ㅈ ㅊ ㅋ ㅌ ㅍ ㅎ";
+    let mut typed = String::new();
+    for letter in text.nfd() {
+        let keys = match letter {
+            '\u{11a8}'..='\u{11c2}' => FINALS.split(' ').nth(letter as usize - 0x11a8),
+            '\u{116a}'..='\u{1174}' => "ㅗㅏ ㅗㅐ ㅗㅣ ㅛ ㅜ ㅜㅓ ㅜㅔ ㅜㅣ ㅠ ㅡ ㅡㅣ"
+                .split(' ')
+                .nth(letter as usize - 0x116a),
+            _ => None,
+        };
+        match keys {
+            Some(keys) => typed.extend(keys.nfkd()),
+            None => typed.push(letter),
+        }
+    }
+    typed
 }
 
 pub(super) fn keys(document: &str) -> impl Iterator<Item = &str> {
