@@ -1,6 +1,6 @@
-//! Sends verification and password reset mails over SMTP.
+//! Sends codes and alerts over SMTP.
 //!
-//! There is no queue: a mail that the server does not accept is logged and lost, and the user requests
+//! Codes have no queue: a mail that the server does not accept is logged and lost, and the user requests
 //! another. Links are built from `api.public_url`, never from a request's `Host` header.
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -11,6 +11,7 @@ use lettre::message::Mailbox;
 use lettre::message::header::ContentType;
 use lettre::transport::smtp::authentication::Credentials;
 use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executor};
+use model::account::alert::{Alert, Mail};
 use serde::Deserialize;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -28,6 +29,9 @@ const SENDING_MAX: usize = 64;
 const PER_CLIENT: (u32, Duration) = (30, Duration::from_mins(1));
 /// Verification mails that one node sends to one mailbox, for all accounts together.
 const PER_RECIPIENT: (u32, Duration) = (10, Duration::from_hours(1));
+
+const LOCKED_OUT: &str =
+    "If you cannot log in, reset the password first, or contact the site's operator.";
 
 /// The node's `[mail]` settings. Without `host`, mail is disabled.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -161,7 +165,7 @@ impl Mailer {
                 Err(error) => Err(error.to_string()),
             }
         };
-        if !attempt(MailKind::VerifyEmail, to, connecting).await {
+        if !attempt("a test of the connection", to, connecting).await {
             return Err(Code::MailFailed.into());
         }
         self.recipients.count(&mailbox(to))
@@ -183,6 +187,34 @@ impl Mailer {
              app: {code}\n\nIt is valid for {lifetime}. If you did not request it, ignore this mail.\n",
             site = self.public_url
         );
+        self.deliver(to, subject, text).await
+    }
+
+    /// Mails an alert about the account `name`, and returns whether the server accepted the mail.
+    pub async fn send_alert(&self, mail: &Mail, name: &str) -> bool {
+        let site = self.public_url.trim_end_matches('/');
+        let subject = match mail.alert {
+            Alert::PasswordChanged => "Your password was changed",
+            Alert::PasswordReset => "Your password was reset with a code",
+            Alert::RecoveryCodesChanged => "Your recovery codes were replaced",
+            Alert::EmailRequested => "A change of your email address was requested",
+            Alert::EmailChanged => "Your email address was changed or removed",
+            Alert::UrgentReport => "An urgent report awaits a moderator",
+        };
+        let advice = match mail.alert {
+            Alert::UrgentReport => format!("Review it here:\n\n{site}/#/moderation"),
+            _ => format!(
+                "If this was not you, secure the account:\n\n{site}/#/settings/secure\n\n{LOCKED_OUT}"
+            ),
+        };
+        let text = format!("{subject}. This concerns the account @{name}.\n\n{advice}\n");
+        match mail.address.parse() {
+            Ok(to) => self.deliver(to, subject, text).await,
+            Err(_) => false,
+        }
+    }
+
+    async fn deliver(&self, to: Address, subject: &str, text: String) -> bool {
         let sending = async {
             let message = Message::builder()
                 .message_id(Some(format!(
@@ -199,7 +231,7 @@ impl Mailer {
             let sent = self.transport.send(message).await;
             sent.map(drop).map_err(|error| error.to_string())
         };
-        let is_sent = attempt(kind, &to, sending).await;
+        let is_sent = attempt(subject, &to, sending).await;
         if is_sent {
             metrics::counter!("yin_mails_total", "result" => "sent").increment(1);
         }
@@ -210,7 +242,7 @@ impl Mailer {
 /// Runs an exchange with the server within the time limit, and returns whether it succeeded. Logs and counts a
 /// failure.
 async fn attempt(
-    kind: MailKind,
+    subject: &str,
     to: &Address,
     exchange: impl Future<Output = Result<(), String>>,
 ) -> bool {
@@ -220,7 +252,7 @@ async fn attempt(
     };
     metrics::counter!("yin_mails_total", "result" => "failed").increment(1);
     let error = explain(&error, to);
-    tracing::error!(error, ?kind, "a mail could not be sent");
+    tracing::error!(error, subject, "a mail could not be sent");
     false
 }
 

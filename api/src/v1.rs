@@ -27,6 +27,7 @@ mod search;
 mod session;
 mod site;
 mod source;
+mod spam;
 pub(crate) mod upload;
 mod user;
 mod video;
@@ -79,6 +80,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Login,  Required, routes!(account::change_password)),
     endpoint(Login,  Required, routes!(account::create_recovery_codes)),
     endpoint(Login,  Required, routes!(account::set_email)),
+    endpoint(Login,  Required, routes!(account::secure_account)),
     endpoint(Login,  Required, routes!(export::create_export)),
     endpoint(Login,  Required, routes!(account::delete_account)),
     endpoint(Login,  Public,   routes!(account::verify_email)),
@@ -145,6 +147,10 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Read,   Moderator, routes!(moderation::list_cases)),
     endpoint(Read,   Moderator, routes!(moderation::get_standing)),
     endpoint(Read,   Moderator, routes!(moderation::get_stats)),
+    endpoint(Read,   Moderator, routes!(moderation::get_reported_avatar)),
+    endpoint(Read,   Moderator, routes!(spam::list_accounts)),
+    endpoint(Read,   Moderator, routes!(spam::list_user_comments)),
+    endpoint(Write,  Moderator, routes!(spam::create_bulk_action)),
     endpoint(Read,   Required, routes!(conversation::list_conversations)),
     endpoint(Read,   Required, routes!(conversation::list_messages)),
     endpoint(Write,  Required, routes!(conversation::send_message)),

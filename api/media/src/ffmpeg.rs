@@ -5,6 +5,7 @@
 
 mod cover;
 mod filters;
+mod frames;
 mod rendition;
 mod tone_map;
 

@@ -98,9 +98,14 @@ codes! {
     3043 ActionNotApplicable   200 409 "this action does not apply to the target in its current state: reload it";
     3044 CannotAppeal          200 409 "this decision cannot be appealed, or already has an appeal";
     3045 FileBarred            200 403 "a moderator has taken down this file: it cannot be uploaded again";
+    3046 LastAdmin             200 409 "the site must keep an active admin: make another user an admin first";
+    3047 OwnCase               200 403 "you cannot decide about yourself: leave it to another admin or to the operator";
+    3048 SubjectChanged        200 409 "the content or its reports have changed since you loaded them: review them again";
+    3049 LongerSuspension      200 409 "the user is already suspended for longer: lift that suspension first";
     3060 StorageQuota          200 403 "this video would exceed your storage quota: delete videos or upload a smaller one";
     3061 DailyQuota            200 429 "you have reached a daily quota: retry after 00:00 UTC";
     3062 RepeatedComment       200 429 "identical comments count as spam: write another text, or retry after 00:00 UTC";
+    3063 NewAccountLimit       200 429 "a new account has a lower daily limit: retry after 00:00 UTC";
     3093 UploadNotFound        200 404 "no such upload, or it has expired or was published: start a new one";
     3094 UploadOffset          200 409 "Upload-Offset is not the upload's offset: get it with HEAD, and continue there";
     3095 UploadLength          200 413 "the length of an upload cannot be changed or exceeded: start a new one";
@@ -299,6 +304,13 @@ impl From<Rejection> for ApiError {
             Rejection::InvitationNotFound => Code::InvitationNotFound,
             Rejection::TooManyInvitations => Code::TooManyInvitations,
             Rejection::NameConfusable => Code::NameConfusable,
+            Rejection::LastAdmin => Code::LastAdmin,
+            Rejection::OwnCase => Code::OwnCase,
+            Rejection::SubjectChanged => Code::SubjectChanged,
+            Rejection::LongerSuspension => Code::LongerSuspension,
+            Rejection::NewAccountLimit { retry_ms, .. } => {
+                return until(Code::NewAccountLimit, retry_ms);
+            }
             Rejection::StorageQuota { .. } => {
                 return Self::new(Code::StorageQuota, rejection.to_string());
             }

@@ -72,6 +72,12 @@ impl Tuner {
         MediaProcessor(self.0.clone())
     }
 
+    /// Returns `None` if mail is not configured.
+    #[must_use]
+    pub fn mailer(&self) -> Option<crate::mail::Mailer> {
+        self.0.parts.mailer.clone()
+    }
+
     /// Measures how long requests wait for a thread, until the API is dropped. Load shedding works
     /// only while this runs.
     pub fn measure_waits(&self) -> impl Future<Output = ()> + Send + use<> {

@@ -4,8 +4,8 @@
 use lettre::Address;
 use model::account::user;
 use model::account::{
-    self, ChangePassword, CodeHash, IssueResetCode, Recovery, ResetPassword, SetEmail,
-    SetRecoveryCodes, VerifyEmail,
+    self, ChangePassword, CodeHash, IssueResetCode, Recovery, ResetPassword, SecureAccount,
+    SetEmail, SetRecoveryCodes, VerifyEmail,
 };
 use model::engine::command::Reply;
 use model::id::UserId;
@@ -42,6 +42,31 @@ pub(crate) async fn change_password(
     call.write(Some(caller.token), change.into()).await?;
     tracing::info!(target: "audit", user = caller.user.0, "a password was changed");
     Ok(())
+}
+
+/// Applies [`SecureAccount`], and returns the new recovery codes.
+pub(crate) async fn secure(
+    call: &Call,
+    caller: Caller,
+    old: Input<'_>,
+    new: Input<'_>,
+    kept_email: Option<String>,
+) -> Result<Vec<String>, ApiError> {
+    check_new_password(new)?;
+    if old.value == new.value {
+        let message = "choose another password: a thief may know this one";
+        return Err(ApiError::invalid(Code::TextInvalid, new.field, message));
+    }
+    let texts = codes::recovery_set(&*call.app.parts.random);
+    let secure = SecureAccount {
+        verified_hash: confirm_password(call, caller, old).await?,
+        password_hash: hash_password(call, new.value).await?,
+        codes: texts.iter().map(|code| codes::hash(code)).collect(),
+        kept_email: kept_email.filter(|it| it.len() <= EMAIL_BYTES_MAX),
+    };
+    call.write(Some(caller.token), secure.into()).await?;
+    tracing::info!(target: "audit", user = caller.user.0, "an account was secured");
+    Ok(texts)
 }
 
 /// Replaces the caller's recovery codes, and returns the new ones.

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use futures_util::TryStreamExt;
 use media::{Cleaned, Clip, InvalidVideo, TranscodeError, Transcoder};
 use model::engine::record::Video;
+use model::moderation::copies::FrameHash;
 use model::video::BlobRef;
 use model::video::media::{Need, Properties, Rendition};
 use storage::blob::{self, ByteRange};
@@ -50,6 +51,9 @@ pub trait Processor: Send + Sync + 'static {
 
     /// Returns a cover from the frame at `time_ms`, or else from the first bright frame.
     async fn cover(&self, video: &Video, time_ms: Option<u64>) -> Result<BlobRef, ProcessError>;
+
+    /// Returns the perceptual hashes of `rate` frames per second, as viewers see them.
+    async fn frame_hashes(&self, video: &Video, rate: u32) -> Result<Vec<FrameHash>, ProcessError>;
 }
 
 /// The [`Processor`] of a node.
@@ -196,6 +200,17 @@ impl Processor for MediaProcessor {
             });
         }
         Ok(renditions)
+    }
+
+    async fn frame_hashes(&self, video: &Video, rate: u32) -> Result<Vec<FrameHash>, ProcessError> {
+        let transcoder = self.transcoder()?;
+        // The smallest rendition is the cheapest to decode, and is already tone-mapped.
+        let smallest = video.media.as_ref().and_then(|it| it.renditions.last());
+        let input = self
+            .download(smallest.map_or(&video.video, |it| &it.file))
+            .await?;
+        let scratch = self.0.uploads.spool.scratch()?;
+        Ok(transcoder.frame_hashes(&input, rate, &scratch).await?)
     }
 
     async fn cover(&self, video: &Video, time_ms: Option<u64>) -> Result<BlobRef, ProcessError> {

@@ -358,6 +358,10 @@ impl<F: UploadForm> Upload<F> {
             (None, None) => return Err(ApiError::missing(F::FILE)),
             (None, Some(id)) => Resumable::assemble(call, caller, id).await?,
         };
+        // The command sees only the hash of the cleaned file, and cleaning changes a rendition.
+        if model::moderation::is_barred(&call.read_locally().await?.view, video.sha256())? {
+            return Err(Code::FileBarred.into());
+        }
         let options = call.app.options().upload.clone();
         let stored = video
             .store(&call.app.uploads, &call.trace, options.duration_s_max)

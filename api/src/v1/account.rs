@@ -47,6 +47,17 @@ pub(super) struct PasswordConfirmation {
     pub(super) password: String,
 }
 
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SecurityReset {
+    old_password: String,
+    #[schema(min_length = 8, max_length = 128)]
+    new_password: String,
+    /// The verified address is removed unless it is this one.
+    #[schema(nullable = false)]
+    keep_email: Option<String>,
+}
+
 #[derive(Serialize, ToSchema)]
 struct RecoveryCodes {
     /// Each code can reset the password once. They are shown only here.
@@ -123,6 +134,23 @@ pub(super) async fn change_password(call: V1Call) -> HandlerResult {
     let new = Input::new("new_password", &change.new_password);
     account::change_password(&call, caller, old, new).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+/// Secure your account after a theft
+///
+/// Replaces the password and the recovery codes. Ends all sessions, including this one, and with them all push
+/// subscriptions. Cancels pending codes and your invitations. Log in again afterwards.
+#[utoipa::path(
+    post, path = "/v1/me/security-reset", tag = "accounts", request_body = SecurityReset,
+    responses((status = 201, description = "The new codes", body = RecoveryCodes))
+)]
+pub(super) async fn secure_account(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let reset: SecurityReset = call.json()?;
+    let old = Input::new("old_password", &reset.old_password);
+    let new = Input::new("new_password", &reset.new_password);
+    let recovery_codes = account::secure(&call, caller, old, new, reset.keep_email).await?;
+    Ok(created(&RecoveryCodes { recovery_codes }))
 }
 
 /// Replace your recovery codes

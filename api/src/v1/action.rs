@@ -2,9 +2,10 @@
 use axum::response::IntoResponse;
 use http::StatusCode;
 use model::engine::command::{Operation, Reply};
+use model::engine::level;
 use model::id::UserId;
 use model::moderation::action::{self, ActionItem, Measure};
-use model::moderation::{Decide, FileAppeal, Subject};
+use model::moderation::{Decide, DecideUnchanged, FileAppeal, Subject};
 use model::privacy::visibility::{Labels, Role};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -98,6 +99,10 @@ struct NewAction {
     /// For `label`: all labels that the video is to have, out of `sensitive` and `ai_generated`.
     #[schema(nullable = false)]
     labels: Option<Vec<String>>,
+    /// The `version` of the case that you saw. If it has changed, only `take_down`, `hold`, `suspend` and `legal_hold`
+    /// are accepted.
+    #[schema(nullable = false)]
+    version: Option<String>,
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -203,8 +208,8 @@ fn page_of(paging: &Paging, reader: &Reader, role: Role, mut items: Vec<ActionIt
 
 /// Take an action
 ///
-/// A moderator may act only on ordinary users and their content, and an admin on anybody. A service token may only
-/// `hold`, `approve`, `label` and `take_down`. An action against a reported target closes its reports, except `hold`
+/// A moderator may act only on ordinary users and their content, and an admin on anybody else. A service token may only
+/// `hold`, `approve`, `label` and `take_down`. An action that affects a reported target closes its reports, except `hold`
 /// and an automated `label`.
 #[utoipa::path(
     post, path = "/v1/moderation/actions", tag = "moderation", request_body = NewAction,
@@ -224,10 +229,21 @@ pub(super) async fn create_action(call: V1Call) -> HandlerResult {
         reason,
         is_operator: false,
     };
-    write(&call, caller, Role::Moderator, decide.into()).await
+    let operation = match new.version {
+        // A malformed version matches nothing.
+        Some(version) if call.has_level(level::V0_10).await? => DecideUnchanged {
+            version: u64::from_str_radix(&version, 16).unwrap_or(0),
+            decision: decide,
+        }
+        .into(),
+        _ => decide.into(),
+    };
+    write(&call, caller, Role::Moderator, operation).await
 }
 
 /// Read the audit log
+///
+/// Entries about yourself are omitted.
 #[utoipa::path(
     get, path = "/v1/moderation/actions", tag = "moderation",
     params(("user_id" = Option<String>, Query, nullable = false, description = "Only actions about this user."), Paging),
@@ -238,7 +254,13 @@ pub(super) async fn list_actions(call: V1Call) -> HandlerResult {
     let paging = Paging::of(&call)?;
     let user = call.query("user_id")?.map(|id| parse_id("user_id", id));
     let user = user.transpose()?.map(UserId);
-    let items = action::audit_log(&reader.view, user, paging.after, paging.fetch())?;
+    let items = action::audit_log(
+        &reader.view,
+        reader.viewer(),
+        user,
+        paging.after,
+        paging.fetch(),
+    )?;
     Ok(ok(&page_of(&paging, &reader, Role::Moderator, items)))
 }
 

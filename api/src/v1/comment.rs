@@ -1,4 +1,6 @@
 //! Comments, with one level of replies.
+use model::engine::view::View;
+use model::error::Fault;
 use model::id::{CommentId, VideoId};
 use model::social::comment::{self, CommentItem, DeleteComment};
 use serde::{Deserialize, Serialize};
@@ -13,7 +15,7 @@ use crate::v1::call::{Link, V1Call, created, ok};
 use crate::v1::paging::{Paging, page};
 use crate::v1::scalar::{Id, Time, parse_id};
 use crate::v1::user::{User, follows_viewer};
-use crate::v1::video::owned;
+use crate::v1::video::mentions;
 
 /// A comment on a video, or a reply to one.
 #[derive(Serialize, ToSchema)]
@@ -47,16 +49,21 @@ struct NewComment {
 }
 
 impl Comment {
-    pub(super) fn new(call: &Call, item: CommentItem, follows_you: Option<bool>) -> Self {
-        Self {
+    pub(super) fn new(
+        call: &Call,
+        view: &impl View,
+        item: CommentItem,
+        follows_you: Option<bool>,
+    ) -> Result<Self, Fault> {
+        Ok(Self {
             id: Id(item.id.0),
             author: User::new(call, item.author, follows_you),
-            mentions: owned(model::text::mentions(&item.text)),
+            mentions: mentions(view, &item.text)?,
             text: item.text,
             created_at: Time(item.created),
             reply_to: item.reply_to.map(|id| Id(id.0)),
             reply_count: item.reply_count,
-        }
+        })
     }
 }
 
@@ -69,8 +76,8 @@ fn respond(
     let marks = follows_viewer(reader, &items, |item| item.author.id)?;
     let items = items.into_iter().zip(marks);
     let items = items
-        .map(|(item, mark)| Comment::new(call, item, mark))
-        .collect();
+        .map(|(item, mark)| Comment::new(call, &reader.view, item, mark))
+        .collect::<Result<_, _>>()?;
     Ok(ok(&CommentPage { items, next_cursor }))
 }
 
@@ -130,8 +137,9 @@ pub(super) async fn create_comment(call: V1Call) -> HandlerResult {
         Code::CommentNotFound | Code::ThreadFull => error.about("reply_to"),
         _ => error,
     })?;
+    let view = call.read_locally().await?.view;
     // The author is the viewer, and users cannot follow themselves.
-    Ok(created(&Comment::new(&call, item, Some(false))))
+    Ok(created(&Comment::new(&call, &view, item, Some(false))?))
 }
 
 /// Delete a comment and its replies

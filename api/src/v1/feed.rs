@@ -52,11 +52,7 @@ pub(super) async fn latest_feed(call: V1Call) -> HandlerResult {
         let key = (call.base().clone(), call.site().clone(), paging.limit);
         let page = call.api.first_pages.get(reader.position, &key, || {
             let Page { items, next } = read(None)?;
-            Ok(FirstPage::render(
-                &call,
-                items,
-                paging.cursor(&reader, next),
-            ))
+            FirstPage::render(&call, view, items, paging.cursor(&reader, next))
         })?;
         let Some(viewer) = reader.viewer() else {
             return Ok(json(page.text.clone()));
@@ -69,7 +65,12 @@ pub(super) async fn latest_feed(call: V1Call) -> HandlerResult {
 }
 
 impl FirstPage {
-    fn render(call: &Call, mut items: Vec<VideoItem>, next_cursor: Option<String>) -> Self {
+    fn render(
+        call: &Call,
+        view: &SharedView,
+        mut items: Vec<VideoItem>,
+        next_cursor: Option<String>,
+    ) -> Result<Self, Fault> {
         let unlisted = items.extract_if(.., |item| !video::is_listed(item, None));
         let unlisted = unlisted.map(|item| item.author.id).collect();
         let (videos, urls) = (
@@ -83,7 +84,7 @@ impl FirstPage {
             if !ends.is_empty() {
                 text.push(b',');
             }
-            write_json(&Video::new(call, &urls, item, None), &mut text);
+            write_json(&Video::new(call, view, &urls, item, None)?, &mut text);
             ends.push(text.len() - "}}".len());
         }
         text.push(b']');
@@ -92,12 +93,12 @@ impl FirstPage {
             write_json(&cursor, &mut text);
         }
         text.push(b'}');
-        Self {
+        Ok(Self {
             videos,
             unlisted,
             text: text.into(),
             ends,
-        }
+        })
     }
 
     /// Returns the response for `viewer`. `view` is at this page's position. The viewer neither blocks nor mutes any

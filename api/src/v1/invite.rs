@@ -44,6 +44,10 @@ pub(super) struct Invite {
     #[schema(value_type = String, format = DateTime)]
     expires_at: Time,
     note: String,
+    /// Absent for an operator. The invitation ends with the role of its creator.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, nullable = false)]
+    creator_id: Option<Id>,
 }
 
 page!(InvitePage of Invite);
@@ -57,6 +61,7 @@ impl From<Invitation> for Invite {
             uses_left: invitation.uses_left,
             expires_at: Time(invitation.expires),
             note: invitation.note,
+            creator_id: invitation.creator.map(|it| Id(it.0)),
         }
     }
 }

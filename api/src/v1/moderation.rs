@@ -2,14 +2,20 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use futures_util::TryStreamExt as _;
 use model::engine::key;
 use model::engine::read::Read as _;
 use model::error::Fault;
 use model::id::UserId;
-use model::moderation::queue::{self, Queue, QueueItem, SiteCounts};
+use model::moderation::case;
+use model::moderation::queue::{self, Filter, Queue, QueueItem, SiteCounts};
+use model::moderation::report::Category;
 use model::privacy::visibility::{Role, UserState};
 use parking_lot::Mutex;
 use serde::Serialize;
+use storage::blob::ByteRange;
 use storage::state::SharedView;
 use utoipa::ToSchema;
 
@@ -20,7 +26,7 @@ use crate::v1::action::Action;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::paging::{Paging, page};
 use crate::v1::report::{Target, choose};
-use crate::v1::scalar::{Id, Time};
+use crate::v1::scalar::{Id, Time, parse_id};
 use crate::v1::user::User;
 use crate::v1::video::Video;
 
@@ -42,7 +48,7 @@ pub(super) struct Case {
     target: Target,
     /// The target's user. The name is empty if the account was deleted.
     user: User,
-    /// The target if it is a video and not deleted. It can be played whatever its audience.
+    /// The target if it is a video whose files still exist. It can be played whatever its audience.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     video: Option<Video>,
@@ -50,8 +56,16 @@ pub(super) struct Case {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     copied_text: Option<String>,
+    /// Each version of the target that was reported, oldest first, until it expires. At most 200.
+    evidence: Vec<Evidence>,
+    /// Pass it with a decision, which is then rejected if the target has changed.
+    version: String,
+    /// A report has the category `child_safety`, `intimate_image` or `self_harm`.
+    urgent: bool,
+    /// The categories of an open case's reports.
+    categories: Vec<CategoryCount>,
     report_count: u64,
-    /// The first 20.
+    /// The first 20, and the first 5 of each category.
     reports: Vec<CaseReport>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -61,6 +75,28 @@ pub(super) struct Case {
 }
 
 page!(CasePage of Case);
+
+/// A copy of the target's text, or a profile's avatar.
+#[derive(Serialize, ToSchema)]
+struct Evidence {
+    text: String,
+    /// See `GET /v1/moderation/users/{id}/avatar`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    avatar: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct CategoryCount {
+    category: &'static str,
+    count: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ReportedAvatar {
+    /// A `data:` URL, since the image is no longer public.
+    url: String,
+}
 
 /// A report, without its reporter.
 #[derive(Serialize, ToSchema)]
@@ -118,6 +154,24 @@ impl Case {
             user: User::of(call, reader, item.user)?,
             video: video.transpose()?,
             copied_text: item.copied_text,
+            evidence: item
+                .evidence
+                .into_iter()
+                .map(|it| Evidence {
+                    text: it.text,
+                    avatar: it.avatar.map(|tag| format!("{tag:x}.jpg")),
+                })
+                .collect(),
+            version: format!("{:x}", item.version),
+            urgent: item.summary.is_urgent(),
+            categories: item
+                .summary
+                .categories()
+                .map(|(it, count)| CategoryCount {
+                    category: it.name(),
+                    count,
+                })
+                .collect(),
             report_count: item.report_count,
             reports: reports.collect(),
             appeal: item.appealed.and_then(|item| {
@@ -149,9 +203,11 @@ impl LatestCensus {
     get, path = "/v1/moderation/reports", tag = "moderation",
     params(
         ("queue" = Option<String>, Query, nullable = false, description = "`reports` (the default), `review` or `appeals`."),
+        ("category" = Option<String>, Query, nullable = false, description = "Only cases with a report of this category."),
+        ("user_id" = Option<String>, Query, nullable = false, description = "Only cases about this user."),
         Paging
     ),
-    responses((status = 200, description = "Oldest case, video or appealed action first", body = CasePage))
+    responses((status = 200, description = "Urgent cases first, then the oldest. Cases about you are omitted", body = CasePage))
 )]
 pub(super) async fn list_cases(call: V1Call) -> HandlerResult {
     let reader = call.read_as(Role::Moderator).await?;
@@ -162,13 +218,26 @@ pub(super) async fn list_cases(call: V1Call) -> HandlerResult {
         ("appeals", Queue::Appeals),
     ];
     let queue = choose("queue", call.query("queue")?.unwrap_or("reports"), &queues)?;
-    let ids = queue.ids(&reader.view, paging.after).take(paging.fetch());
-    let mut ids = ids.collect::<Result<Vec<_>, _>>()?;
-    let next_cursor = paging.cursor(&reader, paging.trim(&mut ids).copied());
-    let item = |id| queue.item(&reader.view, reader.viewer(), id);
-    let items = ids
+    let category = call
+        .query("category")?
+        .map(|it| choose("category", it, &Category::NAMED));
+    let user = call.query("user_id")?.map(|id| parse_id("user_id", id));
+    let filter = Filter {
+        user: user.transpose()?.map(UserId),
+        category: category.transpose()?,
+    };
+    let page = queue.page(
+        &reader.view,
+        reader.viewer(),
+        filter,
+        paging.after,
+        paging.limit,
+    )?;
+    let next_cursor = paging.cursor(&reader, page.next);
+    let items = page
+        .items
         .into_iter()
-        .map(|id| Case::of(&call, &reader, item(id)?));
+        .map(|it| Case::of(&call, &reader, it));
     let items = items.collect::<Result<_, _>>()?;
     Ok(ok(&CasePage { items, next_cursor }))
 }
@@ -179,15 +248,57 @@ pub(super) async fn list_cases(call: V1Call) -> HandlerResult {
     responses((status = 200, description = "The user's standing", body = Standing))
 )]
 pub(super) async fn get_standing(call: V1Call) -> HandlerResult {
-    let view = call.read_as(Role::Moderator).await?.view;
+    let reader = call.read_as(Role::Moderator).await?;
+    let view = &reader.view;
     let user = call.id("id", UserId)?;
     let record = view.read(&key::UserById { user })?;
     let standing = record.ok_or(Code::UserNotFound)?.standing;
     Ok(ok(&Standing {
         role: standing.role.name(),
         suspended: standing.state == UserState::Suspended,
-        legal_hold: view.has(&key::LegalHold { user })?,
+        legal_hold: reader.viewer() != Some(user) && view.has(&key::LegalHold { user })?,
     }))
+}
+
+/// Get a reported avatar
+///
+/// It is available while its case is open, even if the user has replaced it.
+#[utoipa::path(
+    get, path = "/v1/moderation/users/{id}/avatar", tag = "moderation",
+    params(("avatar" = String, Query, description = "From the `evidence` of the case.")),
+    responses((status = 200, description = "The image", body = ReportedAvatar))
+)]
+pub(super) async fn get_reported_avatar(call: V1Call) -> HandlerResult {
+    let reader = call.read_as(Role::Moderator).await?;
+    let user = call.id("id", UserId)?;
+    let tag = call
+        .query("avatar")?
+        .ok_or_else(|| ApiError::missing("avatar"))?;
+    let tag = tag
+        .strip_suffix(".jpg")
+        .and_then(|it| u64::from_str_radix(it, 16).ok());
+    let message = "avatar must be a value from the evidence of a case";
+    let tag = tag.ok_or_else(|| ApiError::invalid(Code::TextInvalid, "avatar", message))?;
+    let is_evidence = reader.viewer() != Some(user) && case::has_avatar(&reader.view, user, tag)?;
+    let image = reader
+        .view
+        .read(&key::AvatarOf { user, tag })?
+        .filter(|_| is_evidence)
+        .ok_or(Code::ReportNotFound)?;
+    let chunks: Vec<_> = call
+        .app
+        .parts
+        .blobs
+        .read(&image.key, ByteRange::Whole)
+        .await?
+        .stream
+        .try_collect()
+        .await?;
+    let url = format!(
+        "data:image/jpeg;base64,{}",
+        STANDARD.encode(chunks.concat())
+    );
+    Ok(ok(&ReportedAvatar { url }))
 }
 
 /// Get the size of the site and of the queues
@@ -196,7 +307,8 @@ pub(super) async fn get_standing(call: V1Call) -> HandlerResult {
     responses((status = 200, description = "The counts", body = Stats))
 )]
 pub(super) async fn get_stats(call: V1Call) -> HandlerResult {
-    let view = call.read_as(Role::Moderator).await?.view;
+    let reader = call.read_as(Role::Moderator).await?;
+    let (viewer, view) = (reader.viewer(), reader.view);
     let latest = call.api.site_counts.clone();
     let disk = match (call.app.parts.space)() {
         space if space.spare_bytes == 0 => "full",
@@ -206,7 +318,11 @@ pub(super) async fn get_stats(call: V1Call) -> HandlerResult {
     let count = move || -> Result<Stats, Fault> {
         let length = |queue: Queue| {
             let mut ids = queue.ids(&view, None).take(COUNTED_MAX);
-            ids.try_fold(0, |count, id| id.map(|_| count + 1))
+            ids.try_fold(0, |count, id| {
+                Ok::<_, Fault>(
+                    count + u64::from(queue.shows(&view, viewer, Filter::default(), id?)?),
+                )
+            })
         };
         let site_counts = latest.get(&view)?;
         Ok(Stats {

@@ -1,4 +1,5 @@
 //! Notifications, their settings, and unread counts.
+use model::account::alert::Alert;
 use model::social::conversation;
 use model::social::notification::{
     self, Kind, NotificationItem, ReadNotifications, SetNotifications,
@@ -24,9 +25,9 @@ pub(super) struct Notification {
     #[schema(value_type = String)]
     id: Id,
     /// Known values: `like`, `comment`, `reply`, `mention`, `follow`, `follow_request`, `upload` (the processing of
-    /// your video has ended), `moderation`.
+    /// your video has ended), `moderation`, `alert`.
     kind: &'static str,
-    /// One of the users who acted. Absent for `upload` and `moderation`, and if all users that it remembers are hidden.
+    /// One of the users who acted. Absent for `upload`, `moderation` and `alert`, and if all users that it remembers are hidden.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     actor: Option<User>,
@@ -43,6 +44,11 @@ pub(super) struct Notification {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, nullable = false)]
     action_id: Option<Id>,
+    /// For `alert`. Known values: `password_changed`, `password_reset`, `recovery_codes_changed`, `email_requested`,
+    /// `email_changed`, and for staff `urgent_report`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    alert: Option<&'static str>,
     /// The time of the first action.
     #[schema(value_type = String, format = DateTime)]
     created_at: Time,
@@ -102,8 +108,12 @@ impl Notification {
             actor: item.actor.map(|it| User::new(call, it, follows_you)),
             actor_count: item.actor_count,
             video: video.transpose()?,
-            comment: item.comment.map(|it| Comment::new(call, it, follows_you)),
+            comment: item
+                .comment
+                .map(|it| Comment::new(call, &reader.view, it, follows_you))
+                .transpose()?,
             action_id: item.action.map(Id),
+            alert: item.alert.map(Alert::name),
             created_at: Time(item.created),
             read: item.is_read,
         })

@@ -1,10 +1,13 @@
 //! Videos and likes.
 use axum::response::IntoResponse;
 use http::StatusCode;
+use model::account::user::mentioned_name;
 use model::engine::command::Operation;
 use model::engine::idempotency::fingerprint;
 use model::engine::key::VideoById;
 use model::engine::read::Read as _;
+use model::engine::view::View;
+use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::moderation::role;
 use model::page::Page;
@@ -131,10 +134,11 @@ impl Video {
     /// `follows_you` is about the author, and `None` if there is no viewer.
     pub(super) fn new(
         call: &Call,
+        view: &impl View,
         urls: &MediaUrls,
         item: VideoItem,
         follows_you: Option<bool>,
-    ) -> Self {
+    ) -> Result<Self, Fault> {
         let original = item.media.as_ref().map(|media| media.original);
         let (status, failure_reason) = match item.status() {
             _ if item.access.state == VideoState::TakenDown => ("taken_down", None),
@@ -143,7 +147,7 @@ impl Video {
             Status::Processing => ("processing", None),
             Status::Failed(cause) => ("failed", Some(cause.clone())),
         };
-        Self {
+        Ok(Self {
             id: Id(item.id.0),
             created_at: Time(item.published),
             duration_ms: original.map(|it| it.duration_ms),
@@ -160,7 +164,7 @@ impl Video {
             cover_url: urls.url("cover", &item, &item.cover),
             share_url: url::video_page(call.site(), &item),
             tags: owned(index::search::tags(&item.title)),
-            mentions: owned(model::text::mentions(&item.title)),
+            mentions: mentions(view, &item.title)?,
             title: item.title,
             view_count: item.view_count,
             reason: None,
@@ -168,7 +172,7 @@ impl Video {
             comment_count: item.comment_count,
             author: User::new(call, item.author, follows_you),
             liked: follows_you.map(|_| item.is_favorite),
-        }
+        })
     }
 
     /// Converts a video that was read for the viewer of `reader`.
@@ -200,7 +204,7 @@ impl Video {
         }
         Ok(Self {
             progress_percent,
-            ..Self::new(call, &urls, item, follows_you)
+            ..Self::new(call, &reader.view, &urls, item, follows_you)?
         })
     }
 
@@ -245,6 +249,14 @@ pub(super) fn respond(
     Ok(ok(&VideoPage { items, next_cursor }))
 }
 
+/// Returns the names that `text` mentions.
+pub(super) fn mentions(view: &impl View, text: &str) -> Result<Vec<String>, Fault> {
+    let names = model::text::mentions(text).into_iter();
+    names
+        .map(|it| mentioned_name(view, it).map(str::to_owned))
+        .collect()
+}
+
 /// Converts videos that were read for the viewer of `reader`.
 pub(super) fn render(
     call: &Call,
@@ -255,8 +267,8 @@ pub(super) fn render(
     let marks = follows_viewer(reader, &items, |item| item.author.id)?;
     let items = items.into_iter().zip(marks);
     Ok(items
-        .map(|(item, mark)| Video::new(call, &urls, item, mark))
-        .collect())
+        .map(|(item, mark)| Video::new(call, &reader.view, &urls, item, mark))
+        .collect::<Result<_, _>>()?)
 }
 
 /// Get a video

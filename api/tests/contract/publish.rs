@@ -293,7 +293,7 @@ async fn an_oversized_upload_is_rejected_with_or_without_content_length() {
 #[tokio::test]
 async fn forty_uploads_at_once_are_forty_videos() {
     // They wait for each other, which takes long on a busy machine.
-    let mut options = crate::support::node::options();
+    let mut options = options();
     options.upload.wait_ms = 60_000;
     let cluster = Cluster::with(1, options).await;
     let client = cluster.client();

@@ -42,7 +42,7 @@ impl Api {
         self.send("POST /password-resets", body).await
     }
 
-    async fn put_avatar(&self, image: Vec<u8>) -> TestResponse {
+    pub(super) async fn put_avatar(&self, image: Vec<u8>) -> TestResponse {
         self.client
             .send(self.request("PUT /me/avatar").body(image))
             .await
@@ -52,7 +52,7 @@ impl Api {
         self.call("GET /me").await.problem(401, "token_invalid", "");
     }
 
-    async fn download(&self, url: &Value) -> (u16, Vec<u8>) {
+    pub(super) async fn download(&self, url: &Value) -> (u16, Vec<u8>) {
         let url = reqwest::Url::parse(url.as_str().unwrap()).unwrap();
         let response = self
             .client

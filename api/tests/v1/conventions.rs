@@ -39,6 +39,7 @@ impl Operation {
             .map(
                 |name| match self.schema["properties"][name]["type"].as_str() {
                     Some("integer") => (name, json!(0)),
+                    Some("array") => (name, json!(["1"])),
                     Some("boolean") => (name, json!(true)),
                     _ if name == "keys" => (name, json!({})),
                     _ => (name, json!("plausible text")),

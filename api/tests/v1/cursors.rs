@@ -42,7 +42,9 @@ const LISTS: [(&str, Kind); 12] = [
     ("/me/sessions", Kind::Session),
 ];
 /// Lists whose items never move. `lists_with_fixed_keys_are_paged_completely` walks them.
-const FIXED: [&str; 9] = [
+const FIXED: [&str; 11] = [
+    "/moderation/users",
+    "/moderation/users/{id}/comments",
     "/notifications",
     "/me/blocks",
     "/me/mutes",
@@ -287,7 +289,9 @@ async fn lists_with_fixed_keys_are_paged_completely() {
         .send("PATCH /me/privacy", json!({"private": true}))
         .await
         .is(200);
+    let comment = format!("POST {}/comments", admin.publish("t").await);
     for number in 0..5 {
+        owner.send(&comment, json!({"text": "t"})).await.is(201);
         let other = api.register(&format!("user{number}")).await;
         let report = json!({"user_id": other.id(), "category": "spam"});
         owner.send("POST /reports", report).await.is(201);
@@ -302,10 +306,13 @@ async fn lists_with_fixed_keys_are_paged_completely() {
             .await
             .is(204);
         owner.call("POST /invites").await.is(201);
-        let action = json!({"kind": "reset_bio", "user_id": owner.id(), "reason": "r"});
-        admin.send("POST /moderation/actions", action).await.is(201);
+        for user in [&owner, &fan] {
+            let action = json!({"kind": "reset_bio", "user_id": user.id(), "reason": "r"});
+            admin.send("POST /moderation/actions", action).await.is(201);
+        }
     }
     for list in FIXED {
+        let list = &list.replace("{id}", &owner.id());
         let whole = owner.get(list).await;
         let whole: Vec<_> = whole["items"].as_array().unwrap().iter().map(id).collect();
         assert!(whole.len() >= 5, "{list}");

@@ -109,3 +109,33 @@ async fn pages_from_different_nodes_repeat_neither_videos_nor_authors() {
     ids.sort_by_key(|id| std::cmp::Reverse(id.parse::<u64>().unwrap()));
     assert!(ids.len() == 10 && anna.list("/feeds/following", "/id").await == ids);
 }
+
+#[tokio::test]
+async fn trending_ignores_authors_and_suspended_viewers() {
+    let (cluster, guest) = start(1).await;
+    let mia = guest
+        .register_as(&cluster, "mia", model::privacy::visibility::Role::Moderator)
+        .await;
+    let (ann, bob, bot) = (
+        guest.register("ann").await,
+        guest.register("bob").await,
+        guest.register("bot").await,
+    );
+    let (good, pushed) = (ann.publish("good").await, bob.publish("pushed").await);
+    mia.watch(&[&good], 9_000).await;
+    for user in [&bob, &bot] {
+        user.watch(&[&pushed], 9_000).await;
+        user.call(&format!("PUT {pushed}/like")).await.is(204);
+    }
+    for (kind, first) in [
+        ("reset_bio", "pushed"),
+        ("suspend", "good"),
+        ("unsuspend", "pushed"),
+    ] {
+        let action = json!({"kind": kind, "user_id": bot.id(), "reason": "r"});
+        mia.send("POST /moderation/actions", action).await.is(201);
+        settle(&cluster).await;
+        let titles = mia.titles("/feeds/trending").await;
+        assert!(titles.starts_with(first), "{kind}: {titles}");
+    }
+}

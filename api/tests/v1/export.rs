@@ -21,6 +21,14 @@ impl Api {
         created.await.is(201)["url"].as_str().unwrap().to_owned()
     }
 
+    /// Returns the files of an export that may describe the videos of others.
+    pub(super) async fn exported_lists(&self, password: &str) -> String {
+        let export = Export::of(self, &self.export_url(password).await).await;
+        ["likes", "history", "notifications"]
+            .map(|name| export.json(&format!("{name}.json")).to_string())
+            .concat()
+    }
+
     /// Starts a download from this client's node, without a token.
     async fn download_export(&self, url: &str) -> reqwest::Result<Response> {
         let route = format!("GET {}", url.split_once("/v1").unwrap().1);

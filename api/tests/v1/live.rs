@@ -35,6 +35,25 @@ impl Api {
         events
     }
 
+    /// Returns the current position of the event stream.
+    pub(super) async fn event_id(&self) -> String {
+        self.events("", "ping").await.last_id
+    }
+
+    /// Returns the events after `last_id`, up to a notification that `other` causes now.
+    pub(super) async fn replay(&self, last_id: &str, other: &Api) -> String {
+        other.put(format!("/users/{}/follow", self.id())).await;
+        let (mut events, mut text) = (self.events(last_id, "ping").await, String::new());
+        loop {
+            let event = events.any().await.unwrap();
+            if event["notification"]["kind"] == "follow" {
+                self.call("PUT /notifications/read").await.is(204);
+                return text;
+            }
+            text += &event.to_string();
+        }
+    }
+
     async fn put(&self, path: String) {
         self.call(&format!("PUT {path}")).await.is(204);
     }
@@ -150,6 +169,15 @@ async fn a_shared_video_is_shown_while_it_is_visible_and_the_sender_sees_the_rea
     ann.send(&edit, audience("private")).await.is(200);
     let last = &bob.get("/conversations").await["items"][0]["last_message"];
     assert_eq!((last.get("video"), &last["video_id"]), (None, &video["id"]));
+}
+
+#[tokio::test]
+async fn a_mention_ends_at_a_change_of_script() {
+    let (_cluster, guest) = start(1).await;
+    let (mina, bob) = (guest.register("mina").await, guest.register("bob").await);
+    let video = bob.publish("@mina快来看").await;
+    assert_eq!(guest.get(&video).await["mentions"], json!(["mina"]));
+    assert_eq!(mina.list("/notifications", "/kind").await, ["mention"]);
 }
 
 #[tokio::test]

@@ -158,7 +158,7 @@ async fn appeal_and_restore(anna: &Api, ben: &Api, mia: &Api, action: &Value) {
     );
     ben.upload(clip()).await.is(201);
     let log = mia.list("/moderation/actions", "/kind").await;
-    assert_eq!(log, ["restore", "take_down", "legal_hold", "set_role"]);
+    assert_eq!(log, ["restore", "take_down", "legal_hold"]);
     let history = mia
         .get(&format!("/moderation/actions?user_id={}", anna.id()))
         .await;
@@ -227,6 +227,17 @@ async fn guests_are_limited_by_address() {
     other.send("POST /reports", report).await.is(201);
 }
 
+fn valid_body(operation: &Value, user: &Api) -> Value {
+    match operation["operationId"].as_str().unwrap() {
+        "create_action" => {
+            json!({"kind": "reset_bio", "user_id": user.id(), "reason": "r"})
+        }
+        "create_bulk_action" => json!({"user_ids": ["1"], "reason": "r"}),
+        "set_role" => json!({"role": "user"}),
+        _ => json!({}),
+    }
+}
+
 /// The routes and their roles come from the OpenAPI document, which is built from the route table.
 #[tokio::test]
 async fn privileged_routes_need_their_role() {
@@ -252,13 +263,7 @@ async fn privileged_routes_need_their_role() {
             let Some(needed) = needed else { continue };
             let route =
                 format!("{} {}", method.to_uppercase(), &path[3..]).replace("{id}", &user.id());
-            let body = match operation["operationId"].as_str().unwrap() {
-                "create_action" => {
-                    json!({"kind": "reset_bio", "user_id": user.id(), "reason": "r"})
-                }
-                "set_role" => json!({"role": "user"}),
-                _ => json!({}),
-            };
+            let body = valid_body(operation, &user);
             demoted
                 .decide(&cluster, Measure::SetRole(Role::Moderator))
                 .await;
@@ -275,8 +280,9 @@ async fn privileged_routes_need_their_role() {
             ] {
                 let got = api.send(&route, body.clone()).await;
                 // The id in a path may not be a user's.
-                let has_passed =
-                    got.status.is_success() || (got.status == 404 && method == "delete");
+                let has_passed = got.status.is_success()
+                    || (got.status == 404 && method == "delete")
+                    || (got.status == 400 && path.ends_with("/avatar"));
                 let is_rejected = got.status == 403 && got.json()["name"] == "role_required";
                 assert_eq!(
                     (has_passed, is_rejected),
@@ -314,4 +320,62 @@ async fn only_admins_act_on_moderators_and_admins() {
         .act("suspend", json!({"user_id": moderator.id()}))
         .await
         .is(201);
+}
+
+#[tokio::test]
+async fn a_case_keeps_what_was_reported_and_is_hidden_from_its_subject() {
+    let (cluster, guest) = start(1).await;
+    let ada = guest.register_as(&cluster, "ada", Role::Admin).await;
+    let mia = guest.register_as(&cluster, "mia", Role::Moderator).await;
+    let report = async |category| {
+        let report = json!({"user_id": mia.id(), "category": category});
+        guest.send("POST /reports", report).await.is(201);
+    };
+    for _ in 0..21 {
+        report("other").await;
+    }
+    let seen = ada.queue("reports").await[0]["version"].take();
+    let (_, png) = guest.download(&mia.get("/me").await["avatar_url"]).await;
+    mia.put_avatar(png).await.is(200);
+    mia.send("PATCH /me", json!({"bio": "a threat"}))
+        .await
+        .is(200);
+    report("child_safety").await;
+    mia.send("PATCH /me", json!({"bio": ""})).await.is(200);
+    assert!(mia.call("DELETE /me/avatar").await.status.is_success());
+
+    let case = ada.queue("reports&category=child_safety").await[0].take();
+    assert_eq!(case["reports"][20]["category"], "child_safety");
+    assert!(case["evidence"].to_string().contains("a threat"));
+    let avatar = case["evidence"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find_map(|it| it["avatar"].as_str());
+    let route = format!(
+        "GET /moderation/users/{}/avatar?avatar={}",
+        mia.id(),
+        avatar.unwrap()
+    );
+    ada.call(&route).await.is(200);
+    assert_eq!(ada.queue("reports&category=spam").await, json!([]));
+
+    assert_eq!(mia.call(&route).await.status, 404);
+    assert_eq!(mia.queue("reports").await, json!([]));
+    assert_eq!(mia.get("/moderation/stats").await["open_reports"], 0);
+    assert!(
+        !mia.get("/notifications")
+            .await
+            .to_string()
+            .contains("urgent")
+    );
+
+    let dismiss = async |version| {
+        ada.act("dismiss", json!({"user_id": mia.id(), "version": version}))
+            .await
+    };
+    dismiss(&seen).await.problem(409, "subject_changed", "");
+    dismiss(&case["version"]).await.is(201);
+    assert_eq!(ada.call(&route).await.status, 404);
+    assert_eq!(mia.list("/moderation/actions", "/kind").await, ["set_role"]);
 }

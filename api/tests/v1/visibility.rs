@@ -38,10 +38,13 @@ impl Case {
             (.., "following") => "",
             ("active", "live", "public", _) => "AFSGM",
             (.., "feed") => "",
-            (_, "take_down", _, "media") => "M",
-            ("suspended", .., "list") | (_, "hold" | "take_down", _, "list") => "A",
-            ("suspended", "live", "private", _) => "A",
-            ("suspended", ..) | (_, "hold" | "take_down", ..) => "AM",
+            ("active" | "suspended", "take_down", "public", "media") => "M",
+            (_, "take_down", _, "media") => "",
+            ("suspended", .., "list")
+            | (_, "hold" | "take_down", _, "list")
+            | (_, _, "private", _) => "A",
+            ("active" | "suspended", _, "public", _) | (_, "hold", ..) => "AM",
+            ("suspended", ..) | (_, "take_down", ..) => "A",
             (_, _, "public" | "followers", _) => "AF",
             _ => "A",
         }
@@ -119,8 +122,9 @@ async fn scene(kind: &'static str, [follower, blocked, moderator]: [&Api; 3]) ->
         fan.call(&format!("PUT {path}/like")).await.is(204);
         for user in [follower, blocked] {
             user.watch(&[&path], 9_000).await;
+            user.call(&format!("PUT {path}/like")).await.is(204);
         }
-        let text = json!({"text": format!("comment-{name}")});
+        let text = json!({"text": format!("comment-{name} @follower @outsider @blocked @warden")});
         let comment = fan
             .send(&format!("POST {path}/comments"), text)
             .await
@@ -150,10 +154,12 @@ async fn scene(kind: &'static str, [follower, blocked, moderator]: [&Api; 3]) ->
             comment,
         });
     }
-    author
-        .call(&format!("PUT /users/{}/block", blocked.id()))
-        .await
-        .is(204);
+    for user in [blocked, moderator] {
+        author
+            .call(&format!("PUT /users/{}/block", user.id()))
+            .await
+            .is(204);
+    }
     make(&author, kind, moderator).await;
     Scene { author, fan, cases }
 }
@@ -326,7 +332,35 @@ async fn every_route_shows_each_video_to_its_audience_only() {
     let outsider = guest.register("outsider").await;
     let moderator = guest.register_as(&cluster, "warden", Role::Moderator).await;
     for kind in AUTHORS {
+        let mut mentioned = Vec::new();
+        for (letter, name, viewer) in [
+            ('F', "follower", &follower),
+            ('S', "outsider", &outsider),
+            ('B', "blocked", &blocked),
+            ('M', "warden", &moderator),
+        ] {
+            mentioned.push((letter, name, viewer, viewer.event_id().await));
+        }
         let scene = scene(kind, [&follower, &blocked, &moderator]).await;
+        for (letter, name, viewer, last_id) in mentioned {
+            // A push message is built from the same query as an event.
+            let events = viewer.replay(&last_id, &scene.fan).await;
+            let export = viewer.exported_lists(&format!("secret-{name}")).await;
+            for case in &scene.cases {
+                let may_see = case.viewers("list").contains(letter);
+                assert_eq!(
+                    events.contains(&case.name),
+                    may_see,
+                    "{letter} {}",
+                    case.name
+                );
+                assert!(
+                    may_see || !export.contains(&case.name),
+                    "{letter} {}",
+                    case.name
+                );
+            }
+        }
         super::discovery::settle(&cluster).await;
         let viewers = [
             &scene.author,

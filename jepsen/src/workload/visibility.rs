@@ -15,6 +15,9 @@ use crate::workload::Workload;
 use crate::workload::client::{Boxed, Client, id};
 use crate::workload::stage::{PASSWORD, Rotation, TRIES, User, WorkloadContext};
 
+/// It has no perceptual hashes, so a takedown causes no other video to be held as a copy.
+const CLIP: &[u8] = include_bytes!("../../../tests/fixtures/flat.mp4");
+
 /// The number of changes after which the next video is used.
 const CHANGES_MAX: u64 = 10;
 /// The number of videos that the final reads cover.
@@ -113,7 +116,7 @@ impl SubjectFactory {
         let name = format!("{}-{attempt}", self.prefix);
         let author = stage.user(&name).await?;
         // A takedown bars the file, so no other video may have it.
-        let clip = harness::clip::with_filler(&stage.clip, name.as_bytes());
+        let clip = harness::clip::with_filler(CLIP, name.as_bytes());
         let sent = target.publish(node, &author.token, &name, clip, None);
         let published = sent.await;
         let list = Request::new("/douyin/publish/list/")

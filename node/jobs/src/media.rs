@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use model::engine::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::{NodeId, UserId, VideoId};
+use model::moderation::copies::{self, Fingerprint, FrameHash};
 use model::video::job::{
     self, AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
@@ -202,11 +203,26 @@ impl Worker {
     /// Users wait for transcodes and covers, so these alternate, and both precede backfills.
     async fn next(&self) -> Result<Option<JobId>> {
         let view = self.shared.read().await?.view;
-        let mut tasks = Task::ALL;
+        let mut tasks = [
+            Task::Transcode,
+            Task::Cover,
+            Task::Fingerprint,
+            Task::Compare,
+            Task::Backfill,
+        ];
         if self.previous == Task::Transcode {
             tasks.swap(0, 1);
         }
         for task in tasks {
+            // A comparison would miss a fingerprint that another worker is computing.
+            if task == Task::Compare
+                && job::list(&view, Task::Fingerprint, UserId(0))
+                    .next()
+                    .transpose()?
+                    .is_some()
+            {
+                continue;
+            }
             if let Some(job) = job::next(&view, task, self.served[task as usize])? {
                 return Ok(Some(job));
             }
@@ -233,6 +249,14 @@ impl Worker {
                 .transcode(&video, percent)
                 .await
                 .map(JobResult::Renditions),
+            Task::Fingerprint => processor
+                .frame_hashes(&video, 30)
+                .await
+                .map(|it| JobResult::Fingerprint(Fingerprint::new(it))),
+            Task::Compare => match processor.frame_hashes(&video, 1).await {
+                Ok(samples) => Ok(JobResult::Compared(self.original_of(&samples).await?)),
+                Err(error) => Err(error),
+            },
         };
         let result = match result {
             Ok(result) => result,
@@ -253,6 +277,19 @@ impl Worker {
             }
             sleep(self.shared.interval).await;
         }
+    }
+
+    /// Returns the first removed video that `samples` match.
+    async fn original_of(&self, samples: &[FrameHash]) -> Result<Option<VideoId>> {
+        let (view, mut after) = (self.shared.read().await?.view, VideoId(0));
+        while let Some((video, fingerprint)) = copies::next(&view, after)? {
+            if fingerprint.matches(samples) {
+                return Ok(Some(video));
+            }
+            after = video;
+            tokio::task::yield_now().await;
+        }
+        Ok(None)
     }
 
     /// Renews the lease, and returns once it is lost.

@@ -14,7 +14,7 @@ use crate::drive::{Pace, Plan, Until, drive};
 use crate::error::LoadError;
 use crate::liked::Liked;
 use crate::rng::Rng;
-use crate::scenario::{Scenario, like_path, sign_up};
+use crate::scenario::{Scenario, sign_up};
 use crate::work::Api;
 
 /// The default video to publish: a copy of `tests/fixtures/clip3.mp4`.

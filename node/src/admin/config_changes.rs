@@ -46,6 +46,20 @@ pub(crate) fn consequence(stored_name: &str, new: Option<&str>) -> Option<&'stat
         ("quota.stored_bytes", Some(_)) => {
             "no video is deleted, but users above the quota cannot upload until they delete some"
         }
+        ("erasure.deadline_s", Some(seconds))
+            if seconds.parse().is_ok_and(|it: u64| it <= 86_400) =>
+        {
+            "this deadline conflicts with backups: those older than three quarters of it are deleted within seconds, and \
+             so is the evidence in open cases once it passes. Keep it above one day (86400)"
+        }
+        (
+            "erasure.deadline_s" | "backup.to" | "backup.keep" | "backup.every_h"
+            | "backup.log_every_s",
+            Some(_),
+        ) => {
+            "backups are kept for at most three quarters of erasure.deadline_s, regardless of backup.keep. Keep that \
+             deadline above one day, and well above eight times backup.log_every_s"
+        }
         ("api.cdn_url", _) => {
             "clients keep the URLs that they already received: keep the previous address working for a while"
         }

@@ -4,7 +4,12 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
 use model::engine::command::Reply;
+use model::engine::key;
+use model::engine::read::Read as _;
+use model::error::Fault;
 use model::moderation::action::Measure;
+use model::moderation::queue::Queue;
+use model::moderation::report::CaseStatus;
 use model::moderation::{Decide, Subject};
 use model::text;
 use serde::{Deserialize, Serialize};
@@ -24,12 +29,24 @@ pub(crate) struct Decision {
 pub(crate) enum About {
     Name(String),
     Id(Subject),
+    /// An open case.
+    Case(u64),
 }
 
 /// The entry in the audit log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Decided {
     pub(crate) action_id: u64,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct OpenCase {
+    pub(crate) id: u64,
+    pub(crate) subject: Subject,
+    /// The reported versions of the subject.
+    pub(crate) texts: Vec<String>,
+    /// The category and the text of each.
+    pub(crate) reports: Vec<(String, String)>,
 }
 
 /// A new service token. It is shown only once.
@@ -45,6 +62,22 @@ pub(crate) async fn decide(
     let subject = match decision.about {
         About::Name(name) => Subject::User(users::named(&admin, name.trim()).await?),
         About::Id(subject) => subject,
+        About::Case(case) => {
+            let found = admin
+                .current_view()
+                .await?
+                .read(&key::CaseById { case })
+                .map_err(unavailable)?;
+            let open = found.filter(|it| it.status == CaseStatus::Open);
+            open.ok_or_else(|| {
+                failure(
+                    StatusCode::NOT_FOUND,
+                    "no such open case: see `yin user cases`",
+                )
+            })?
+            .target
+            .subject
+        }
     };
     if !is_line(&decision.reason, 1000) {
         let cause = "the reason must be one line of 1 to 1,000 characters";
@@ -63,6 +96,42 @@ pub(crate) async fn decide(
     let kind = decision.measure.name();
     tracing::info!(target: "audit", action = id, kind, ?subject, "an operator took a moderation action");
     Ok(Json(Decided { action_id: id }))
+}
+
+/// Describes the first 100 open cases about a user.
+pub(crate) async fn cases(
+    ReadyNode(admin): ReadyNode,
+    Json(name): Json<String>,
+) -> Result<Json<Vec<OpenCase>>, Response> {
+    let user = users::named(&admin, name.trim()).await?;
+    let view = admin.current_view().await?;
+    let cases = view
+        .list::<key::OpenCaseOf>(user, None)
+        .take(100)
+        .map(|entry| {
+            let item = Queue::Reports.item(&view, None, entry?.0.case)?;
+            let mut texts = Vec::from_iter(
+                item.copied_text
+                    .into_iter()
+                    .chain(item.evidence.into_iter().map(|it| it.text))
+                    .filter(|it| !it.is_empty()),
+            );
+            texts.dedup();
+            let reports = item
+                .reports
+                .into_iter()
+                .map(|it| (it.category.name().to_owned(), it.text));
+            Ok(OpenCase {
+                id: item.id,
+                subject: item.target.subject,
+                texts,
+                reports: reports.collect(),
+            })
+        });
+    cases
+        .collect::<Result<_, Fault>>()
+        .map(Json)
+        .map_err(unavailable)
 }
 
 pub(crate) async fn issue_service_token(

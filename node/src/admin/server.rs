@@ -97,6 +97,7 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
             post(super::moderation::issue_service_token),
         )
         .route("/moderation/action", post(super::moderation::decide))
+        .route("/moderation/cases", post(super::moderation::cases))
         .route("/token/withdraw", post(tokens::withdraw))
         .route("/invite", post(community::invite))
         .route(

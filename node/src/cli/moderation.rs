@@ -7,7 +7,7 @@ use model::moderation::Subject;
 use model::moderation::action::Measure;
 use model::privacy::visibility::Role;
 
-use crate::admin::moderation::{About, Decided, Decision, ServiceToken};
+use crate::admin::moderation::{About, Decided, Decision, OpenCase, ServiceToken};
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output;
 
@@ -35,6 +35,15 @@ pub(crate) enum UserAction {
     LegalHold(UserTarget),
     /// Ends a legal hold. Deleted data is then purged.
     ReleaseHold(UserTarget),
+    /// Lists the open cases about a user. An admin cannot read their own in the app.
+    Cases {
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// The name with which the user logs in.
+        name: String,
+    },
+    /// Dismisses a case, or takes its video or comment down.
+    CloseCase(CaseTarget),
     /// Prints a token for an outside classifier, and creates its account if necessary. Earlier tokens of the account
     /// stop working.
     ServiceToken {
@@ -75,6 +84,17 @@ pub(crate) struct VideoTarget {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct CaseTarget {
+    #[command(flatten)]
+    common: Common,
+    /// The id that `yin user cases` prints.
+    id: u64,
+    /// Takes the video or comment down.
+    #[arg(long)]
+    take_down: bool,
+}
+
+#[derive(Debug, Args)]
 struct Common {
     #[command(flatten)]
     admin: AdminArgs,
@@ -94,6 +114,18 @@ pub(crate) async fn run_for_user(action: &UserAction) -> Result<()> {
         UserAction::Unsuspend(user) => (user, Measure::Unsuspend),
         UserAction::LegalHold(user) => (user, Measure::LegalHold),
         UserAction::ReleaseHold(user) => (user, Measure::ReleaseHold),
+        UserAction::Cases { admin, name } => {
+            let cases: Vec<OpenCase> = client::post(&admin.data, "/moderation/cases", name).await?;
+            return output::print(admin, &cases, |it| describe(it));
+        }
+        UserAction::CloseCase(case) => {
+            let measure = if case.take_down {
+                Measure::TakeDown
+            } else {
+                Measure::Dismiss
+            };
+            return decide(&case.common, About::Case(case.id), measure).await;
+        }
         UserAction::ServiceToken { admin, name } => {
             let issued: ServiceToken =
                 client::post(&admin.data, "/user/service-token", name).await?;
@@ -131,6 +163,26 @@ async fn decide(Common { admin, reason }: &Common, about: About, measure: Measur
     output::print(admin, &decided, |it| {
         format!("done: action {} in the audit log", it.action_id)
     })
+}
+
+fn describe(cases: &[OpenCase]) -> String {
+    let mut lines = vec![format!("open cases: {}", cases.len())];
+    for case in cases {
+        let subject = match case.subject {
+            Subject::User(_) => "the profile".to_owned(),
+            Subject::Video(video) => format!("video {video}"),
+            Subject::Comment(video, _) => format!("a comment on video {video}"),
+            Subject::Message(..) => "a message".to_owned(),
+        };
+        lines.push(format!("\ncase {}: {subject}", case.id));
+        lines.extend(case.texts.iter().map(|text| format!("  content: {text:?}")));
+        lines.extend(
+            case.reports
+                .iter()
+                .map(|(category, text)| format!("  report of {category}: {text:?}")),
+        );
+    }
+    lines.join("\n")
 }
 
 fn role(name: &str) -> Result<Role, &'static str> {

@@ -6,7 +6,7 @@ use model::cluster::setting::{APPLIED, SettingKind, SettingSpec};
 use model::cluster::site;
 
 /// The values that `yin config preset public` and `yin up` set.
-pub(crate) const PUBLIC_PRESET: [(&str, &str); 7] = [
+pub(crate) const PUBLIC_PRESET: [(&str, &str); 9] = [
     (site::REGISTRATION.name, "invite"),
     (site::CONFUSABLE_NAMES.name, "all"),
     (site::STORED_BYTES.name, "5000000000"),
@@ -14,6 +14,8 @@ pub(crate) const PUBLIC_PRESET: [(&str, &str); 7] = [
     (site::COMMENTS.name, "200"),
     (site::IDENTICAL_COMMENTS.name, "10"),
     (site::CONVERSATIONS.name, "20"),
+    (site::NEW_ACCOUNT_ACTIONS.name, "60"),
+    ("api.limits.register_per_address", "1/100"),
 ];
 
 /// One setting, and how it takes effect.

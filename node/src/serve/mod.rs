@@ -1,5 +1,6 @@
 //! `yin serve`: startup, wiring and shutdown of a node. Start reading at [`node`].
 mod acme;
+mod alert_mail;
 pub(crate) mod edge;
 pub(crate) mod erasure;
 pub(crate) mod gossip_reporter;

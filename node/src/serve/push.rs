@@ -12,6 +12,7 @@ use anyhow::{Context as _, Result};
 use api::push::VapidKey;
 use async_trait::async_trait;
 use jobs::{Job, Progress, Spec};
+use model::account::alert::Alert;
 use model::account::user::Profile;
 use model::cluster;
 use model::id::UserId;
@@ -189,7 +190,7 @@ fn payload(view: &SharedView, PushEntry { user, subject }: PushEntry) -> Result<
             unread.map(|it| {
                 let (comment, title) = (it.comment.map(|it| it.text), it.video.map(|it| it.title));
                 Payload {
-                    kind: it.kind.name(),
+                    kind: it.alert.map_or(it.kind.name(), Alert::name),
                     actor_name: it.actor.as_ref().map(name),
                     actor_count: Some(it.actor_count),
                     text: cut(&comment.or(title).unwrap_or_default()),

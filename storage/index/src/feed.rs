@@ -3,6 +3,8 @@
 //! The trend is an exact function of the stored batches, so it is the same on a node that has followed the log for
 //! weeks and on one that has just started. For that, its counters are integers from which an expired signal is
 //! subtracted, and a repeated signal replaces the earlier one.
+//!
+//! The signals of suspended and deleted users have no weight, nor have those for one's own videos.
 #![expect(clippy::cast_possible_truncation, reason = "all are below 2^32")]
 mod rank;
 mod tuning;
@@ -10,11 +12,14 @@ mod tuning;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::OnceLock;
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use model::engine::event::Event;
+use model::engine::key;
+use model::engine::read::Read as _;
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
+use model::privacy::visibility::UserState;
 use model::time::Timestamp;
 use model::video::viewing::{self, BATCH_MAX, CountViews, Group, Signal};
 
@@ -35,6 +40,7 @@ const EPOCH_HALF_LIVES: u64 = 8;
 /// More uncounted views than this wait for [`COUNT_DELAY_MS`], so that a popular video needs one write for many.
 const COUNT_AT_ONCE_MAX: usize = 200;
 const COUNT_DELAY_MS: u64 = 60_000;
+const UNKNOWN: UserId = UserId(0);
 
 /// The index behind the trending and for-you feeds.
 #[derive(Debug, Default)]
@@ -47,6 +53,8 @@ pub struct FeedIndex {
     epoch: Timestamp,
     /// Each user's signals, oldest first.
     users: HashMap<UserId, Vec<Entry>>,
+    /// Those of `users` who are suspended or deleted.
+    excluded: HashSet<UserId>,
     /// The position of each video in `videos`.
     slots: HashMap<VideoId, u32>,
     videos: Vec<Video>,
@@ -66,11 +74,14 @@ struct Entry {
     slot: u32,
     generation: u16,
     signal: Signal,
+    has_weight: bool,
 }
 
 #[derive(Debug)]
 struct Video {
     id: VideoId,
+    /// [`UNKNOWN`] if the index does not follow a state.
+    author: UserId,
     /// One counter for each half-life.
     trend: [u64; 3],
     links: Vec<(u32, f32)>,
@@ -84,6 +95,13 @@ impl Index for FeedIndex {
     }
 
     fn update(&mut self, view: &impl View, events: &[Event]) -> Result<(), Fault> {
+        for event in events {
+            if let Event::StandingChanged { user, .. } = *event
+                && self.users.contains_key(&user)
+            {
+                self.read_standing(view, user)?;
+            }
+        }
         let is_relevant = |it| matches!(it, &Event::ViewsChanged | &Event::SettingsChanged);
         if !events.iter().any(is_relevant) {
             return Ok(());
@@ -93,6 +111,9 @@ impl Index for FeedIndex {
         self.counted = progress.counted;
         for entry in viewing::batches(view, self.last.max(progress.expired)) {
             let (key, batch) = entry?;
+            for group in &batch.groups {
+                self.read_owners(view, group)?;
+            }
             self.add(key.id, &batch.groups);
         }
         self.last = progress.last;
@@ -103,7 +124,12 @@ impl Index for FeedIndex {
     }
 
     fn is_slow(events: &[Event]) -> bool {
-        events.contains(&Event::ViewsChanged) || events.contains(&Event::SettingsChanged)
+        events.iter().any(|it| {
+            matches!(
+                it,
+                Event::ViewsChanged | Event::SettingsChanged | Event::StandingChanged { .. }
+            )
+        })
     }
 }
 
@@ -121,16 +147,15 @@ impl FeedIndex {
             entries.reserve_exact(group.signals.len());
             for &(video, signal) in &group.signals {
                 let (slot, generation) = (self.slot(video), group.generation);
+                let has_weight = self.has_weight(group.user, slot);
                 if let Some(at) = position(&entries, slot, signal) {
                     entries[at].count(&mut self.videos, scale, u64::wrapping_sub);
                     // It has no weight now, but is still stored, and so counts against the user's limit.
                     entries[at].signal = Signal::Skipped;
                 } else if signal == Signal::Watched {
                     viewed.push(video);
-                    let previous = entries.iter().rev().take(8 * LINKED);
-                    for other in previous.filter(|it| it.signal == signal).take(LINKED) {
-                        self.videos[slot as usize].link(other.slot, strength);
-                        self.videos[other.slot as usize].link(slot, strength);
+                    if has_weight {
+                        self.link(slot, &entries, strength);
                     }
                 }
                 let entry = Entry {
@@ -138,6 +163,7 @@ impl FeedIndex {
                     slot,
                     generation,
                     signal,
+                    has_weight,
                 };
                 entry.count(&mut self.videos, scale, u64::wrapping_add);
                 entries.push(entry);
@@ -164,6 +190,7 @@ impl FeedIndex {
             entries.shrink_to(2 * entries.len());
             !entries.is_empty()
         });
+        self.excluded.retain(|user| self.users.contains_key(user));
     }
 
     /// Removes the signals that need not be stored: repeats, and those beyond the limit per user.
@@ -210,6 +237,71 @@ impl FeedIndex {
         Some(CountViews { batches, views })
     }
 
+    /// Reads the standing of a new user, and the authors of new videos.
+    fn read_owners(&mut self, view: &impl View, group: &Group) -> Result<(), Fault> {
+        if !self.users.contains_key(&group.user) {
+            self.read_standing(view, group.user)?;
+        }
+        for &(video, _) in &group.signals {
+            let slot = self.slot(video) as usize;
+            if self.videos[slot].author == UNKNOWN {
+                self.videos[slot].author =
+                    model::video::record(view, video)?.map_or(UNKNOWN, |it| it.author);
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes or restores the weight of a user's signals, according to the user's current standing.
+    fn read_standing(&mut self, view: &impl View, user: UserId) -> Result<(), Fault> {
+        let record = view.read(&key::UserById { user })?;
+        let is_excluded = record.is_some_and(|it| it.standing.state != UserState::Active);
+        let is_changed = if is_excluded {
+            self.excluded.insert(user)
+        } else {
+            self.excluded.remove(&user)
+        };
+        if is_changed && let Some(mut entries) = self.users.remove(&user) {
+            self.weigh(&entries, u64::wrapping_sub, -1.0);
+            for entry in &mut entries {
+                entry.has_weight = self.has_weight(user, entry.slot);
+            }
+            self.weigh(&entries, u64::wrapping_add, 1.0);
+            self.users.insert(user, entries);
+            self.trending = OnceLock::new();
+        }
+        Ok(())
+    }
+
+    /// Adds all signals of one user to the trends and links, or subtracts them.
+    fn weigh(&mut self, entries: &[Entry], step: fn(u64, u64) -> u64, sign: f32) {
+        for (index, entry) in entries.iter().enumerate() {
+            entry.count(&mut self.videos, (self.tuning, self.epoch), step);
+            if entry.has_weight && entry.signal == Signal::Watched {
+                let strength =
+                    growth(entry.batch, self.epoch, self.tuning.similar_half_life_s) as f32;
+                self.link(entry.slot, &entries[..index], sign * strength);
+            }
+        }
+    }
+
+    /// Links a watched video with the latest of the user's `previous` ones.
+    fn link(&mut self, slot: u32, previous: &[Entry], strength: f32) {
+        let latest = previous.iter().rev().take(8 * LINKED);
+        for other in latest
+            .filter(|it| it.has_weight && it.signal == Signal::Watched)
+            .take(LINKED)
+        {
+            self.videos[slot as usize].link(other.slot, strength);
+            self.videos[other.slot as usize].link(slot, strength);
+        }
+    }
+
+    fn has_weight(&self, user: UserId, slot: u32) -> bool {
+        let author = self.videos[slot as usize].author;
+        (author == UNKNOWN || author != user) && !self.excluded.contains(&user)
+    }
+
     fn id(&self, slot: u32) -> VideoId {
         self.videos[slot as usize].id
     }
@@ -219,8 +311,13 @@ impl FeedIndex {
             let (trend, links) = Default::default();
             let slot = self.free_slots.pop().unwrap_or(self.videos.len());
             match self.videos.get_mut(slot) {
-                Some(free) => free.id = id,
-                None => self.videos.push(Video { id, trend, links }),
+                Some(free) => (free.id, free.author) = (id, UNKNOWN),
+                None => self.videos.push(Video {
+                    id,
+                    author: UNKNOWN,
+                    trend,
+                    links,
+                }),
             }
             slot as u32
         })
@@ -263,6 +360,12 @@ impl Video {
     fn link(&mut self, other: u32, strength: f32) {
         if let Some(link) = self.links.iter_mut().find(|it| it.0 == other) {
             link.1 += strength;
+            // What remains after the last contribution is subtracted is a rounding error.
+            if link.1 < -strength / 100.0 {
+                link.1 = 0.0;
+            }
+        } else if strength < 0.0 {
+            // The link was replaced before.
         } else if self.links.len() < LINKS_MAX {
             self.links.push((other, strength));
         } else if let Some(weakest) = self.links.iter_mut().min_by_key(|it| it.1.to_bits()) {
@@ -275,6 +378,7 @@ impl Entry {
     /// Adds this signal to the trend of its video, or subtracts it.
     fn count(self, videos: &mut [Video], (tuning, epoch): Scale, step: fn(u64, u64) -> u64) {
         let factor = match self.signal {
+            _ if !self.has_weight => return,
             Signal::Skipped => return,
             Signal::Watched => 1,
             Signal::Liked => tuning.like_weight,

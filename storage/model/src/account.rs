@@ -3,6 +3,7 @@
 //! The entry node generates every code and sends any mail after the commit. Only SHA-256 hashes of
 //! codes enter the log. A command that requires the password carries the stored hash against which
 //! the entry node verified it, and is rejected if that hash has changed since.
+pub mod alert;
 pub mod profile;
 pub mod quota;
 pub mod registration;
@@ -11,6 +12,7 @@ pub mod user;
 
 use serde::{Deserialize, Serialize};
 
+use crate::account::alert::Alert;
 use crate::engine::command::Reply;
 use crate::engine::key;
 use crate::engine::read::Read;
@@ -91,6 +93,17 @@ pub struct ChangePassword {
     pub password_hash: String,
 }
 
+/// The actor ends every way into the account that a thief may have: the password, all codes, all sessions with their
+/// push subscriptions, and the account's invitations.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SecureAccount {
+    pub verified_hash: String,
+    pub password_hash: String,
+    pub codes: Vec<CodeHash>,
+    /// The verified address is removed unless it is this one.
+    pub kept_email: Option<String>,
+}
+
 /// Replaces the actor's recovery codes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetRecoveryCodes {
@@ -149,10 +162,32 @@ impl ChangePassword {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let user = verified_actor(tx, &self.verified_hash)?;
         let (current, _) = tx.token()?;
+        Alert::PasswordChanged.send(tx, user)?;
         let recovery = recovery(&tx.db, user)?;
 
         set_password(tx, user, self.password_hash, recovery)?;
         let sessions = token::end_sessions(tx, user, |token| token != current)?;
+        Ok(Reply::SessionsEnded { sessions })
+    }
+}
+
+impl SecureAccount {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = verified_actor(tx, &self.verified_hash)?;
+        Alert::PasswordChanged.send(tx, user)?;
+        let mut email = recovery(&tx.db, user)?.email;
+        if email.is_some() && email != self.kept_email {
+            Alert::EmailChanged.send(tx, user)?;
+            email = None;
+        }
+        let recovery = Recovery {
+            codes: self.codes,
+            email,
+            ..Recovery::default()
+        };
+        set_password(tx, user, self.password_hash, recovery)?;
+        registration::withdraw_all(tx, user)?;
+        let sessions = token::end_sessions(tx, user, |_| true)?;
         Ok(Reply::SessionsEnded { sessions })
     }
 }
@@ -163,6 +198,7 @@ impl SetRecoveryCodes {
         let mut recovery = recovery(&tx.db, user)?;
 
         recovery.codes = self.codes;
+        Alert::RecoveryCodesChanged.send(tx, user)?;
         store(tx, user, &recovery)?;
         Ok(Reply::Done)
     }
@@ -176,7 +212,11 @@ impl SetEmail {
         if let Some((address, code)) = self.pending {
             add_code(&mut recovery.verifications, code, tx.now, CODE_LIFETIME_MS)?;
             recovery.pending_email = Some(address);
+            Alert::EmailRequested.send(tx, user)?;
         } else {
+            if recovery.email.is_some() {
+                Alert::EmailChanged.send(tx, user)?;
+            }
             (recovery.email, recovery.pending_email) = (None, None);
             recovery.resets.clear();
         }
@@ -193,6 +233,7 @@ impl VerifyEmail {
         }
 
         recovery.email = recovery.pending_email.take();
+        Alert::EmailChanged.send(tx, self.user)?;
         // They were mailed to the previous address.
         recovery.resets.clear();
         store(tx, self.user, &recovery)?;
@@ -233,6 +274,7 @@ impl ResetPassword {
         {
             recovery = Recovery::default();
         }
+        Alert::PasswordReset.send(tx, self.user)?;
         recovery.codes.retain(|code| *code != self.code);
         set_password(tx, self.user, self.password_hash, recovery)?;
         let sessions = token::end_sessions(tx, self.user, |_| true)?;

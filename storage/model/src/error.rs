@@ -136,6 +136,16 @@ pub enum Rejection {
     UploadOffset { offset: u64 },
     #[error("the length of an upload cannot be changed or exceeded")]
     UploadLength,
+    #[error("the site must keep an active admin: make another user an admin first")]
+    LastAdmin,
+    #[error("you cannot decide about yourself: leave it to another admin or to the operator")]
+    OwnCase,
+    #[error("the content or its reports have changed since you loaded them: review them again")]
+    SubjectChanged,
+    #[error("the user is already suspended for longer: lift that suspension first")]
+    LongerSuspension,
+    #[error("a new account may follow, comment, mention and write to others {limit} times per day")]
+    NewAccountLimit { limit: u64, retry_ms: u64 },
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

@@ -5,21 +5,30 @@
 //!
 //! The order of all variants in these modules is a stored format: append only.
 pub mod action;
+pub mod case;
+pub mod copies;
 mod decide;
+mod enforce;
 pub mod outbox;
 pub mod queue;
 pub mod report;
+pub mod reversal;
 pub mod role;
+pub mod spam;
+
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
 pub use self::action::FileAppeal;
-pub use self::decide::Decide;
-pub(crate) use self::decide::release_hold;
+pub use self::decide::{Decide, DecideUnchanged};
+pub(crate) use self::enforce::release_hold;
+use self::outbox::Hook;
 use self::queue::Queue;
 pub use self::report::FileReport;
 pub use self::role::IssueServiceToken;
 use crate::cluster::setting::{self, SettingKind, SettingSpec};
+use crate::engine::event::Event;
 use crate::engine::key::{self, Key, KeyPart, Newest};
 use crate::engine::read::Read;
 use crate::engine::record;
@@ -28,12 +37,15 @@ use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{CommentId, MessageId, UserId, VideoId};
 use crate::privacy::erasure;
-use crate::privacy::visibility::{self, Role, VideoState};
+use crate::privacy::visibility::{self, Access, Audience, Role, Standing, UserState, VideoState};
+use crate::time::Timestamp;
 use crate::video;
 use crate::video::BlobRef;
 
 /// The maximum number of cases whose copied text one sweep visits.
 const SWEPT_CASES_MAX: usize = 1000;
+/// The number of latest videos that are checked again when their account becomes public.
+const REVEALED_MAX: usize = 1000;
 /// An account is new unless one of this many of its latest videos is live.
 const RECENT_VIDEOS: usize = 20;
 
@@ -113,14 +125,99 @@ impl Subject {
     }
 }
 
+/// Returns whether a file belongs to a video that was taken down.
+pub fn is_barred(view: &impl View, sha256: FileHash) -> Result<bool, Fault> {
+    Ok(!first(view.list::<key::BarredFile>(sha256, None), 1)?.is_empty())
+}
+
+/// Builds the indexes of level 11. It reads the audit log, which has every change of role, and the open reports.
+pub(crate) fn upgrade(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    let mut users = BTreeSet::new();
+    for entry in tx.db.list::<key::ActionById>((), None) {
+        let (_, action) = entry?;
+        users.extend(
+            matches!(action.measure, action::Measure::SetRole(_)).then_some(action.target.user),
+        );
+    }
+    for user in users {
+        role::track(tx, user, visibility::standing(&tx.db, user)?)?;
+    }
+    for (key::BarredFile { video, .. }, ()) in first(tx.db.list((), None), usize::MAX)? {
+        if let Some(record) = video::record(&tx.db, video)? {
+            track(tx, video, &record)?;
+        }
+    }
+    for case in first(Queue::Reports.ids(&tx.db, None), usize::MAX)? {
+        let user = named(&tx.db, &key::CaseById { case })?.target.user;
+        case::store(tx, user, case, &case::CaseSummary::recount(&tx.db, case)?)?;
+    }
+    Ok(())
+}
+
+/// Applies the rules that hold for every command: a site keeps an admin, and a video is checked whenever it becomes
+/// visible.
+pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), Error> {
+    let is_admin = |it: Standing| it.role == Role::Admin && it.state == UserState::Active;
+    let is_public = |it: Standing| !it.privacy.is_private && it.state == UserState::Active;
+    for index in 0..tx.events.len() {
+        match tx.events[index] {
+            Event::VideoPublished { video, .. } => copies::compare(tx, video)?,
+            Event::VideoAccessChanged { video, old, .. } if old.audience == Audience::Private => {
+                copies::compare(tx, video)?;
+            }
+            _ => {}
+        }
+        match tx.events[index] {
+            Event::StandingChanged { user, old, new }
+                if is_admin(old)
+                    && !is_admin(new)
+                    && !tx.db.has(&key::ServiceAccount { user })?
+                    && role::people(&tx.db, Role::Admin)?.is_empty() =>
+            {
+                return Err(Rejection::LastAdmin.into());
+            }
+            Event::StandingChanged { user, old, new } if is_public(new) && !is_public(old) => {
+                for (key, ()) in first(tx.db.list::<key::PublishedBy>(user, None), REVEALED_MAX)? {
+                    reveal(tx, key.video.0)?;
+                }
+            }
+            // The outbox reports the other changes of audience.
+            Event::VideoAccessChanged { video, old, new }
+                if old.audience != new.audience
+                    && new.audience != Audience::Private
+                    && new.state == VideoState::Held =>
+            {
+                outbox::push(tx, Hook::Moderation, outbox::Subject::VideoUpdated(video))?;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Informs the classifier about a video whose account has become public, and holds it if its file is barred.
+fn reveal(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Fault> {
+    let mut record = named(&tx.db, &key::VideoById { video })?;
+    if !record.access.is_published() {
+        return Ok(());
+    }
+    if is_barred(&tx.db, record.video.sha256)? {
+        let access = Access {
+            state: VideoState::Held,
+            ..record.access
+        };
+        video::set_access(tx, video, &mut record, access)?;
+    }
+    outbox::push(tx, Hook::Moderation, outbox::Subject::VideoUpdated(video))
+}
+
 /// Checks an upload of `author`, and returns the state in which it starts.
 pub(crate) fn admit(
     tx: &Transaction<'_, impl View>,
     author: UserId,
     file: &BlobRef,
 ) -> Result<VideoState, Error> {
-    let mut barred = tx.db.list::<key::BarredFile>(file.sha256, None);
-    if barred.next().transpose()?.is_some() {
+    if is_barred(&tx.db, file.sha256)? {
         return Err(Rejection::FileBarred.into());
     }
     Ok(match is_reviewed(tx, author)? {
@@ -173,6 +270,9 @@ pub(crate) fn track(
     video: VideoId,
     record: &record::Video,
 ) -> Result<(), Fault> {
+    if tx.has_v0_10() {
+        copies::track(tx, video, record)?;
+    }
     let state = record.access.state;
     set(tx, &Queue::Review.key(video.0), state == VideoState::Held)?;
     for sha256 in record.sources().map(|file| file.sha256) {
@@ -203,7 +303,8 @@ pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>) -> Result<(), Error> {
         progress.expired = case;
         tx.db.put(&key::Moderated {}, &progress);
     }
-    decide::end_due_suspensions(tx)
+    case::sweep(tx, Timestamp(due))?;
+    enforce::end_due_suspensions(tx)
 }
 
 /// Removes the text and the reporter from a report of a deleted user.

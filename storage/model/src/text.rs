@@ -92,6 +92,24 @@ pub fn mentions(text: &str) -> Vec<&str> {
     names
 }
 
+/// Returns the parts of `name` that end at a change of script, longest first. Commands use it, so it has its own
+/// fixed ranges instead of Unicode's tables.
+pub(crate) fn script_prefixes(name: &str) -> impl Iterator<Item = &str> {
+    let script = |character: char| match character {
+        '\0'..='\u{36f}' | '\u{1e00}'..='\u{1eff}' => "Latin",
+        '\u{e00}'..='\u{eff}' => "Thai and Lao",
+        '\u{3040}'..='\u{309f}' => "hiragana",
+        '\u{30a0}'..='\u{30ff}' => "katakana",
+        '\u{3400}'..='\u{9fff}' => "Han",
+        '\u{ac00}'..='\u{d7af}' => "Hangul",
+        _ => "other",
+    };
+    let pairs = name.char_indices().rev().zip(name.chars().rev().skip(1));
+    pairs
+        .filter(move |((_, next), last)| script(*next) != script(*last))
+        .map(|((end, _), _)| &name[..end])
+}
+
 /// Returns whether `text` has a character that a reader can see.
 #[must_use]
 pub fn is_visible(text: &str) -> bool {

@@ -16,6 +16,7 @@ use crate::cluster::bucket;
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Key as _, Newest};
+use crate::engine::level;
 use crate::engine::read::{MultiGet, Read};
 use crate::engine::record;
 use crate::engine::slot;
@@ -26,11 +27,13 @@ use crate::id::{UserId, VideoId};
 use crate::moderation;
 use crate::page::Page;
 use crate::privacy::Sharing;
-use crate::privacy::visibility::{self, Access, Context, Labels, VideoRef, VideoState, Viewpoint};
+use crate::privacy::visibility::{
+    self, Access, Audience, Context, Labels, VideoRef, VideoState, Viewpoint,
+};
 use crate::social::marks;
 use crate::social::notification;
 use crate::time::Timestamp;
-use crate::video::job::{JobId, Task};
+use crate::video::job::Task;
 use crate::video::media::{Media, Need, Properties, Status};
 
 /// A file in the bucket, stored before any command names it.
@@ -169,9 +172,11 @@ pub(crate) fn page(
 ) -> Result<Page<VideoItem>, Fault> {
     Page::collect(videos, limit, |ids| {
         let mut items = named_items(view, viewer, &ids)?;
+        let is_liked_link = |it: &VideoItem| it.is_favorite && it.access.link != 0;
+        let likes_grant_access = items.iter().any(is_liked_link) && level::of(view)? < level::V0_10;
         items.retain(|item| {
             let from = Viewpoint {
-                has_link: item.is_favorite,
+                has_link: item.is_favorite && likes_grant_access,
                 ..item.author.viewpoint(viewer)
             };
             from.sees_video(&item.access, &item.author.standing, context)
@@ -311,15 +316,7 @@ impl Publish {
         let tasks = [task, self.needs_cover.then_some(Task::Cover)];
         let (video, published) = self.insert(tx, Some(media))?;
         for task in tasks.into_iter().flatten() {
-            job::enqueue(
-                tx,
-                JobId {
-                    task,
-                    author,
-                    video,
-                },
-                None,
-            );
+            job::enqueue(tx, task.of(author, video), None);
         }
         Ok(Reply::Published { video, published })
     }
@@ -335,6 +332,7 @@ impl Publish {
             bucket::check_unreferenced(&tx.db, &blob.key)?;
         }
         quota::spend_upload(tx, author, self.video.bytes)?;
+        quota::spend_as_new(tx, author, &self.title)?;
         let standing = visibility::standing(&tx.db, author)?;
         let access = self.sharing.applied_to(Access {
             audience: standing.privacy.default_audience,
@@ -407,6 +405,14 @@ impl EditVideo {
             }
         }
         let mut access = sharing.applied_to(record.access);
+        let is_shared = ![record.access.audience, Audience::Private].contains(&access.audience);
+        if tx.has_v0_10()
+            && is_shared
+            && access.state != VideoState::TakenDown
+            && moderation::is_barred(&tx.db, record.video.sha256)?
+        {
+            return Err(Rejection::FileBarred.into());
+        }
         access.labels.is_sensitive |= labels.is_sensitive;
         access.labels.is_ai_generated |= labels.is_ai_generated;
         set_access(tx, video, &mut record, access)?;

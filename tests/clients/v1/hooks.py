@@ -53,16 +53,23 @@ class Account:
 
 
 Controller(Mailbox(), hostname="127.0.0.1", port=int(os.environ["SMTP_PORT"])).start()
-owner, peer = Account(), Account()
+owner, peer, chief = Account(), Account(), Account()
 video = owner.call("POST", "/videos", data={"title": "a clip"}, files={"file": CLIP})["id"]
 message = peer.call("POST", f"/conversations/{owner.id}/messages", json={"text": "hello"})["id"]
-subprocess.run([os.environ["YIN"], "user", "role", owner.name, "admin", "--data", os.environ["YIN_DATA"]], check=True)
+for admin in [owner, chief]:
+    subprocess.run([os.environ["YIN"], "user", "role", admin.name, "admin", "--data", os.environ["YIN_DATA"]], check=True)
 report = peer.call("POST", "/reports", json={"video_id": video, "category": "spam"})
 
 
 def action():
     """Returns a decision against the owner, who can appeal it."""
-    return owner.call("POST", "/moderation/actions", json={"kind": "reset_bio", "user_id": owner.id, "reason": "r"})["id"]
+    return chief.call("POST", "/moderation/actions", json={"kind": "reset_bio", "user_id": owner.id, "reason": "r"})["id"]
+
+
+def reported_avatar():
+    url = peer.call("PUT", "/me/avatar", data=IMAGE)["avatar_url"]
+    chief.call("POST", "/reports", json={"user_id": peer.id, "category": "spam"})
+    return url.rsplit("-", 1)[1]
 
 
 def comment():
@@ -87,7 +94,7 @@ def requester(account):
 def before_call(_context, case, _kwargs):
     path = case.operation.path
     # These requests can end a session, change a password, delay later logins or hide the owner, so each gets a new account.
-    account = Account() if re.search("session|password|recovery|email|deletion|privacy|block|follow-requests", path) else owner
+    account = Account() if re.search("session|security|password|recovery|email|deletion|privacy|block|follow-requests", path) else owner
     case.headers.update(account.headers)
     valid = {
         "id": lambda: {"users": peer.id, "videos": video, "me": "current", "moderation": peer.id, "reports": report["id"]}[path.split("/")[2]],
@@ -115,6 +122,8 @@ def before_call(_context, case, _kwargs):
         "queue": lambda: rng.choice(["reports", "review", "appeals"]),
         "endpoint": lambda: "https://push.invalid/",
         "keys": lambda: {"p256dh": owner.call("GET", "/site")["push_public_key"], "auth": "A" * 22},
+        "user_ids": lambda: [Account().id],
+        "avatar": reported_avatar,
         "role": lambda: "user",
     }
     # Few random combinations of the optional members name one target.

@@ -7,6 +7,7 @@ use api::processing::{ProcessError, Processor};
 use api::runtime::Random;
 use async_trait::async_trait;
 use model::engine::record::Video;
+use model::moderation::copies::FrameHash;
 use model::video::BlobRef;
 use model::video::media::{Need, Properties, Rendition};
 use storage::blob::Blobs;
@@ -63,6 +64,10 @@ impl Processor for FakeProcessor {
             width: 16,
             height: 9,
         }])
+    }
+
+    async fn frame_hashes(&self, video: &Video, _: u32) -> Result<Vec<FrameHash>, ProcessError> {
+        Ok(vec![video.video.sha256])
     }
 
     async fn cover(&self, _: &Video, _: Option<u64>) -> Result<BlobRef, ProcessError> {

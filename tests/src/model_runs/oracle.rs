@@ -1,7 +1,9 @@
 //! The reference model: a second, naive implementation of the state machine's rules, without keys,
 //! indexes or counters. It shares only types with the model, and predicts the reply to every command.
+mod abuse;
 mod accounts;
 mod cluster;
+mod decisions;
 mod deletion;
 mod import;
 mod media;
@@ -203,8 +205,10 @@ impl Oracle {
         } else if is_off {
             expired
         } else {
+            let standings = self.users.iter().map(|it| (it.id, it.standing)).collect();
             match self.act(command, now, request_time) {
                 Ok(reply) => {
+                    self.follow_standings(standings);
                     self.clock = self.clock.max(now);
                     (self.stamped, self.request_time) = (command.stamp.0, request_time);
                     reply

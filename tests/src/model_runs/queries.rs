@@ -107,7 +107,11 @@ impl Query<'_> {
         let is_own = |video| videos.iter().any(|it| it.id == video && it.author == id);
         let user = self.oracle.users().iter().find(|user| user.id == id)?;
         let relations = &self.oracle.relations;
+        let me = self
+            .viewer
+            .filter(|me| follows.contains(&(*me, id)) || relations.blocks.contains(&(id, *me)));
         Some(Profile {
+            viewer: self.oracle.viewer_standing(me),
             id,
             name: user.name.clone(),
             display_name: user.account.display_name.clone(),
@@ -377,7 +381,7 @@ impl Query<'_> {
         let known = newest
             .filter(|it| it.video == video && after.is_none_or(|after| it.id < after))
             .filter(|it| match host.filter(|_| host == self.viewer) {
-                Some(me) => self.oracle.receives(me, it.author),
+                Some(me) => me == it.author || self.oracle.lists(None, it.author),
                 None => self.oracle.lists(self.viewer, it.author),
             })
             .take(self.limit)

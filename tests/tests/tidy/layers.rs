@@ -93,13 +93,14 @@ pub(crate) const LAYERS: [(&str, &str, &[&str]); 23] = [
 ];
 
 /// What a package's tests may use in addition.
-pub(crate) const TEST_DEPENDENCIES: [(&str, &[&str]); 8] = [
+pub(crate) const TEST_DEPENDENCIES: [(&str, &[&str]); 9] = [
     // Seeds.
     ("index", &["harness"]),
     // Seeds, and a transport for a whole node in one process.
     ("api", &["harness", "transport"]),
     // Test tiers and skipped tests.
     ("media", &["harness"]),
+    ("model", &["harness"]),
     ("load", &["harness"]),
     ("router", &["harness"]),
     // Random histories.

@@ -119,6 +119,7 @@ fn any_profile() -> impl Strategy<Value = Profile> {
     let counts = any::<(u64, u64, u64, u64, u64)>();
     (any::<(u64, String, String, Option<u64>, bool)>(), counts).prop_map(
         |((id, name, bio, avatar, is_follow), counts)| Profile {
+            viewer: model::privacy::visibility::ViewerStanding::Ordinary,
             id: UserId(id),
             name,
             display_name: String::new(),

@@ -31,14 +31,14 @@ const EXEMPT: &[(&str, &str)] = &[
         Backups OwnBackup BlobHolds Transcoding RetiredBlob ReplacedBlob FeedRevision FeedTraffic Moderated \
         Invited NamesIndexed VideosCounted WebhookOf Erasure"),
     ("an index or a count of exported data", "UserCount UserByName Session Expiry UsedAvatar Feed UsedBlob Favorite \
-        ReplyTo Follows Friend ConversationOf NameForm SizeOf InForce SuspensionEnd"),
+        ReplyTo Follows Friend ConversationOf NameForm SizeOf InForce SuspensionEnd Staff"),
     ("an unfinished upload, which expires", "UploadOf UploadExpiry"),
     ("a secret", "AccountOf Acme"),
     ("ids of exported data that await a push", "PushQueue QueuedPush"),
-    ("a temporary record of a request or a job", "Request UsedKey QueuedJob QueuedPurge Outbox"),
+    ("a temporary record of a request or a job", "Request UsedKey QueuedJob QueuedPurge Outbox QueuedMail"),
     ("a former id, URL or list position", "Imported FormerFile FavoriteEnded FollowEnded"),
     ("moderators' records, which would reveal reports or legal holds", "LegalHold OpenCase CopiedText ReportIn ActionOn \
-        Waiting BarredFile ServiceAccount"),
+        Waiting BarredFile ServiceAccount OpenCaseOf EvidenceOf EvidenceAge BeforeAction InvitedWith FingerprintOf"),
     ("a record of a deletion or of an exported decision, without content", "BarredName Journal"),
 ];
 

@@ -23,6 +23,7 @@ use crate::backup::source::BackupSource;
 use crate::config::settings::Config;
 use crate::data::disk_space::UploadDisks;
 use crate::membership::certificates::{RenewCertificate, UpdateAccess};
+use crate::serve::alert_mail::MailAlerts;
 use crate::serve::erasure::EraseFiles;
 use crate::serve::gossip_reporter::GossipReporter;
 use crate::serve::http_api::{self, ApiDependencies, HttpApi, UpdateReadiness};
@@ -180,6 +181,7 @@ impl RunningNode {
         let settings = &self.services.settings;
         jobs.extend(Hook::ALL.map(|hook| Deliver::job(hook, replica(), settings.clone())));
         jobs.push(Push::job(replica(), settings.clone()));
+        jobs.push(MailAlerts::job(replica(), http_api.tuner.mailer()));
         jobs.push(community::metrics_job(replica()));
         let acme = self.tasks.acme.iter();
         jobs.extend(acme.flat_map(|it| it.jobs(&self.services.admission)));

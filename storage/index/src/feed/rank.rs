@@ -8,6 +8,8 @@ use super::{FeedIndex, growth};
 const TRENDING_MAX: usize = 1_000;
 /// The number of videos that one query sorts by their score.
 const RANKED_MAX: usize = 200;
+/// The number of other videos between two trending ones of the same author.
+const AUTHOR_GAP: usize = 3;
 /// Taste derives from this many of the latest watched or liked videos, and as many dismissed ones.
 const SOURCES_MAX: usize = 16;
 /// The weight of a source relative to the next later one.
@@ -62,7 +64,9 @@ impl FeedIndex {
         let entry = |it: &(f64, (u32, VideoId))| (base * it.0, (it.1.1, Reason::Trending));
         let trending = self.trending().iter().filter(|it| is_open(it.1)).map(entry);
         scored.extend(trending.take(RANKED_MAX));
-        keep_best(&mut scored, RANKED_MAX, |it| it.0);
+        if !matches.is_empty() {
+            keep_best(&mut scored, RANKED_MAX, |it| it.0);
+        }
         scored.extend(self.trending().iter().map(entry));
         scored.into_iter().map(|it| it.1).collect()
     }
@@ -112,8 +116,31 @@ impl FeedIndex {
             let scored = slots.map(|slot| (self.trend(slot, factors), (slot, self.id(slot))));
             let mut scored: Vec<_> = scored.filter(|it| it.0 > 0.0).collect();
             keep_best(&mut scored, TRENDING_MAX, |it| it.1);
+            self.spread_authors(&mut scored);
             scored
         })
+    }
+
+    /// Defers videos until their author has none among the previous [`AUTHOR_GAP`], as long as other authors remain.
+    fn spread_authors(&self, ranked: &mut [(f64, (u32, VideoId))]) {
+        let author = |it: &(f64, (u32, VideoId))| self.videos[it.1.0 as usize].author;
+        for index in 1..ranked.len().min(RANKED_MAX) {
+            let (before, rest) = ranked.split_at_mut(index);
+            let first_with_gap = |gap| {
+                rest.iter().position(|it| {
+                    author(it) == super::UNKNOWN
+                        || before
+                            .iter()
+                            .rev()
+                            .take(gap)
+                            .all(|other| author(other) != author(it))
+                })
+            };
+            let Some(next) = (1..=AUTHOR_GAP).rev().find_map(first_with_gap) else {
+                return;
+            };
+            rest[..=next].rotate_right(1);
+        }
     }
 
     /// Returns what converts each counter to a rate of views at the time of the last batch.

@@ -92,7 +92,7 @@ impl SetAvatar {
     }
 }
 
-/// Marks the user's avatars other than `current` as replaced.
+/// Marks the user's avatars other than `current` as replaced, unless they are evidence.
 pub(crate) fn release_avatars(
     tx: &mut Transaction<'_, impl View>,
     user: UserId,
@@ -102,7 +102,9 @@ pub(crate) fn release_avatars(
     for (key, image) in avatars.collect::<Result<Vec<_>, _>>()? {
         if Some(key.tag) != current {
             outbox::push(tx, Hook::Cdn, outbox::Subject::AvatarRemoved(user))?;
-            release_avatar(tx, &key, image);
+            if !crate::moderation::case::has_avatar(&tx.db, user, key.tag)? {
+                release_avatar(tx, &key, image);
+            }
         }
     }
     Ok(())

@@ -13,12 +13,14 @@ use crate::engine::view::View;
 use crate::engine::{key, record, slot};
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{UserId, VideoId};
-use crate::privacy::visibility::VideoState;
+use crate::privacy::visibility::{Role, VideoState};
 use crate::time::Timestamp;
 use crate::video::upload;
 use crate::{text, video};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
+/// How long an account is new.
+const NEW_ACCOUNT_MS: u64 = 3 * DAY_MS;
 /// How many different comment texts of a user are remembered.
 const TEXTS_MAX: usize = 64;
 
@@ -39,6 +41,8 @@ pub struct DailyUse {
     pub counts: [u64; 3],
     /// Short hashes of the latest comment texts with their counts, least recently used first.
     pub texts: Vec<(u64, u64)>,
+    /// See [`site::NEW_ACCOUNT_ACTIONS`]. This field came with version 2.
+    pub new_account_actions: u64,
 }
 
 impl Daily {
@@ -123,6 +127,7 @@ pub(crate) fn spend_comment(
     comment: &str,
 ) -> Result<(), Error> {
     spend(tx, user, Daily::Comments)?;
+    spend_as_new(tx, user, comment)?;
     if !tx.is_import()
         && let Some(limit) = site::limit(&tx.db, &site::IDENTICAL_COMMENTS)?
     {
@@ -139,6 +144,30 @@ pub(crate) fn spend_comment(
             used.texts.remove(0);
         }
         used.texts.push((hash, count + 1));
+        tx.db.put(&key::UsedToday { user }, &used);
+    }
+    Ok(())
+}
+
+/// If `user` is a new account without a role, counts an action that others notice, and each mention in its `text`.
+pub(crate) fn spend_as_new(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    text: &str,
+) -> Result<(), Error> {
+    if tx.has_v0_10()
+        && !tx.is_import()
+        && let Some(limit) = site::limit(&tx.db, &site::NEW_ACCOUNT_ACTIONS)?
+        && let Some(record) = tx.db.read(&key::UserById { user })?
+        && record.standing.role == Role::User
+        && tx.now.0 < record.registered.0.saturating_add(NEW_ACCOUNT_MS)
+    {
+        let mut used = today(&tx.db, user, tx.now)?;
+        used.new_account_actions += 1 + text::mentions(text).len() as u64;
+        if used.new_account_actions > limit {
+            let retry_ms = until_tomorrow(tx.now);
+            return Err(Rejection::NewAccountLimit { limit, retry_ms }.into());
+        }
         tx.db.put(&key::UsedToday { user }, &used);
     }
     Ok(())

@@ -36,6 +36,16 @@ pub struct Invitation {
     pub uses_left: u64,
     pub expires: Timestamp,
     pub note: String,
+    /// It ends with the role of this user. `None` for an operator, and before level 11. It came with version 2.
+    pub creator: Option<UserId>,
+}
+
+/// What moderators learn about the invitation of an account, also after the invitation has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UsedInvitation {
+    pub id: u64,
+    pub creator: Option<UserId>,
+    pub note: String,
 }
 
 /// Creates an account with its first session. The name is already trimmed and checked for length.
@@ -198,6 +208,14 @@ impl Register {
         }
         if let Some(mut invitation) = invitation {
             let key = invitation_key(invitation.code);
+            if tx.has_v0_10() {
+                let used = UsedInvitation {
+                    id: invitation.id,
+                    creator: invitation.creator,
+                    note: invitation.note.clone(),
+                };
+                tx.db.put(&key::InvitedWith { user }, &used);
+            }
             invitation.uses_left -= 1;
             match invitation.uses_left {
                 0 => tx.db.delete(&key),
@@ -228,9 +246,8 @@ impl IndexNames {
 
 impl CreateInvitation {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        if !self.is_operator {
-            tx.actor_with(Role::Moderator)?;
-        }
+        let creator = (!self.is_operator).then(|| tx.actor_with(Role::Moderator));
+        let creator = creator.transpose()?.filter(|_| tx.has_v0_10());
         let stored = invitations(&tx.db, Timestamp(0))?;
         let id = stored.first().map_or(0, |it| it.id + 1).max(tx.now.0);
         let (valid, expired): (Vec<_>, Vec<_>) = stored.iter().partition(|it| it.expires > tx.now);
@@ -247,6 +264,7 @@ impl CreateInvitation {
             uses_left: self.uses.max(1),
             expires: Timestamp(tx.now.0.saturating_add(self.lifetime_ms)),
             note: self.note,
+            creator,
         };
         tx.db.put(&invitation_key(self.code), &invitation);
         Ok(Reply::Done)
@@ -263,6 +281,16 @@ impl WithdrawInvitation {
         tx.db.delete(&invitation_key(code));
         Ok(Reply::Done)
     }
+}
+
+/// Withdraws the invitations that `user` has created.
+pub(crate) fn withdraw_all(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+    for invitation in invitations(&tx.db, Timestamp(0))? {
+        if invitation.creator == Some(user) {
+            tx.db.delete(&invitation_key(invitation.code));
+        }
+    }
+    Ok(())
 }
 
 pub(crate) fn invitation_key(code: CodeHash) -> key::Invited {

@@ -8,6 +8,7 @@ use crate::cluster;
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key;
+use crate::engine::level;
 use crate::engine::read::{MultiGet, Read};
 use crate::engine::record;
 use crate::engine::slot;
@@ -18,7 +19,7 @@ use crate::id::UserId;
 use crate::page::Page;
 use crate::privacy::block::Barrier;
 use crate::privacy::deletion;
-use crate::privacy::visibility::{self, Standing, Viewpoint};
+use crate::privacy::visibility::{self, Standing, ViewerStanding, Viewpoint};
 use crate::social::marks;
 use crate::text;
 use crate::time::Timestamp;
@@ -66,6 +67,8 @@ pub struct Profile {
     pub barrier: Barrier,
     /// Whether the viewer's follow request awaits this user's approval.
     pub is_requested: bool,
+    /// Read only if a follow or a block makes it relevant.
+    pub viewer: ViewerStanding,
 }
 
 impl Profile {
@@ -76,6 +79,7 @@ impl Profile {
             is_self: viewer == Some(self.id),
             follows: self.is_follow,
             barrier: self.barrier,
+            viewer: self.viewer,
             ..Viewpoint::default()
         }
     }
@@ -145,6 +149,11 @@ pub fn profiles(
         ),
         None => Default::default(),
     };
+    let is_relevant = follows.contains(&true) || barriers.iter().any(|it| it.is_blocked);
+    let own = viewer
+        .filter(|_| is_relevant)
+        .map(|it| ViewerStanding::read(view, it));
+    let own = own.transpose()?.unwrap_or_default();
     let mut profiles = Vec::with_capacity(users.len());
     for (index, ((&id, record), counts)) in users.iter().zip(records).zip(counts).enumerate() {
         let counts = counts.unwrap_or_default();
@@ -158,6 +167,8 @@ pub fn profiles(
             })?,
             None => false,
         };
+        let is_follow = follows.get(index) == Some(&true);
+        let barrier = barriers.get(index).copied().unwrap_or_default();
         profiles.push(record.map(|record| Profile {
             id,
             name: record.name,
@@ -166,13 +177,18 @@ pub fn profiles(
             avatar: record.avatar,
             follow_count: counts.follow_count,
             follower_count: counts.follower_count,
-            is_follow: follows.get(index) == Some(&true),
+            is_follow,
             total_favorited: counts.total_favorited,
             work_count: counts.work_count,
             favorite_count: counts.favorite_count,
             standing: record.standing,
-            barrier: barriers.get(index).copied().unwrap_or_default(),
+            barrier,
             is_requested,
+            viewer: if is_follow || barrier.is_blocked {
+                own
+            } else {
+                ViewerStanding::Ordinary
+            },
         }));
     }
     Ok(profiles)
@@ -229,6 +245,7 @@ pub(crate) fn set_standing(
     if old != new {
         tx.db.put(&key, &record);
         tx.emit(Event::StandingChanged { user, old, new });
+        crate::moderation::role::track(tx, user, new)?;
     }
     Ok(())
 }
@@ -253,6 +270,20 @@ pub fn account(view: &impl View, name: &str) -> Result<Option<LoginAccount>, Fau
 pub fn named(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
     let folded = canonical_name(name);
     view.read(&key::UserByName { folded })
+}
+
+/// Returns the name that a mention refers to. In scripts without spaces, text may follow the name directly, so an
+/// unknown name ends at a change of script if a user has the part before it.
+pub fn mentioned_name<'a>(view: &impl View, mention: &'a str) -> Result<&'a str, Fault> {
+    let mut prefixes = text::script_prefixes(mention).peekable();
+    if prefixes.peek().is_some() && level::of(view)? >= level::V0_10 {
+        for name in std::iter::once(mention).chain(prefixes) {
+            if named(view, name)?.is_some() {
+                return Ok(name);
+            }
+        }
+    }
+    Ok(mention)
 }
 
 /// Adds an account without a session.

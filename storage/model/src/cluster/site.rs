@@ -55,6 +55,11 @@ pub const CONVERSATIONS: SettingSpec = quota(
     "conversations",
     "Maximum number of conversations that a user starts per UTC day. 0 disables the quota.",
 );
+pub const NEW_ACCOUNT_ACTIONS: SettingSpec = quota(
+    "quota.new_account_actions_per_day",
+    "actions",
+    "Maximum number of uploads, comments, mentions, follows and messages to non-followers per UTC day, in an account's first three days. 0 disables the quota.",
+);
 pub const NAME: SettingSpec = SettingSpec {
     default: Some("yin"),
     ..text("site.name", 100, "The name of the site.")
@@ -75,7 +80,7 @@ pub const PRIVACY: SettingSpec = text(
     "The privacy policy of the site, as plain text of several lines.",
 );
 
-pub static SETTINGS: [SettingSpec; 12] = [
+pub static SETTINGS: [SettingSpec; 13] = [
     REGISTRATION,
     CONFUSABLE_NAMES,
     RESERVED_NAMES,
@@ -84,6 +89,7 @@ pub static SETTINGS: [SettingSpec; 12] = [
     COMMENTS,
     IDENTICAL_COMMENTS,
     CONVERSATIONS,
+    NEW_ACCOUNT_ACTIONS,
     NAME,
     CONTACT,
     RULES,

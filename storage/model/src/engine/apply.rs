@@ -129,6 +129,9 @@ fn run(tx: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operat
         return Err(Rejection::RequestExpired.into());
     }
     let reply = operation.dispatch(tx)?;
+    if tx.has_v0_10() {
+        crate::moderation::follow_events(tx)?;
+    }
     crate::privacy::journal::record(tx)?;
     quota::follow_events(tx)?;
     // An import would overflow the queues.

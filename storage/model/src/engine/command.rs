@@ -192,6 +192,10 @@ commands! {
     UpdateAcme in cluster::acme,
 
     Fingerprinted in engine::idempotency [since V0_10],
+    DecideUnchanged in moderation [since V0_10],
+    RemoveSpam in moderation::spam [since V0_10],
+    SecureAccount in account [since V0_10],
+    AckMail in account::alert [since V0_10],
 }
 
 impl Operation {
@@ -221,8 +225,9 @@ impl Operation {
             // Privacy and moderation.
             | O::EditVideo(_) | O::SetPrivacy(_) | O::SetBlock(_) | O::RemoveFollower(_) | O::UnsubscribePush(_)
             | O::FileReport(_) | O::Decide(_) | O::WithdrawInvitation(_) | O::SetWebhook(_)
+            | O::DecideUnchanged(_) | O::RemoveSpam(_) | O::SecureAccount(_)
             // Without these, webhooks and push messages would be sent again and again.
-            | O::AckEvents(_) | O::SettlePushes(_)
+            | O::AckEvents(_) | O::SettlePushes(_) | O::AckMail(_)
             // Settings, certificates, clocks, membership and backups.
             | O::ChangeSettings(_) | O::UpdateAcme(_) | O::RenewNode(_) | O::AdvanceClock(_)
             | O::RaiseLevel(_) | O::Bootstrap(_) | O::CreateJoinToken(_) | O::WithdrawJoinToken(_) | O::RetireNode(_)

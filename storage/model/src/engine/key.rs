@@ -12,9 +12,11 @@ use smallvec::SmallVec;
 
 use self::part::part_from_text;
 use crate::account::Recovery;
+use crate::account::alert::Mail;
 use crate::account::profile::AvatarId;
 use crate::account::quota::DailyUse;
 use crate::account::registration::Invitation;
+use crate::account::registration::UsedInvitation;
 use crate::account::token::TokenHash;
 use crate::cluster::acme::AcmeState;
 use crate::cluster::backup::BackupStatus;
@@ -31,8 +33,11 @@ use crate::engine::record::{
 use crate::error::Fault;
 use crate::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use crate::moderation::action::{Action, Appeal};
+use crate::moderation::case::{CaseSummary, Evidence};
+use crate::moderation::copies::Fingerprint;
 use crate::moderation::outbox::{QueuedEvent, Webhook};
 use crate::moderation::report::{Case, Report};
+use crate::moderation::reversal::Prior;
 use crate::moderation::{FileHash, Progress};
 use crate::privacy::block::Barrier;
 use crate::privacy::erasure::ErasureProgress;
@@ -438,4 +443,21 @@ keys! {
     // Automatic HTTPS.
     /// The HTTPS certificate, and the sealed keys of it and of the ACME account.
     0xd4 Acme {} => AcmeState;
+
+    /// A moderator or an admin who is not deleted. This key and the following ones exist from level 11 on.
+    0xe0 Staff { user: UserId } => ();
+    /// An open case, by the user whom it is about.
+    0xe1 OpenCaseOf { user: UserId, case: u64 } => CaseSummary;
+    /// One reported version of a case's subject; `tag` is a hash of it.
+    0xe2 EvidenceOf { user: UserId, case: u64, tag: u64 } => Evidence;
+    /// Evidence by its age.
+    0xe3 EvidenceAge { since: Timestamp, user: UserId, case: u64, tag: u64 } => ();
+    /// What an action replaced, for its reversal.
+    0xe4 BeforeAction { action: u64 } => Prior;
+    /// The invitation with which a user registered.
+    0xe5 InvitedWith { user: UserId } => UsedInvitation;
+    /// An alert that awaits delivery by mail; `tag` is a hash of its topic and address.
+    0xe6 QueuedMail { user: UserId, tag: u64 } => Mail;
+    /// Perceptual hashes of a video that was taken down.
+    0xe7 FingerprintOf { video: VideoId } => Fingerprint;
 }

@@ -82,7 +82,11 @@ impl RaiseLevel {
             let progress = ErasureProgress::starting(tx.request_time);
             tx.db.put(&key::Erasure {}, &progress);
         }
+        let is_upgrade = !tx.has_v0_10() && self.to >= V0_10;
         tx.totals.level = tx.totals.level.max(self.to);
+        if is_upgrade {
+            crate::moderation::upgrade(tx)?;
+        }
         Ok(Reply::Done)
     }
 }

@@ -8,9 +8,11 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::account::Recovery;
+use crate::account::alert::Mail;
 use crate::account::profile::AvatarId;
 use crate::account::quota::DailyUse;
 use crate::account::registration::Invitation;
+use crate::account::registration::UsedInvitation;
 use crate::cluster::backup::BackupStatus;
 use crate::cluster::bucket::Bucket;
 use crate::cluster::timeline::Timeline;
@@ -22,8 +24,11 @@ use crate::error::Fault;
 use crate::id::{CommentId, MessageId, UserId, VideoId};
 use crate::moderation::Progress;
 use crate::moderation::action::{Action, Appeal};
+use crate::moderation::case::{CaseSummary, Evidence};
+use crate::moderation::copies::Fingerprint;
 use crate::moderation::outbox::{QueuedEvent, Webhook};
 use crate::moderation::report::{Case, Report};
+use crate::moderation::reversal::Prior;
 use crate::privacy::block::Barrier;
 use crate::privacy::erasure::ErasureProgress;
 use crate::privacy::journal::JournalEntry;
@@ -127,10 +132,10 @@ records! {
     ErasureProgress, JournalEntry,
 
     // Moderation.
-    Action, Appeal, Case, Progress, Report, String,
+    Action, Appeal, Case, Progress, Report, String, CaseSummary, Evidence, Prior, Mail, Fingerprint,
 
     // Registration, quotas and webhooks.
-    Invitation, DailyUse, Webhook, QueuedEvent,
+    UsedInvitation, Webhook, QueuedEvent,
 }
 
 /// Declares a record whose version 2 appended fields to version 1. Each new field must be of a type
@@ -168,6 +173,8 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
+extended_record!(Invitation: creator);
+extended_record!(DailyUse: new_account_actions);
 extended_record!(Message: video);
 extended_record!(Comment: reply_to, reply_count);
 extended_record!(SettingChange: author, reason);

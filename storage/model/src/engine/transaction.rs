@@ -128,6 +128,11 @@ impl<'a, V: View> Transaction<'a, V> {
         self.stamp = time;
     }
 
+    /// Returns whether the rules of release 0.10 are in effect.
+    pub(crate) fn has_v0_10(&self) -> bool {
+        self.totals.level >= level::V0_10
+    }
+
     /// Returns whether the running rule applies an imported record.
     pub(crate) fn is_import(&self) -> bool {
         self.acting.is_some()

@@ -115,6 +115,18 @@ impl Measure {
         }
     }
 
+    /// Returns whether the measure deals with `subject` itself. Content returns after a timed suspension.
+    pub(crate) fn settles(self, subject: Subject) -> bool {
+        match self {
+            Self::Suspend(Some(_)) => matches!(subject, Subject::User(_) | Subject::Message(..)),
+            Self::RemoveComments => matches!(subject, Subject::Comment(..)),
+            Self::ResetAvatar | Self::ResetBio | Self::ResetDisplayName => {
+                matches!(subject, Subject::User(_))
+            }
+            _ => true,
+        }
+    }
+
     /// Returns whether the measure restricts its user or removes content.
     pub(crate) fn is_adverse(self) -> bool {
         match self {
@@ -128,7 +140,7 @@ impl Measure {
 }
 
 impl Action {
-    /// Returns whether the affected user is reported.
+    /// Returns whether the affected user is notified.
     pub(crate) fn has_notice(&self) -> bool {
         match self.measure {
             Measure::LegalHold | Measure::ReleaseHold => false,
@@ -175,20 +187,24 @@ pub fn get(view: &impl View, id: u64) -> Result<ActionItem, Fault> {
 }
 
 /// Returns up to `limit` entries of the audit log, or of its part about `user`: latest first, after `after`.
+///
+/// Entries about `viewer` are omitted, since they would reveal reports, legal holds and moderators.
 pub fn audit_log(
     view: &impl View,
+    viewer: Option<UserId>,
     user: Option<UserId>,
     after: Option<u64>,
     limit: usize,
 ) -> Result<Vec<ActionItem>, Fault> {
+    let is_shown = |item: &Result<ActionItem, Fault>| !matches!(item, Ok(it) if Some(it.action.target.user) == viewer);
     if let Some(user) = user {
         let listed = view.list_from::<key::ActionOn>(user, below::<key::ActionOn>(user, after));
         let items = listed.map(|entry| get(view, entry?.0.action.0));
-        return items.take(limit).collect();
+        return items.filter(is_shown).take(limit).collect();
     }
     let listed = view.list_from::<key::ActionById>((), below::<key::ActionById>((), after));
     let items = listed.map(|entry| get(view, entry?.0.action.0));
-    items.take(limit).collect()
+    items.filter(is_shown).take(limit).collect()
 }
 
 /// Returns the actions that `user` is told about: latest first, after `after`. Do not show [`Action::by`].

@@ -1,6 +1,9 @@
 //! What awaits a moderator: open cases, held videos and open appeals.
+use std::collections::BTreeSet;
+
 use super::action::{self, ActionItem};
-use super::report::Report;
+use super::case::{self, CaseSummary, Evidence};
+use super::report::{Category, Report};
 use super::{Subject, Target, first, named};
 use crate::account::user::{self, Profile};
 use crate::engine::key;
@@ -8,12 +11,16 @@ use crate::engine::read::Read;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
-use crate::privacy::visibility::{UserState, VideoState};
+use crate::page::Page;
+use crate::privacy::visibility::{self, Context, UserState, VideoState};
 use crate::time::Timestamp;
 use crate::video::{self, VideoItem};
 
-/// The maximum number of reports that a [`QueueItem`] contains.
+/// A [`QueueItem`] contains this many of the earliest reports.
 pub const REPORTS_SHOWN_MAX: usize = 20;
+pub const EVIDENCE_SHOWN_MAX: usize = 200;
+/// Added to the sort key of an entry that is not urgent.
+const NOT_URGENT: u64 = 1 << 62;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Queue {
@@ -25,6 +32,13 @@ pub enum Queue {
     Appeals,
 }
 
+/// Restricts a queue to the entries about one user, or with a report of one category.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Filter {
+    pub user: Option<UserId>,
+    pub category: Option<Category>,
+}
+
 /// An entry of a queue, with all that a moderator needs in order to decide.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueueItem {
@@ -33,12 +47,17 @@ pub struct QueueItem {
     pub created: Timestamp,
     /// The target's user; a stub if the account was deleted.
     pub user: Profile,
-    /// The subject if it is a video and not deleted, whatever its audience.
+    /// The subject if it is a video that the viewer may play.
     pub video: Option<VideoItem>,
     /// The subject's text at its first report, until it expires.
     pub copied_text: Option<String>,
+    /// The reported versions, oldest first, up to [`EVIDENCE_SHOWN_MAX`].
+    pub evidence: Vec<Evidence>,
+    pub summary: CaseSummary,
+    /// See [`case::version`].
+    pub version: u64,
     pub report_count: u64,
-    /// The earliest ones.
+    /// The earliest ones, and the earliest of each category.
     pub reports: Vec<Report>,
     pub appealed: Option<ActionItem>,
 }
@@ -56,6 +75,81 @@ impl Queue {
     pub(crate) fn key(self, id: u64) -> key::Waiting {
         let queue = self as u64;
         key::Waiting { queue, id }
+    }
+
+    /// Returns the key that marks a case of [`Queue::Reports`] as urgent.
+    pub(crate) fn urgent_key(id: u64) -> key::Waiting {
+        key::Waiting { queue: 3, id }
+    }
+
+    /// Returns the entries for the moderator `viewer`, or for an operator: urgent cases first, and otherwise the oldest.
+    pub fn page(
+        self,
+        view: &impl View,
+        viewer: Option<UserId>,
+        filter: Filter,
+        after: Option<u64>,
+        limit: usize,
+    ) -> Result<Page<QueueItem>, Fault> {
+        let from = Self::urgent_key(after.map_or(0, |it| it.saturating_add(1)));
+        let urgent = view.list_from::<key::Waiting>(from.queue, key::Key::encode(&from));
+        let urgent = urgent
+            .take_while(|_| self == Self::Reports)
+            .map(|entry| entry.map(|(key, ())| key.id));
+        let others = self
+            .ids(view, after.and_then(|it| it.checked_sub(NOT_URGENT)))
+            .map(|id| Ok(id? + NOT_URGENT));
+        Page::collect(
+            urgent.chain(others).map(|it| it.map(|key| (key, key))),
+            limit,
+            |keys| {
+                let mut items = Vec::new();
+                for key in keys {
+                    let id = key % NOT_URGENT;
+                    let is_repeat =
+                        self == Self::Reports && key != id && view.has(&Self::urgent_key(id))?;
+                    if !is_repeat && self.shows(view, viewer, filter, id)? {
+                        items.push(self.item(view, viewer, id)?);
+                    }
+                }
+                Ok(items)
+            },
+        )
+    }
+
+    /// Returns whether the entry `id` passes `filter`, is not about `viewer`, and is not a held video that its author
+    /// keeps private.
+    pub fn shows(
+        self,
+        view: &impl View,
+        viewer: Option<UserId>,
+        filter: Filter,
+        id: u64,
+    ) -> Result<bool, Fault> {
+        let Target { user, subject } = match self {
+            Self::Reports => named(view, &key::CaseById { case: id })?.target,
+            Self::Appeals => action::get(view, id)?.action.target,
+            Self::Review => {
+                let record = named(view, &key::VideoById { video: VideoId(id) })?;
+                if !visibility::is_reviewable(view, VideoId(id), &record)? {
+                    return Ok(false);
+                }
+                Target {
+                    user: record.author,
+                    subject: Subject::Video(VideoId(id)),
+                }
+            }
+        };
+        let has_category = |category: Category| {
+            let case = view.read(&subject.open_case())?.unwrap_or(0);
+            Ok::<_, Fault>(
+                view.read(&key::OpenCaseOf { user, case })?
+                    .is_some_and(|it| it.counts[category as usize] > 0),
+            )
+        };
+        Ok(viewer != Some(user)
+            && filter.user.is_none_or(|it| it == user)
+            && filter.category.map_or(Ok(true), has_category)?)
     }
 
     /// Returns the ids in the queue after `after`, in ascending order, and so the oldest object first.
@@ -103,26 +197,47 @@ impl Queue {
             user: profile,
             video: None,
             copied_text: None,
+            evidence: Vec::new(),
+            summary: CaseSummary::default(),
+            version: case::version(view, target)?,
             report_count: 0,
             reports: Vec::new(),
             appealed,
         };
         if let Subject::Video(video) = target.subject
-            && named(view, &key::VideoById { video })?.access.state != VideoState::Deleted
-            && named(view, &key::UserById { user })?.standing.state != UserState::Deleted
+            && visibility::video(view, viewer, video, Context::Media)?.is_some()
         {
             item.video = video::named_items(view, viewer, &[video])?.pop();
         }
         if let Some(case) = case {
-            item.copied_text = view.read(&key::CopiedText { user, case })?;
-            item.report_count = named(view, &key::CaseById { case })?.report_count;
-            let reports = view.list::<key::ReportIn>(case, None).map(|entry| {
-                let report = entry?.0.report;
-                named(view, &key::ReportById { report })
-            });
-            item.reports = first(reports, REPORTS_SHOWN_MAX)?;
+            item.read_case(view, case)?;
         }
         Ok(item)
+    }
+}
+
+impl QueueItem {
+    fn read_case(&mut self, view: &impl View, case: u64) -> Result<(), Fault> {
+        let user = self.target.user;
+        self.copied_text = view.read(&key::CopiedText { user, case })?;
+        self.report_count = named(view, &key::CaseById { case })?.report_count;
+        self.summary = view
+            .read(&key::OpenCaseOf { user, case })?
+            .unwrap_or_default();
+        let evidence = view
+            .list::<key::EvidenceOf>((user, case), None)
+            .map(|entry| Ok(entry?.1));
+        self.evidence = first(evidence, EVIDENCE_SHOWN_MAX)?;
+        self.evidence.sort_by_key(|it| it.since);
+        let earliest = view
+            .list::<key::ReportIn>(case, None)
+            .map(|entry| Ok(entry?.0.report));
+        let mut ids = BTreeSet::from_iter(first(earliest, REPORTS_SHOWN_MAX)?);
+        ids.extend(&self.summary.samples);
+        for report in ids {
+            self.reports.push(named(view, &key::ReportById { report })?);
+        }
+        Ok(())
     }
 }
 

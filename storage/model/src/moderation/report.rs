@@ -1,13 +1,15 @@
 //! Reports. All reports about one subject form a *case*, which one decision closes. A later report opens a new case.
 use serde::{Deserialize, Serialize};
 
+use super::case;
 use super::queue::Queue;
 use super::{Subject, Target, below, named, next_id};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Newest};
+use crate::engine::level;
 use crate::engine::read::Read;
-use crate::engine::transaction::{RuleResult, Transaction, up};
+use crate::engine::transaction::{RuleResult, Transaction, down, up};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{MessageId, UserId};
@@ -94,6 +96,15 @@ impl Category {
         ("other", Self::Other),
     ];
 
+    /// Returns whether a person may be in danger, so that the case comes first and staff is alerted.
+    #[must_use]
+    pub fn is_urgent(self) -> bool {
+        matches!(
+            self,
+            Self::ChildSafety | Self::IntimateImage | Self::SelfHarm
+        )
+    }
+
     #[must_use]
     pub fn name(self) -> &'static str {
         Self::NAMED[self as usize].0
@@ -142,13 +153,17 @@ impl FileReport {
         let subject = self.subject;
         let (user, text) = self.look(&tx.db, reporter)?;
         let open = tx.db.read(&subject.open_case())?;
+        let target = Target { user, subject };
         if let Some((user, case)) = reporter.zip(open.map(Newest))
             && let Some(id) = tx.db.read(&key::ReportBy { user, case })?
         {
+            if tx.has_v0_10() {
+                self.amend(tx, id, target, text)?;
+            }
             return Ok(Reply::Recorded { id });
         }
 
-        let (report, target) = (next_id(tx)?, Target { user, subject });
+        let report = next_id(tx)?;
         let case = open.unwrap_or(report);
         let mut record = tx.db.read(&key::CaseById { case })?.unwrap_or(Case {
             report_count: 0,
@@ -161,6 +176,15 @@ impl FileReport {
             tx.db.put(&subject.open_case(), &case);
             tx.db.put(&Queue::Reports.key(case), &());
             tx.db.put(&key::CopiedText { user, case }, &text);
+        }
+        if tx.has_v0_10() {
+            let mut summary = tx
+                .db
+                .read(&key::OpenCaseOf { user, case })?
+                .unwrap_or_default();
+            summary.add(report, self.category);
+            summary.versions += case::copy(tx, target, case, text)?;
+            case::store(tx, user, case, &summary)?;
         }
         let record = Report {
             case,
@@ -179,13 +203,41 @@ impl FileReport {
         Ok(Reply::Recorded { id: report })
     }
 
-    /// Returns the author and the text of the subject, if `reporter` can see it. A user or comment that guests can see
+    /// Adds what is new in a repeated report: another version of the subject, or an urgent category.
+    fn amend(
+        self,
+        tx: &mut Transaction<'_, impl View>,
+        report: u64,
+        target: Target,
+        text: String,
+    ) -> Result<(), Fault> {
+        let mut record = named(&tx.db, &key::ReportById { report })?;
+        let (user, case) = (target.user, record.case);
+        let mut summary = named(&tx.db, &key::OpenCaseOf { user, case })?;
+        summary.versions += case::copy(tx, target, case, text)?;
+        if self.category.is_urgent() && !record.category.is_urgent() {
+            down(&mut summary.counts[record.category as usize])?;
+            summary.add(report, self.category);
+            record.category = self.category;
+            record.text = [record.text, self.text].join("\n").trim().to_owned();
+            tx.db.put(&key::ReportById { report }, &record);
+            tx.emit(Event::ReportFiled { report, target });
+        }
+        case::store(tx, user, case, &summary)
+    }
+
+    /// Returns the author and the text of the subject, if `reporter` can see it. Whatever guests can see
     /// can always be reported, so that a block does not prevent it.
     fn look(&self, view: &impl View, reporter: Option<UserId>) -> Result<(UserId, String), Error> {
         let video = |id| {
             let link = self.link;
-            visibility::video(view, reporter, VideoRef { id, link }, Context::Direct)?
-                .ok_or(Error::from(Rejection::VideoNotFound))
+            let find =
+                |viewer| visibility::video(view, viewer, VideoRef { id, link }, Context::Direct);
+            let found = match find(reporter)? {
+                None if level::of(view)? >= level::V0_10 => find(None)?,
+                found => found,
+            };
+            found.ok_or(Error::from(Rejection::VideoNotFound))
         };
         match self.subject {
             Subject::User(user) => {

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use super::action::Measure;
 use super::{Decide, Subject};
 use crate::account;
+use crate::account::registration;
 use crate::account::token::{self, TokenHash};
 use crate::account::user;
 use crate::engine::command::Reply;
@@ -13,7 +14,7 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::UserId;
-use crate::privacy::visibility::{self, Role, UserState};
+use crate::privacy::visibility::{self, Role, Standing, UserState};
 
 /// The lifetime of a service token, in days.
 const SERVICE_TOKEN_DAYS: u32 = 3650;
@@ -37,6 +38,31 @@ pub fn effective(view: &impl View, user: UserId) -> Result<Role, Fault> {
     let standing = visibility::standing(view, user)?;
     let is_active = standing.state == UserState::Active;
     Ok(if is_active { standing.role } else { Role::User })
+}
+
+/// Returns the active users with at least the role `needed`, without service accounts.
+pub(crate) fn people(view: &impl View, needed: Role) -> Result<Vec<UserId>, Fault> {
+    let mut found = Vec::new();
+    for entry in view.list::<key::Staff>((), None) {
+        let user = entry?.0.user;
+        if effective(view, user)? >= needed && !view.has(&key::ServiceAccount { user })? {
+            found.push(user);
+        }
+    }
+    Ok(found)
+}
+
+/// Updates the list of staff after a change of standing. Invitations end with the rights of their creator.
+pub(crate) fn track(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    standing: Standing,
+) -> Result<(), Fault> {
+    if tx.db.has(&key::Staff { user })? && effective(&tx.db, user)? == Role::User {
+        registration::withdraw_all(tx, user)?;
+    }
+    let is_staff = standing.role > Role::User && standing.state != UserState::Deleted;
+    super::set(tx, &key::Staff { user }, is_staff && tx.has_v0_10())
 }
 
 impl Role {

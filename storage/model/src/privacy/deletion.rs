@@ -19,7 +19,8 @@ use crate::id::{UserId, VideoId};
 use crate::privacy::purge::{self, Part, PurgeId};
 use crate::privacy::visibility::{Access, Standing, UserState, VideoState};
 use crate::video;
-use crate::video::job::{JobId, Task};
+use crate::video::job;
+use crate::video::job::Task;
 
 /// The author deletes a video, in any state. A suspended author may do so too.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,15 +65,9 @@ pub(crate) fn delete_video(
     };
     video::set_access(tx, video, &mut record, access)?;
     // Their workers are then rejected, and the sweep removes whatever they have stored.
-    for task in Task::ALL {
-        let job = JobId {
-            task,
-            author,
-            video,
-        };
-        if tx.db.has(&job.key())? {
-            tx.db.delete(&job.key());
-        }
+    // The fingerprint is still needed, or a prompt deletion would let the author upload a copy.
+    for task in Task::ALL.into_iter().filter(|it| *it != Task::Fingerprint) {
+        job::cancel(tx, task.of(author, video))?;
     }
     purge::enqueue(tx, PurgeId::of_video(author, video))?;
     Ok(true)
@@ -137,7 +132,13 @@ impl DeleteAccount {
 impl ForceDelete {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         match self {
-            Self::Video(video) if delete_video(tx, video)? => Ok(Reply::Done),
+            Self::Video(video) if delete_video(tx, video)? => {
+                // This must free the space at once, and a node with a full disk runs no jobs.
+                if let Some(record) = video::record(&tx.db, video)? {
+                    job::cancel(tx, Task::Fingerprint.of(record.author, video))?;
+                }
+                Ok(Reply::Done)
+            }
             Self::Video(_) => Err(Rejection::VideoNotFound.into()),
             Self::Account(user) => {
                 let sessions = delete_account(tx, user)?.ok_or(Rejection::UserNotFound)?;

@@ -14,9 +14,13 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Fault, Rejection};
 use crate::id::{UserId, VideoId};
-use crate::moderation::Subject;
+use crate::moderation::{Subject, case};
 use crate::privacy::erasure;
 use crate::time::{self, Timestamp};
+use crate::video::job::{self, Task};
+
+/// How long the purge of a removed video waits for its fingerprint.
+const FINGERPRINT_WAIT_MS: u64 = 60 * 60 * 1000;
 
 /// The maximum number of keys that one step visits, regardless of the command's limit. A step that ends with a
 /// top-level comment also removes its replies, of which there are at most [`crate::social::comment::REPLIES_MAX`].
@@ -34,7 +38,11 @@ pub enum Part {
     /// Follows [`Part::Account`], and scans the kinds of keys that cannot be found by user. One scan serves
     /// many accounts.
     References,
-    // The tag 4 is retired.
+    /// Reserves its tag; never queued.
+    Retired,
+    /// Takes down the videos of a spam account, removes its comments, likes and follows, and closes its cases that are
+    /// not urgent. It ends early if the suspension is lifted.
+    Spam,
 }
 
 /// Identifies a purge. `owner` and `video` are zero where they do not apply.
@@ -76,7 +84,14 @@ pub struct Purge {
 }
 
 impl Part {
-    pub const ALL: [Self; 4] = [Self::Video, Self::Account, Self::Comments, Self::References];
+    pub const ALL: [Self; 6] = [
+        Self::Video,
+        Self::Account,
+        Self::Comments,
+        Self::References,
+        Self::Retired,
+        Self::Spam,
+    ];
 
     /// Returns the name that operators see.
     #[must_use]
@@ -86,6 +101,8 @@ impl Part {
             Self::Account => "account",
             Self::Comments => "comments",
             Self::References => "references",
+            Self::Retired => "retired",
+            Self::Spam => "spam",
         }
     }
 }
@@ -159,13 +176,21 @@ pub fn next(view: &impl View, part: Part, from: UserId) -> Result<Option<PurgeId
     Ok(None)
 }
 
-/// A reported video keeps its files for a tenth of the erasure deadline, or until its case is closed. Otherwise its
+/// A reported video or account keeps its data for a tenth of the erasure deadline, or until its case is closed. Otherwise its
 /// author could destroy the evidence before a moderator can place a legal hold.
 fn awaits_moderator(view: &impl View, id: PurgeId, pending: &Pending) -> Result<bool, Fault> {
     let waited_ms = time::log_time(view)?.0.saturating_sub(pending.queued.0);
-    Ok(id.part == Part::Video
-        && view.has(&Subject::Video(id.video).open_case())?
-        && waited_ms < erasure::deadline_ms(view)? / 10)
+    let is_reported = match id.part {
+        Part::Video => {
+            view.has(&Subject::Video(id.video).open_case())?
+                || (waited_ms < FINGERPRINT_WAIT_MS
+                    && view.has(&Task::Fingerprint.of(id.owner, id.video).key())?
+                    && job::has_transcoder(view, time::request_time(view)?)?)
+        }
+        Part::Account => case::is_any_open(view, id.owner)?,
+        _ => false,
+    };
+    Ok(is_reported && waited_ms < erasure::deadline_ms(view)? / 10)
 }
 
 fn first_held(

@@ -7,12 +7,14 @@
 use serde::{Deserialize, Serialize};
 
 use crate::engine::key;
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::record;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
 use crate::moderation::Subject;
+use crate::moderation::queue::Queue;
 use crate::privacy::block::{self, Barrier};
 
 /// Whom the author wants to see a video.
@@ -21,7 +23,7 @@ pub enum Audience {
     /// Everybody, or only followers if the account is private.
     #[default]
     Public,
-    /// Users who have its link, or like it.
+    /// Users who have its link.
     Unlisted,
     Followers,
     Private,
@@ -123,16 +125,28 @@ pub enum Context {
     Interaction,
 }
 
+/// How the viewer's own account changes the effect of follows and blocks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ViewerStanding {
+    #[default]
+    Ordinary,
+    /// A follow grants no access.
+    Suspended,
+    /// An active moderator or admin. Blocking one prevents interaction, but hides nothing.
+    Staff,
+}
+
 /// How a viewer is related to a user and that user's video. The default is a guest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Viewpoint {
     pub is_self: bool,
     pub follows: bool,
     pub barrier: Barrier,
-    /// The viewer has the video's link, or likes the video.
+    /// The viewer has the video's link.
     pub has_link: bool,
     /// The viewer is a moderator who may review this object.
     pub reviews: bool,
+    pub viewer: ViewerStanding,
 }
 
 /// A video's id, with the secret of the link by which the viewer came, if any.
@@ -164,9 +178,28 @@ impl Access {
     }
 }
 
+impl ViewerStanding {
+    pub(crate) fn read(view: &impl View, user: UserId) -> Result<Self, Fault> {
+        let standing = view
+            .read(&key::UserById { user })?
+            .map(|it| it.standing)
+            .unwrap_or_default();
+        let found = match (standing.state, standing.role) {
+            (UserState::Active, Role::User) => return Ok(Self::Ordinary),
+            (UserState::Active, _) => Self::Staff,
+            _ => Self::Suspended,
+        };
+        Ok(if level::of(view)? < level::V0_10 {
+            Self::Ordinary
+        } else {
+            found
+        })
+    }
+}
+
 impl Viewpoint {
-    /// Returns the viewpoint for what the viewer has received from the user: messages, and comments on the viewer's
-    /// videos. The sender cannot hide these by a block, which would prevent reporting and deleting them.
+    /// Returns the viewpoint for what the viewer has received from the user: messages. The sender cannot hide
+    /// these by a block, which would prevent reporting them.
     #[must_use]
     pub fn as_recipient(mut self) -> Self {
         self.barrier.is_blocked = false;
@@ -184,14 +217,14 @@ impl Viewpoint {
     /// Returns whether lists of users, comments and conversations show the user.
     #[must_use]
     pub fn lists_user(self, user: &Standing) -> bool {
-        let is_open = user.state == UserState::Active && !self.barrier.separates();
+        let is_open = user.state == UserState::Active && !self.is_separated();
         user.state != UserState::Deleted && (self.is_self || is_open)
     }
 
     /// Returns whether the viewer may see the user's followers, followed users and friends.
     #[must_use]
     pub fn sees_follows(self, user: &Standing) -> bool {
-        self.lists_user(user) && (self.is_self || self.follows || !user.privacy.is_private)
+        self.lists_user(user) && (self.is_self || self.is_follower() || !user.privacy.is_private)
     }
 
     /// Returns whether the viewer may see which videos the user likes.
@@ -208,13 +241,13 @@ impl Viewpoint {
         }
         let is_for_all = video.audience == Audience::Public && !author.privacy.is_private;
         let is_in_audience = match video.audience {
-            Audience::Public | Audience::Followers => is_for_all || self.follows,
+            Audience::Public | Audience::Followers => is_for_all || self.is_follower(),
             Audience::Unlisted => self.has_link,
             Audience::Private => false,
         };
         let is_open = video.state == VideoState::Live
             && author.state == UserState::Active
-            && !self.barrier.separates()
+            && !self.is_separated()
             && is_in_audience;
         let is_own_and_up = self.is_self && video.state != VideoState::TakenDown;
         match context {
@@ -228,8 +261,16 @@ impl Viewpoint {
             Context::List => is_open || self.is_self,
             Context::Direct => is_open || self.is_self || self.reviews,
             Context::Media => is_open || is_own_and_up || self.reviews,
-            Context::Interaction => is_open || is_own_and_up,
+            Context::Interaction => (is_open && !self.barrier.separates()) || is_own_and_up,
         }
+    }
+
+    fn is_follower(self) -> bool {
+        self.follows && self.viewer != ViewerStanding::Suspended
+    }
+
+    fn is_separated(self) -> bool {
+        self.barrier.blocks || (self.barrier.is_blocked && self.viewer != ViewerStanding::Staff)
     }
 
     /// Reads how `viewer` is related to `user`, without `has_link` and `reviews`.
@@ -246,11 +287,15 @@ impl Viewpoint {
             });
         };
         let followee = user;
-        Ok(Self {
+        let mut from = Self {
             follows: view.has(&key::Follows { follower, followee })?,
             barrier: block::between(view, follower, user)?,
             ..Self::default()
-        })
+        };
+        if from.follows || from.barrier.is_blocked {
+            from.viewer = ViewerStanding::read(view, follower)?;
+        }
+        Ok(from)
     }
 }
 
@@ -303,6 +348,22 @@ pub fn video(
     from.has_link = access.link != 0 && link == Some(access.link);
     // Most requests need no further reads.
     if let Some(user) = viewer.filter(|_| !from.sees_video(access, &author, context)) {
+        if level::of(view)? >= level::V0_10 {
+            let guest = Viewpoint {
+                has_link: from.has_link,
+                ..Viewpoint::default()
+            };
+            from.reviews = is_moderator(view, viewer)?
+                && (guest.sees_video(access, &author, context)
+                    || is_reviewable(view, video, &record)?);
+            // A reported video is evidence until it is purged, even if its author has deleted it.
+            let is_evidence = context == Context::Media
+                && from.reviews
+                && !from.is_self
+                && record.blobs().next().is_some()
+                && view.has(&Subject::Video(video).open_case())?;
+            return Ok((is_evidence || from.sees_video(access, &author, context)).then_some(record));
+        }
         from.has_link |= view.has(&key::Favorite { video, user })?;
         let is_moderated = access.state != VideoState::Live
             || (author.state != UserState::Active && access.audience != Audience::Private);
@@ -310,6 +371,30 @@ pub fn video(
             && (is_moderated || view.has(&Subject::Video(video).open_case())?);
     }
     Ok(from.sees_video(access, &author, context).then_some(record))
+}
+
+/// Returns whether the role of moderator alone gives access to a video: its author has made it public or submitted
+/// it for review or appeal, or somebody who could see it has reported it.
+pub(crate) fn is_reviewable(
+    view: &impl View,
+    video: VideoId,
+    record: &record::Video,
+) -> Result<bool, Fault> {
+    let (
+        Access {
+            audience, state, ..
+        },
+        subject,
+    ) = (record.access, Subject::Video(video));
+    let is_appealed = |action| view.has(&Queue::Appeals.key(action));
+    Ok(
+        (audience == Audience::Public && !standing(view, record.author)?.privacy.is_private)
+            || (state == VideoState::Held && audience != Audience::Private)
+            || view.has(&subject.open_case())?
+            || view
+                .read(&subject.in_force())?
+                .map_or(Ok(false), is_appealed)?,
+    )
 }
 
 fn is_moderator(view: &impl View, viewer: Option<UserId>) -> Result<bool, Fault> {

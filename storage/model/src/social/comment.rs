@@ -154,7 +154,8 @@ pub(crate) fn visible(
         return Ok(None);
     };
     let from = Viewpoint::read(view, viewer, comment.author)?;
-    let is_listed = from.lists_user(&visibility::standing(view, comment.author)?);
+    let is_listed =
+        !from.barrier.separates() && from.lists_user(&visibility::standing(view, comment.author)?);
     Ok(is_listed.then_some(comment))
 }
 
@@ -191,8 +192,8 @@ fn items(
     let authors: Vec<_> = authors.into_iter().collect();
     let mut profiles = user::named_profiles(view, viewer, &authors)?;
     profiles.retain(|it| {
-        let from = it.viewpoint(viewer);
-        if is_host { from.as_recipient() } else { from }.lists_user(&it.standing)
+        // Despite any block, the host sees what guests see, and so can report or delete it.
+        it.is_listed(viewer) || (is_host && Viewpoint::default().lists_user(&it.standing))
     });
     let profiles: BTreeMap<_, _> = profiles.into_iter().map(|it| (it.id, it)).collect();
     let mut items = Vec::with_capacity(listed.len());

@@ -303,6 +303,12 @@ impl SendMessage {
             quota::spend(tx, from, Daily::Conversations)?;
         }
 
+        if !tx.db.has(&key::Follows {
+            follower: to,
+            followee: from,
+        })? {
+            quota::spend_as_new(tx, from, "")?;
+        }
         let watermark = head.map_or(0, |head| head.last_created.0.saturating_add(1));
         let created = Timestamp(tx.stamp.0.max(watermark));
         let number = head.map_or(0, |head| head.messages) + 1;

@@ -32,6 +32,8 @@ use crate::video::media::Status;
 pub const STORED_MAX: u64 = 128;
 /// The difference to [`STORED_MAX`] spreads the cost of finding the oldest over many notifications.
 pub const KEPT: usize = 100;
+/// While an alert is unread, it is repeated at most this often.
+const ALERT_INTERVAL_MS: u64 = 10 * 60 * 1000;
 /// A group names its latest actors, and only counts earlier ones.
 pub const ACTORS_MAX: usize = 8;
 /// A group of likes names its first actors. Further likes write nothing: the video's counter has their number.
@@ -49,6 +51,8 @@ pub enum Kind {
     /// The processing of the user's video has ended.
     Upload,
     Moderation,
+    /// See [`crate::account::alert`]. It cannot be turned off.
+    Alert,
 }
 
 /// What a notification is about. The actions of a group have the same topic.
@@ -56,7 +60,7 @@ pub enum Kind {
 pub struct Topic {
     pub kind: Kind,
     pub video: Option<VideoId>,
-    /// The thread of a reply, a moderator's action, or 1 for mentions in comments; otherwise zero.
+    /// The thread of a reply, a moderator's action, an alert, or 1 for mentions in comments; otherwise zero.
     pub detail: u64,
 }
 
@@ -121,6 +125,7 @@ impl Kind {
             Self::FollowRequest => "follow_request",
             Self::Upload => "upload",
             Self::Moderation => "moderation",
+            Self::Alert => "alert",
         }
     }
 
@@ -193,28 +198,28 @@ pub(crate) fn followed(
     add(tx, followee, topic, Some((follower, None)))
 }
 
-/// A comment was just stored. `responded` are the authors of its thread and of the comment that it replies to.
+/// A comment was just stored. `parents` are the authors of its thread and of the comment that it replies to.
 /// Each user gets one notification at most: as one of those, as mentioned, or as the video's author.
 pub(crate) fn commented(
     tx: &mut Transaction<'_, impl View>,
     (video, id): (VideoId, CommentId),
     comment: &record::Comment,
-    responded: &[UserId],
+    parents: &[UserId],
 ) -> Result<(), Fault> {
     if tx.is_import() {
         return Ok(());
     }
     let parent = comment.reply_to.map_or(0, |it| it.0);
     let about = |kind: Kind, detail| kind.about(Some(video), detail);
-    let mut all = Vec::from_iter(responded.iter().map(|&it| (it, about(Kind::Reply, parent))));
+    let mut all = Vec::from_iter(parents.iter().map(|&it| (it, about(Kind::Reply, parent))));
     let named = mentioned(&tx.db, video, &comment.text)?;
     all.extend(named.into_iter().map(|it| (it, about(Kind::Mention, 1))));
     let record = crate::video::record(&tx.db, video)?;
     all.extend(record.map(|it| (it.author, about(Kind::Comment, 0))));
-    let mut reported = Vec::new();
+    let mut notified = Vec::new();
     for (user, topic) in all {
-        if !reported.contains(&user) && settings(&tx.db, user)?.wants(topic.kind) {
-            reported.push(user);
+        if !notified.contains(&user) && settings(&tx.db, user)?.wants(topic.kind) {
+            notified.push(user);
             add(tx, user, topic, Some((comment.author, Some(id))))?;
         }
     }
@@ -272,8 +277,11 @@ fn join(
     }
 
     let (key, sequence, was_stored) = (topic.key(user), tx.next_sequence(), group.is_some());
-    // A hidden group is replaced, so that this action is reported as new.
+    // A hidden group is replaced, so that this action is reported as new. So is an alert, at a limited rate.
     let group = match group {
+        Some(it) if topic.kind == Kind::Alert && it.created.0 + ALERT_INTERVAL_MS <= tx.stamp.0 => {
+            None
+        }
         Some(it) if query::visible_actors(&tx.db, user, &it, 1)?.is_some() => Some(it),
         _ => None,
     };
@@ -331,7 +339,7 @@ fn knows(view: &impl View, user: UserId, topic: Topic, actor: UserId) -> Result<
 fn mentioned(view: &impl View, video: VideoId, text: &str) -> Result<Vec<UserId>, Fault> {
     let mut users = Vec::new();
     for name in text::mentions(text) {
-        if let Some(user) = user::named(view, name)?
+        if let Some(user) = user::named(view, user::mentioned_name(view, name)?)?
             && visibility::video(view, Some(user), video, Context::List)?.is_some()
         {
             users.push(user);
@@ -399,7 +407,8 @@ impl SetNotifications {
 
         for (kind, is_on) in self.kinds {
             summary.disabled &= !(1 << kind as u64);
-            summary.disabled |= u64::from(!is_on && kind != Kind::Moderation) << kind as u64;
+            summary.disabled |=
+                u64::from(!is_on && !matches!(kind, Kind::Moderation | Kind::Alert)) << kind as u64;
         }
         tx.db.put(&key::NotificationSummary { user }, &summary);
         tx.emit(Event::NotificationsChanged { user });

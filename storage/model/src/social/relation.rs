@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::friend::are_friends;
 pub use self::friend::{FriendItem, friends, friends_after, friendship_place};
+use crate::account::quota;
 use crate::account::user::{self, Profile};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
@@ -122,6 +123,7 @@ impl Follow {
             return Ok(Reply::Done);
         }
 
+        quota::spend_as_new(tx, follower, "")?;
         if !standing.privacy.is_private {
             add_follow(tx, follower, followee)?;
             notification::followed(tx, Kind::Follow, follower, followee)?;

@@ -26,7 +26,9 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         } else {
             let claim = "the user whose data this purge removes";
             audit.expect_that(&key, &key::UserById { user: owner }, claim, move |it| {
-                video.0 == 0 && (part == Part::Comments || it.standing.state == UserState::Deleted)
+                video.0 == 0
+                    && (matches!(part, Part::Comments | Part::Spam)
+                        || it.standing.state == UserState::Deleted)
             })?;
         }
     }
@@ -75,6 +77,9 @@ pub(super) fn user<V: View>(
     audit.compare(|| format!("user {user} is a stub"), &is_stub, &true);
     none::<key::RecoveryOf, V>(audit, user)?;
     none::<key::AvatarOf, V>(audit, user)?;
+    none::<key::EvidenceOf, V>(audit, user)?;
+    none::<key::InvitedWith, V>(audit, user)?;
+    none::<key::QueuedMail, V>(audit, user)?;
     none::<key::UploadOf, V>(audit, user)?;
     none::<key::UsedKey, V>(audit, user)?;
     none::<key::PublishedBy, V>(audit, user)?;

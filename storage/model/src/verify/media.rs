@@ -31,12 +31,20 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             let pending = record.media.as_ref().filter(|it| it.renditions.is_empty());
             let status = pending.map(|it| &it.status);
             record.author == author
-                && record.access.state != VideoState::Deleted
+                && (record.access.state != VideoState::Deleted || task == Task::Fingerprint)
                 && match task {
                     Task::Transcode => status == Some(&Status::Processing),
                     Task::Backfill => status == Some(&Status::Ready),
-                    Task::Cover => true,
+                    Task::Cover | Task::Compare => true,
+                    Task::Fingerprint => record.blobs().next().is_some(),
                 }
+        })?;
+    }
+    for entry in audit.view.list::<key::FingerprintOf>((), None) {
+        let (key, _) = entry?;
+        let video = key::VideoById { video: key.video };
+        audit.expect_that(&key, &video, "a removed video", |it| {
+            matches!(it.access.state, VideoState::TakenDown | VideoState::Deleted)
         })?;
     }
     for entry in audit.view.list::<key::FormerFile>((), None) {

@@ -1,15 +1,20 @@
 //! Checks cases, reports, the audit log, appeals and the moderators' queues.
 use super::Audit;
 use crate::engine::key::{self, Key, Newest};
+use crate::engine::level;
 use crate::engine::read::Read;
+use crate::engine::record::User;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::VideoId;
 use crate::moderation::Subject;
 use crate::moderation::action::AppealStatus;
+use crate::moderation::action::Measure;
+use crate::moderation::case::{self, CaseSummary};
 use crate::moderation::queue::Queue;
 use crate::moderation::report::CaseStatus;
-use crate::privacy::visibility::{UserState, VideoState};
+use crate::privacy::visibility::{Role, UserState, VideoState};
+use crate::video::job::Task;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     let last = reports(audit)?.max(actions(audit)?);
@@ -17,6 +22,11 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     audit.compare(|| "latest id of moderation".to_owned(), &stored.last, &last);
     report_indexes(audit)?;
     action_indexes(audit)?;
+    if audit.totals.level >= level::V0_10 {
+        cases(audit)?;
+        staff(audit)?;
+        references(audit)?;
+    }
     queues(audit)
 }
 
@@ -146,12 +156,120 @@ fn action_indexes<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     Ok(())
 }
 
+/// Checks the summaries and the evidence of cases.
+fn cases<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    let view = audit.view;
+    for entry in view.list::<key::CaseById>((), None) {
+        let (key @ key::CaseById { case }, record) = entry?;
+        if record.status == CaseStatus::Open {
+            let (user, summary) = (record.target.user, CaseSummary::recount(view, case)?);
+            if summary.is_urgent() {
+                audit.expect(&key, &Queue::urgent_key(case), ())?;
+            }
+            refers(audit, key, &key::OpenCaseOf { user, case }, move |_, it| {
+                it.counts == summary.counts
+            })?;
+        }
+    }
+    for entry in view.list::<key::OpenCaseOf>((), None) {
+        let (key @ key::OpenCaseOf { case, .. }, _) = entry?;
+        refers(audit, key, &key::CaseById { case }, |key, it| {
+            it.status == CaseStatus::Open && it.target.user == key.user
+        })?;
+    }
+    for entry in view.list::<key::EvidenceOf>((), None) {
+        let (key, evidence) = entry?;
+        audit.expect(&key, &case::age_key(&key, evidence.since), ())?;
+    }
+    for entry in view.list::<key::EvidenceAge>((), None) {
+        let (
+            key @ key::EvidenceAge {
+                user, case, tag, ..
+            },
+            (),
+        ) = entry?;
+        refers(
+            audit,
+            key,
+            &key::EvidenceOf { user, case, tag },
+            |key, it| it.since == key.since,
+        )?;
+    }
+    for entry in view.list::<key::BeforeAction>((), None) {
+        let (key @ key::BeforeAction { action }, _) = entry?;
+        refers(
+            audit,
+            key,
+            &key::ActionById {
+                action: Newest(action),
+            },
+            |_, it| {
+                matches!(
+                    it.measure,
+                    Measure::Label(_) | Measure::TakeDown | Measure::Suspend(_)
+                )
+            },
+        )?;
+    }
+    Ok(())
+}
+
+/// Checks the owners of invitations and mails, and that each removed video has a fingerprint or awaits one.
+fn references<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list((), None) {
+        let (key @ key::InvitedWith { user }, _) = entry?;
+        refers(audit, key, &key::UserById { user }, |_, _| true)?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::QueuedMail { user, .. }, mail) = entry?;
+        refers(audit, key, &key::UserById { user }, move |key, _| {
+            key.tag == mail.tag()
+        })?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::BarredFile { video, .. }, ()) = entry?;
+        if let Some(it) = audit.view.read(&key::VideoById { video })?
+            && it.access.state == VideoState::TakenDown
+            && !audit.view.has(&key::FingerprintOf { video })?
+        {
+            refers(
+                audit,
+                key,
+                &Task::Fingerprint.of(it.author, video).key(),
+                |_, _| true,
+            )?;
+        }
+    }
+    Ok(())
+}
+
+fn staff<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    let is_staff =
+        |it: &User| it.standing.role > Role::User && it.standing.state != UserState::Deleted;
+    for entry in audit.view.list::<key::UserById>((), None) {
+        let (key, record) = entry?;
+        if is_staff(&record) {
+            audit.expect(&key, &key::Staff { user: key.user }, ())?;
+        }
+    }
+    for entry in audit.view.list::<key::Staff>((), None) {
+        let (key @ key::Staff { user }, ()) = entry?;
+        refers(audit, key, &key::UserById { user }, move |_, it| {
+            is_staff(it)
+        })?;
+    }
+    Ok(())
+}
+
 fn queues<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list::<key::Waiting>((), None) {
         let (key @ key::Waiting { id, .. }, ()) = entry?;
         if key == Queue::Reports.key(id) {
             let case = key::CaseById { case: id };
             refers(audit, key, &case, |_, it| it.status == CaseStatus::Open)?;
+        } else if key == Queue::urgent_key(id) {
+            let is_urgent = CaseSummary::recount(audit.view, id)?.is_urgent();
+            refers(audit, key, &Queue::Reports.key(id), move |_, ()| is_urgent)?;
         } else if key == Queue::Review.key(id) {
             let video = key::VideoById { video: VideoId(id) };
             refers(audit, key, &video, |_, it| {

@@ -16,6 +16,8 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{NodeId, UserId, VideoId};
+use crate::moderation;
+use crate::moderation::copies::{self, Fingerprint};
 use crate::social::notification::{self, Kind};
 use crate::time::{self, Timestamp};
 use crate::video::BlobRef;
@@ -37,6 +39,10 @@ pub enum Task {
     Cover,
     /// Makes the renditions of a video that is already [`Status::Ready`].
     Backfill,
+    /// Hashes the frames of a video that was taken down; see [`copies`].
+    Fingerprint,
+    /// Compares a video with the fingerprints.
+    Compare,
 }
 
 /// Identifies a job. A video has at most one job of each task.
@@ -120,6 +126,9 @@ pub enum JobResult {
     Cover(BlobRef),
     /// A retry would fail too. Only [`Task::Transcode`] stores the reason and changes the video.
     Failed(String),
+    Fingerprint(Fingerprint),
+    /// The removed video that matches, if any.
+    Compared(Option<VideoId>),
 }
 
 /// If the cluster has no transcoder, makes processing videos ready as uploaded. Their jobs become
@@ -128,7 +137,21 @@ pub enum JobResult {
 pub struct SettleJobs {}
 
 impl Task {
-    pub const ALL: [Self; 3] = [Self::Transcode, Self::Cover, Self::Backfill];
+    pub const ALL: [Self; 5] = [
+        Self::Transcode,
+        Self::Cover,
+        Self::Backfill,
+        Self::Fingerprint,
+        Self::Compare,
+    ];
+
+    pub(crate) fn of(self, author: UserId, video: VideoId) -> JobId {
+        JobId {
+            task: self,
+            author,
+            video,
+        }
+    }
 
     /// Returns the name that operators see.
     #[must_use]
@@ -137,6 +160,8 @@ impl Task {
             Self::Transcode => "transcode",
             Self::Cover => "cover",
             Self::Backfill => "backfill",
+            Self::Fingerprint => "fingerprint",
+            Self::Compare => "compare",
         }
     }
 }
@@ -238,6 +263,14 @@ pub(crate) fn enqueue(tx: &mut Transaction<'_, impl View>, id: JobId, cover_ms: 
     tx.db.put(&id.key(), &job);
 }
 
+/// Removes a job, if it exists.
+pub(crate) fn cancel(tx: &mut Transaction<'_, impl View>, id: JobId) -> Result<(), Fault> {
+    if tx.db.has(&id.key())? {
+        tx.db.delete(&id.key());
+    }
+    Ok(())
+}
+
 /// Returns the job if `lease` is its latest lease.
 fn held(view: &impl View, id: JobId, lease: u64) -> Result<Job, Error> {
     let job = get(view, id)?.filter(|job| job.lease.is_some_and(|it| it.id == lease));
@@ -265,11 +298,28 @@ fn finish(tx: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
         (Task::Transcode, JobResult::Failed(reason), Some(media)) => {
             media.status = Status::Failed(reason);
         }
-        (_, JobResult::Failed(_), _) => return Ok(()),
+        (Task::Fingerprint, JobResult::Fingerprint(it), _) => {
+            tx.db.put(&key::FingerprintOf { video }, &it);
+            return Ok(());
+        }
+        (Task::Fingerprint, JobResult::Failed(_), _) => {
+            tx.db
+                .put(&key::FingerprintOf { video }, &Fingerprint::default());
+            return Ok(());
+        }
+        (Task::Compare, JobResult::Compared(Some(original)), _) => {
+            return copies::hold(tx, id, &record, original);
+        }
+        (Task::Compare, JobResult::Compared(None), _) | (_, JobResult::Failed(_), _) => {
+            return Ok(());
+        }
         // The result belongs to another task.
         _ => return Err(Rejection::JobTaken.into()),
     }
     tx.db.put(&key, &record);
+    if tx.has_v0_10() {
+        moderation::track(tx, video, &record)?;
+    }
     tx.emit(Event::VideoEdited { video });
     if id.task == Task::Transcode {
         notification::add(tx, record.author, Kind::Upload.about(Some(video), 0), None)?;
@@ -309,7 +359,7 @@ impl ClaimJob {
         if job.attempts >= ATTEMPTS_MAX {
             match self.job.task {
                 Task::Transcode => publish_as_uploaded(tx, self.job)?,
-                Task::Cover | Task::Backfill => tx.db.delete(&self.job.key()),
+                _ => finish(tx, self.job, JobResult::Failed(String::new()))?,
             }
             return Ok(Reply::Swept { removed: 1 });
         }

@@ -85,6 +85,7 @@ fn world() -> World {
     crate::moderation::populate(&mut world, users[0], videos[1]);
     crate::moderation::take_down(&mut world, videos[4]);
     world.run("", crate::acme::update(1));
+    crate::abuse::add_data(&mut world, users[1], videos[3]);
     world
 }
 
@@ -248,8 +249,11 @@ const ALONE: &[&str] = &[
 
 /// Kinds that may be absent, and whose first number is stored only once.
 const OPTIONAL: &[&str] = &[
+    "BeforeAction",
     "CopiedText",
     "FeedOf",
+    "InvitedWith",
+    "QueuedMail",
     "InForce",
     "Invited",
     "LegalHold",
@@ -334,6 +338,7 @@ fn every_changed_number_is_found() {
         "Renewal",
         "KeyedReply",
         "Job",
+        "Fingerprint",
         "Notification",
         "Pending",
         "PushEntry",

@@ -117,6 +117,7 @@ fn records_are_encoded_as_before() {
     crate::push::records(&mut out);
     line(&mut out, "Upload", &crate::upload::record());
     line(&mut out, "AcmeState", &crate::acme::record(300));
+    crate::abuse::records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()

@@ -4,6 +4,8 @@
     reason = "a helper of a test fails its test: the lint only knows functions marked as tests"
 )]
 
+mod abuse;
+mod abuse_laws;
 mod acme;
 mod corruption;
 mod deletion;

@@ -200,6 +200,7 @@ pub(crate) fn operations() -> Vec<Operation> {
         }
         .into(),
     );
+    operations.extend(crate::abuse::operations());
     operations
 }
 
@@ -557,6 +558,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     all.extend(crate::moderation::REJECTIONS);
     all.extend(crate::site::rejections());
     all.extend(crate::upload::REJECTIONS);
+    all.extend(crate::abuse::REJECTIONS);
     all
 }
 

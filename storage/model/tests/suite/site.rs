@@ -67,6 +67,7 @@ pub(crate) fn records(out: &mut String) {
             uses_left: 2,
             expires: time,
             note,
+            creator: None,
         },
     );
     line(
@@ -76,6 +77,7 @@ pub(crate) fn records(out: &mut String) {
             day: 300,
             counts: [1, 2, 3],
             texts: vec![(4, 5)],
+            new_account_actions: 0,
         },
     );
     let target = Some(Target {

@@ -15,6 +15,7 @@ pub(in super::super) struct Account {
     pub(in super::super) display_name: String,
     pub(in super::super) bio: String,
     pub(in super::super) avatar: Option<u64>,
+    pub(super) reported_avatars: Vec<u64>,
     pub(super) avatars: Vec<(u64, String)>,
     pub(in super::super) codes: Vec<CodeHash>,
     resets: Vec<(CodeHash, u64)>,
@@ -56,7 +57,7 @@ impl Oracle {
                 own.bio = it.bio.as_ref().unwrap_or(&own.bio).clone();
             }
             Operation::SetAvatar(it) => {
-                self.set_avatar(self.active(actor?)?, it.image.as_ref(), now)?;
+                self.set_avatar(self.active(actor?)?, it.image.as_ref())?;
             }
             Operation::ChangePassword(it) => {
                 let user = actor?;
@@ -64,6 +65,19 @@ impl Oracle {
                     .set_password(&it.password_hash);
                 return Ok(self.end(user, |other| Some(other) != token));
             }
+            Operation::SecureAccount(it) => {
+                let user = self.verified(actor?, &it.verified_hash)?;
+                user.set_password(&it.password_hash);
+                user.account.codes.clone_from(&it.codes);
+                user.account.verification_mails.clear();
+                user.account
+                    .email
+                    .take_if(|email| Some(&*email) != it.kept_email.as_ref());
+                let user = user.id;
+                self.site.invitations.retain(|it| it.creator != Some(user));
+                return Ok(self.end(user, |_| true));
+            }
+            Operation::AckMail(_) => {}
             Operation::SetRecoveryCodes(it) => {
                 self.verified(actor?, &it.verified_hash)?
                     .account
@@ -146,12 +160,7 @@ impl Oracle {
         Reply::SessionsEnded { sessions }
     }
 
-    fn set_avatar(
-        &mut self,
-        user: UserId,
-        image: Option<&BlobRef>,
-        now: u64,
-    ) -> Result<(), Rejection> {
+    fn set_avatar(&mut self, user: UserId, image: Option<&BlobRef>) -> Result<(), Rejection> {
         let tag = image
             .and_then(|it| it.sha256.first_chunk().copied())
             .map(u64::from_be_bytes);
@@ -169,12 +178,8 @@ impl Oracle {
                 .avatars
                 .push((tag, image.key.clone()));
         }
-        let avatars = &mut self.user(user)?.account.avatars;
-        let old: Vec<_> = avatars.extract_if(.., |it| Some(it.0) != tag).collect();
-        self.processing
-            .replaced
-            .extend(old.into_iter().map(|it| (it.1, now)));
         self.user(user)?.account.avatar = tag;
+        self.release_avatars(user);
         Ok(())
     }
 

@@ -7,6 +7,7 @@ use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::privacy::deletion::ForceDelete;
 use model::privacy::purge::{Part, PurgeId};
+use model::privacy::visibility::Audience;
 use model::privacy::visibility::{UserState, VideoState};
 
 use super::{Expected, Oracle};
@@ -37,7 +38,18 @@ impl Oracle {
         })
     }
 
-    fn delete_video(&mut self, id: VideoId) -> Expected {
+    /// Removes the threads and replies of `owner` among the first `count` comments ever made.
+    pub(super) fn remove_comments(&mut self, owner: UserId, count: usize) {
+        let own = self
+            .comments
+            .iter()
+            .filter(|it| it.author == owner && self.ever[..count].contains(&(it.video, it.id)));
+        let own: BTreeSet<_> = own.map(|it| it.id).collect();
+        self.comments
+            .retain(|it| !own.contains(&it.id) && !own.contains(&it.reply_to.unwrap_or(it.id)));
+    }
+
+    pub(super) fn delete_video(&mut self, id: VideoId) -> Expected {
         let video = self.video(id)?;
         video.access.state = VideoState::Deleted;
         let author = video.author;
@@ -47,6 +59,7 @@ impl Oracle {
     }
 
     fn delete_account(&mut self, user: UserId) -> Expected {
+        self.keep_admin(user)?;
         self.user(user)?.standing.state = UserState::Deleted;
         let parts = [Part::Account, Part::Comments];
         self.purges
@@ -64,7 +77,8 @@ impl Oracle {
             Part::Video => {
                 self.likes.retain(|like| like.1 != video);
                 self.comments.retain(|it| it.video != video);
-                for it in self.videos.iter().filter(|it| it.id == video) {
+                for it in self.videos.iter_mut().filter(|it| it.id == video) {
+                    it.access.audience = Audience::Public;
                     let renditions = it.media.iter().flat_map(|media| &media.renditions);
                     files.extend(renditions.map(|it| it.file.key.clone()));
                     files.extend(it.covers.last().into_iter().chain([&it.file]).cloned());
@@ -94,13 +108,8 @@ impl Oracle {
                 self.purges
                     .insert(PurgeId::of_user(Part::References, owner));
             }
-            Part::Comments => {
-                let own = self.comments.iter().filter(|it| it.author == owner);
-                let own: BTreeSet<_> = own.map(|it| it.id).collect();
-                self.comments.retain(|it| {
-                    !own.contains(&it.id) && !own.contains(&it.reply_to.unwrap_or(it.id))
-                });
-            }
+            Part::Comments => self.remove_comments(owner, self.ever.len()),
+            Part::Spam | Part::Retired => self.purge_spam(owner),
             Part::References => self.purges.retain(|it| it.part != part || it.owner < owner),
         }
         self.processing

@@ -213,7 +213,7 @@ impl Oracle {
                     media.status = Status::Failed(reason.clone());
                 }
             }
-            JobResult::Cover(_) | JobResult::Renditions(_) => return Err(Rejection::JobTaken),
+            _ => return Err(Rejection::JobTaken),
         }
         self.processing.jobs.remove(&job);
         Ok(())

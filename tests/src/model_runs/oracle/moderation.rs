@@ -2,11 +2,13 @@
 use model::account::user::fold_name;
 use model::engine::command::{Operation, Reply};
 use model::engine::slot;
-use model::error::Rejection::{self, ActionNotApplicable, RoleRequired};
+use model::error::Rejection::{self, RoleRequired};
 use model::id::UserId;
 use model::moderation::action::Measure as M;
-use model::moderation::{Decide, FileHash, FileReport, IssueServiceToken, Subject};
-use model::privacy::visibility::{Audience, Labels, Role, Standing, UserState, VideoState};
+use model::moderation::{
+    Decide, DecideUnchanged, FileHash, FileReport, IssueServiceToken, Subject,
+};
+use model::privacy::visibility::{Labels, Role, Standing, UserState, VideoState};
 use model::time::Timestamp;
 
 use super::accounts::Account;
@@ -14,25 +16,31 @@ use super::{DAY_MS, Expected, Oracle, User, numbered};
 
 #[derive(Debug, Default)]
 pub(super) struct Moderation {
-    last: u64,
+    pub(super) last: u64,
     /// Of open cases: subject, its user, reporter, and id.
-    reports: Vec<(Subject, UserId, Option<UserId>, u64)>,
-    actions: Vec<Action>,
-    services: Vec<UserId>,
+    pub(super) reports: Vec<(Subject, UserId, Option<UserId>, u64)>,
+    pub(super) actions: Vec<Action>,
+    pub(super) services: Vec<UserId>,
+    pub(super) appealed: Vec<u64>,
+    /// How many comments had been made when a user was removed as spam.
+    pub(super) spam_comments: std::collections::BTreeMap<UserId, usize>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Action {
-    id: u64,
-    user: UserId,
-    subject: Subject,
-    measure: M,
+pub(super) struct Action {
+    pub(super) id: u64,
+    pub(super) user: UserId,
+    pub(super) subject: Subject,
+    pub(super) measure: M,
     /// The video or user that it restricts, until it is reversed or replaced.
-    restricts: Option<Subject>,
-    ends: Option<u64>,
-    has_notice: bool,
-    can_appeal: bool,
-    is_appeal_open: bool,
+    pub(super) restricts: Option<Subject>,
+    pub(super) ends: Option<u64>,
+    pub(super) has_notice: bool,
+    pub(super) can_appeal: bool,
+    pub(super) is_appeal_open: bool,
+    pub(super) is_overturned: bool,
+    /// The video's labels before it, whether the video was held, and the action that it replaced.
+    pub(super) prior: (Labels, bool, Option<u64>),
 }
 
 impl Oracle {
@@ -48,9 +56,14 @@ impl Oracle {
             Operation::FileReport(it) => {
                 unless(it.is_guest).and_then(|by| self.file_report(it, by, now))
             }
-            Operation::Decide(it) => {
+            // The steps wrap only measures that ignore the version.
+            Operation::Decide(it)
+            | Operation::DecideUnchanged(DecideUnchanged { decision: it, .. }) => {
                 unless(it.is_operator).and_then(|by| self.decide(it, by, stamp, now))
             }
+            Operation::RemoveSpam(it) => actor
+                .clone()
+                .and_then(|by| self.remove_spam(&it.users, by, stamp, now)),
             Operation::FileAppeal(it) => {
                 actor.clone().and_then(|by| self.file_appeal(it.action, by))
             }
@@ -91,6 +104,13 @@ impl Oracle {
 
     pub(super) fn is_reported(&self, subject: Subject) -> bool {
         self.moderation.reports.iter().any(|it| it.0 == subject)
+    }
+
+    pub(super) fn is_appealed(&self, subject: Subject) -> bool {
+        self.moderation
+            .actions
+            .iter()
+            .any(|it| it.restricts == Some(subject) && it.is_appeal_open)
     }
 
     /// Returns the role whose rights a user has.
@@ -135,12 +155,12 @@ impl Oracle {
         adverse.map(|it| (it.id, it.is_appeal_open)).collect()
     }
 
-    fn next_moderation_id(&mut self, now: u64) -> u64 {
+    pub(super) fn next_moderation_id(&mut self, now: u64) -> u64 {
         self.moderation.last = now.max(self.moderation.last + 1);
         self.moderation.last
     }
 
-    fn owner(&self, subject: Subject) -> Result<UserId, Rejection> {
+    pub(super) fn owner(&self, subject: Subject) -> Result<UserId, Rejection> {
         match subject {
             Subject::User(id) => self
                 .users
@@ -166,12 +186,9 @@ impl Oracle {
     }
 
     fn file_report(&mut self, it: &FileReport, by: Option<UserId>, now: u64) -> Expected {
-        if it
-            .subject
-            .ids()
-            .0
-            .is_some_and(|video| self.open(by, video).is_err())
-        {
+        if it.subject.ids().0.is_some_and(|video| {
+            self.open(by, video).is_err() && (!self.has_v0_10() || self.open(None, video).is_err())
+        }) {
             return Err(Rejection::VideoNotFound);
         }
         let user = self.owner(it.subject)?;
@@ -183,6 +200,10 @@ impl Oracle {
                 return Err(Rejection::CommentNotFound);
             }
             _ => {}
+        }
+        if self.has_v0_10() && it.subject == Subject::User(user) {
+            let own = &mut self.user(user)?.account;
+            own.reported_avatars.extend(own.avatar);
         }
         let mut reports = self.moderation.reports.iter();
         if let Some(&(.., id)) =
@@ -203,190 +224,8 @@ impl Oracle {
             return Err(Rejection::CannotAppeal);
         }
         (action.can_appeal, action.is_appeal_open) = (false, true);
+        self.moderation.appealed.push(id);
         Ok(Reply::Recorded { id })
-    }
-
-    /// Returns the subject and the user of a decision that `by` may make, and the appealed action.
-    fn authorize(
-        &self,
-        it: &Decide,
-        by: Option<UserId>,
-    ) -> Result<(Subject, UserId, Option<Action>), Rejection> {
-        let role = by.map_or(Role::Admin, |by| self.role(by));
-        let needed = if matches!(it.measure, M::SetRole(_)) {
-            Role::Admin
-        } else {
-            Role::Moderator
-        };
-        let is_for_services = it.appeal.is_none()
-            && matches!(it.measure, M::Hold | M::Approve | M::Label(_) | M::TakeDown);
-        if role < needed || (self.is_service(by) && !is_for_services) {
-            return Err(RoleRequired);
-        }
-        let appealed = self
-            .moderation
-            .actions
-            .iter()
-            .find(|old| Some(old.id) == it.appeal);
-        let (subject, user) = match (appealed, it.subject.filter(|_| it.appeal.is_none())) {
-            (Some(old), _) if old.is_appeal_open => (old.subject, old.user),
-            (Some(_), _) => return Err(ActionNotApplicable),
-            (None, None) => return Err(Rejection::ActionNotFound),
-            (None, Some(subject)) => {
-                let reported = self.moderation.reports.iter().find(|it| it.0 == subject);
-                let mut hidden = self.videos.iter().filter(|it| {
-                    it.access.audience != Audience::Public && it.access.state == VideoState::Live
-                });
-                if by.is_some()
-                    && reported.is_none()
-                    && hidden.any(|it| subject == Subject::Video(it.id))
-                {
-                    return Err(Rejection::VideoNotFound);
-                }
-                (
-                    subject,
-                    reported.map_or_else(|| self.owner(subject), |it| Ok(it.1))?,
-                )
-            }
-        };
-        if role < Role::Admin
-            && self
-                .users
-                .iter()
-                .any(|it| it.id == user && it.standing.role > Role::User)
-        {
-            return Err(RoleRequired);
-        }
-        Ok((subject, user, appealed.copied()))
-    }
-
-    pub(super) fn is_service(&self, user: Option<UserId>) -> bool {
-        user.is_some_and(|user| self.moderation.services.contains(&user))
-    }
-
-    fn decide(&mut self, it: &Decide, by: Option<UserId>, stamp: Timestamp, now: u64) -> Expected {
-        let (subject, user, appealed) = self.authorize(it, by)?;
-        let reverses = matches!(it.measure, M::Restore | M::Approve | M::Unsuspend);
-        let effect = match (
-            appealed.map(|old| (old.measure, old.restricts.is_some())),
-            it.measure,
-        ) {
-            (None, M::Dismiss) if self.is_reported(subject) => None,
-            (None, _) | (Some((M::Label(_), _)), M::Label(_)) => Some(it.measure),
-            (_, M::Dismiss) => None,
-            _ if !reverses => return Err(ActionNotApplicable),
-            (Some((M::Label(_), _)), _) => Some(M::Label(Labels::default())),
-            (Some((M::Suspend(_), true)), _) => Some(M::Unsuspend),
-            (Some((M::Hold, true)), _) => Some(M::Approve),
-            (Some((_, is_in_force)), _) => is_in_force.then_some(M::Restore),
-        };
-        let restricts = effect
-            .map(|measure| self.enforce(measure, subject, user, stamp))
-            .transpose()?
-            .flatten();
-        let is_adverse = match it.measure {
-            M::Label(labels) => labels != Labels::default(),
-            measure => matches!(measure, M::TakeDown | M::Hold | M::Suspend(_) | M::ResetBio),
-        };
-        let stays_open =
-            it.measure == M::Hold || (self.is_service(by) && it.measure != M::TakeDown);
-        if appealed.is_none() && (is_adverse || it.measure == M::Dismiss) && !stays_open {
-            self.moderation.reports.retain(|it| it.0 != subject);
-        }
-        for old in &mut self.moderation.actions {
-            old.is_appeal_open &= Some(old.id) != it.appeal;
-        }
-        let id = self.next_moderation_id(now);
-        self.moderation.actions.push(Action {
-            id,
-            user,
-            subject,
-            measure: it.measure,
-            restricts,
-            ends: if let M::Suspend(Some(ms)) = it.measure {
-                Some(now + ms)
-            } else {
-                None
-            },
-            has_notice: it.measure != M::Dismiss || appealed.is_some(),
-            can_appeal: is_adverse && appealed.is_none(),
-            is_appeal_open: false,
-        });
-        Ok(Reply::Recorded { id })
-    }
-
-    /// Applies a measure, and returns what it restricts.
-    fn enforce(
-        &mut self,
-        measure: M,
-        subject: Subject,
-        user: UserId,
-        stamp: Timestamp,
-    ) -> Result<Option<Subject>, Rejection> {
-        use VideoState::{Deleted, Held, Live, TakenDown};
-        let newest = self
-            .videos
-            .iter()
-            .map(|it| it.published.0)
-            .max()
-            .unwrap_or(0);
-        let owner = self
-            .users
-            .iter_mut()
-            .find(|it| it.id == user && it.standing.state != UserState::Deleted);
-        let owner = owner.ok_or(Rejection::UserNotFound)?;
-        let video = self
-            .videos
-            .iter_mut()
-            .find(|it| subject == Subject::Video(it.id));
-        let mut about = Some(Subject::User(user));
-        match (measure, video, subject) {
-            (M::TakeDown | M::Restore | M::Hold | M::Approve | M::Label(_), Some(video), _) => {
-                about = Some(subject);
-                match (measure, video.access.state) {
-                    (_, Deleted) => return Err(Rejection::VideoNotFound),
-                    (M::Label(labels), _) => (video.access.labels, about) = (labels, None),
-                    (M::TakeDown, _) => video.access.state = TakenDown,
-                    (M::Hold, Live | Held) => video.access.state = Held,
-                    (M::Restore, TakenDown) => video.access.state = Live,
-                    (M::Approve, Held) => {
-                        (video.access.state, video.published) =
-                            (Live, Timestamp(stamp.0.max(newest + 1)));
-                    }
-                    _ => return Err(ActionNotApplicable),
-                }
-                video.is_barred = video.access.state == TakenDown;
-            }
-            (M::TakeDown, _, Subject::Comment(_, id)) => {
-                self.comments
-                    .retain(|it| it.id != id && it.reply_to != Some(id));
-                about = None;
-            }
-            (M::Suspend(_), ..) => owner.standing.state = UserState::Suspended,
-            (M::Unsuspend, ..) if owner.standing.state == UserState::Suspended => {
-                owner.standing.state = UserState::Active;
-            }
-            (M::ResetBio, ..) => (owner.account.bio, about) = (String::new(), None),
-            (M::SetRole(role), ..) => (owner.standing.role, about) = (role, None),
-            _ => return Err(ActionNotApplicable),
-        }
-        let reverses = matches!(measure, M::Restore | M::Approve | M::Unsuspend);
-        if let Some(about) = about {
-            self.lift(about, reverses);
-        }
-        Ok(about.filter(|_| !reverses))
-    }
-
-    fn lift(&mut self, subject: Subject, closes_appeal: bool) {
-        for old in self
-            .moderation
-            .actions
-            .iter_mut()
-            .filter(|it| it.restricts == Some(subject))
-        {
-            (old.restricts, old.can_appeal) = (None, false);
-            old.is_appeal_open &= !closes_appeal;
-        }
     }
 
     fn issue_service_token(

@@ -132,6 +132,10 @@ impl Oracle {
         is_active.then_some(user).ok_or(Rejection::Suspended)
     }
 
+    fn is_follower(&self, me: UserId, user: UserId) -> bool {
+        self.follows.contains(&(me, user)) && (self.active(me).is_ok() || !self.has_v0_10())
+    }
+
     fn moderates(&self, viewer: Option<UserId>) -> bool {
         viewer.is_some_and(|me| self.standing(me).role != Role::User && self.active(me).is_ok())
     }
@@ -160,7 +164,13 @@ impl Oracle {
     /// Returns whether lists show `user` to `viewer`.
     pub(in super::super) fn lists(&self, viewer: Option<UserId>, user: UserId) -> bool {
         self.standing(user).state != UserState::Deleted
-            && viewer.map_or(self.active(user).is_ok(), |me| self.reach(me, user).is_ok())
+            && viewer.map_or(self.active(user).is_ok(), |me| {
+                self.reach(me, user).is_ok()
+                    || self.has_v0_10()
+                        && self.moderates(viewer)
+                        && self.active(user).is_ok()
+                        && !self.relations.blocks.contains(&(me, user))
+            })
     }
 
     /// Returns whether lists show `me` what `sender` has sent to `me`.
@@ -171,7 +181,7 @@ impl Oracle {
 
     /// Returns whether `viewer` sees what `user` shows only to followers if the account is private.
     pub(in super::super) fn is_inside(&self, viewer: Option<UserId>, user: UserId) -> bool {
-        let follows = viewer.is_some_and(|me| me == user || self.follows.contains(&(me, user)));
+        let follows = viewer.is_some_and(|me| me == user || self.is_follower(me, user));
         self.lists(viewer, user) && (follows || !self.standing(user).privacy.is_private)
     }
 
@@ -186,12 +196,11 @@ impl Oracle {
         let is_own = viewer == Some(video.author);
         let is_invited = match audience {
             Audience::Public => self.is_inside(viewer, video.author),
-            Audience::Followers => {
-                viewer.is_some_and(|me| self.follows.contains(&(me, video.author)))
-            }
+            Audience::Followers => viewer.is_some_and(|me| self.is_follower(me, video.author)),
             Audience::Unlisted => {
                 (link != 0 && self.link == Some(link))
-                    || viewer.is_some_and(|me| self.likes.contains(&(me, video.id)))
+                    || viewer
+                        .is_some_and(|me| !self.has_v0_10() && self.likes.contains(&(me, video.id)))
             }
             Audience::Private => false,
         };
@@ -216,6 +225,11 @@ impl Oracle {
                 let is_moderated = states.0 != VideoState::Live
                     || states.1 != UserState::Active && video.access.audience != Audience::Private
                     || self.is_reported(Subject::Video(id));
+                let is_moderated = if self.has_v0_10() {
+                    self.shows(None, video) || self.is_reviewable(video)
+                } else {
+                    is_moderated
+                };
                 self.shows(viewer, video) || is_there && is_moderated && self.moderates(viewer)
             });
         found.ok_or(Rejection::VideoNotFound)
@@ -224,7 +238,9 @@ impl Oracle {
     /// Returns the video if `me` may like it.
     pub(super) fn usable(&self, me: UserId, id: VideoId) -> Result<&Video, Rejection> {
         let video = self.open(Some(self.active(me)?), id)?;
-        let is_usable = self.shows(Some(me), video) && video.access.state != VideoState::TakenDown;
+        let is_usable = self.shows(Some(me), video)
+            && self.reach(me, video.author).is_ok()
+            && video.access.state != VideoState::TakenDown;
         is_usable.then_some(video).ok_or(Rejection::VideoNotFound)
     }
 

@@ -18,7 +18,7 @@ use super::{DAY_MS, Expected, Oracle};
 pub(in super::super) struct Site {
     /// The log time of the running command.
     pub(super) now: u64,
-    invitations: Vec<Invitation>,
+    pub(super) invitations: Vec<Invitation>,
     forms: BTreeSet<u64>,
     /// Each counted action: its user, its day, and the setting or the comment text that limits it.
     pub(super) actions: Vec<(UserId, u64, String)>,
@@ -39,6 +39,10 @@ impl Oracle {
                 moderator.map(|()| Reply::Done)
             }
             Operation::CreateInvitation(it) => {
+                let creator = self
+                    .actor(command.actor, now)
+                    .ok()
+                    .filter(|_| !it.is_operator && self.has_v0_10());
                 let all = &mut self.site.invitations;
                 let id = all.iter().map(|other| other.id + 1).fold(now, u64::max);
                 all.retain(|other| other.expires.0 > now && other.code != it.code);
@@ -48,6 +52,7 @@ impl Oracle {
                     uses_left: it.uses,
                     expires: Timestamp(now + it.lifetime_ms),
                     note: String::new(),
+                    creator,
                 });
                 Ok(Reply::Done)
             }

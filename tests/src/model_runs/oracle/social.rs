@@ -4,6 +4,7 @@ use model::engine::command::Reply;
 use model::engine::slot;
 use model::error::Rejection;
 use model::id::{CommentId, MessageId, UserId, VideoId};
+use model::privacy::visibility::Audience;
 use model::privacy::visibility::{Access, MessagesFrom, VideoState};
 use model::social::comment::{AddReply, DeleteComment, PostedComment};
 use model::social::conversation::MarkRead;
@@ -69,6 +70,14 @@ impl Oracle {
 
     pub(super) fn edit_video(&mut self, actor: UserId, it: &EditVideo) -> Expected {
         self.owns(actor, it.video)?;
+        let old = self.open(Some(actor), it.video)?;
+        let is_shared = it
+            .sharing
+            .audience
+            .is_some_and(|new| ![old.access.audience, Audience::Private].contains(&new));
+        if self.has_v0_10() && is_shared && old.access.state != VideoState::TakenDown {
+            self.admit_upload(actor, old.hash)?;
+        }
         let is_reviewed = self.is_reviewed(actor);
         let video = self.videos.iter_mut().find(|video| video.id == it.video);
         let video = video.ok_or(Rejection::VideoNotFound)?;
@@ -127,7 +136,7 @@ impl Oracle {
             .comments
             .iter()
             .filter(|it| [target.id, reply_to].contains(&it.id));
-        if both.any(|it| !self.lists(Some(author), it.author)) {
+        if both.any(|it| self.reach(author, it.author).is_err()) {
             return Err(Rejection::CommentNotFound);
         }
         let comment = self.add_comment(author, it.video, &it.text, Some(reply_to), stamp)?;
@@ -155,7 +164,7 @@ impl Oracle {
             self.open(Some(actor), it.video),
         );
         if author != actor && !video.as_ref().is_ok_and(|video| video.author == actor) {
-            return Err(match video.is_ok() && self.lists(Some(actor), author) {
+            return Err(match video.is_ok() && self.reach(actor, author).is_ok() {
                 true => Rejection::NotTheAuthor,
                 false => Rejection::CommentNotFound,
             });

@@ -1,10 +1,16 @@
 //! Chooses reports, decisions and appeals.
 use harness::rng::Rng;
+use model::account::SecureAccount;
+use model::account::alert::AckMail;
 use model::engine::command::Operation;
 use model::moderation::action::Measure as M;
 use model::moderation::report::Category;
-use model::moderation::{Decide, FileAppeal, FileReport, IssueServiceToken, Subject};
+use model::moderation::spam::RemoveSpam;
+use model::moderation::{
+    Decide, DecideUnchanged, FileAppeal, FileReport, IssueServiceToken, Subject,
+};
 use model::privacy::visibility::{Labels, Role};
+use model::time::Timestamp;
 
 use super::{MINUTE_MS, Oracle, Steps, change_setting, comment, user, video};
 
@@ -31,7 +37,13 @@ impl Steps {
             M::TakeDown, M::Restore, M::Restore, M::Hold, M::Approve, M::Approve, M::Label(labels), M::Suspend(duration),
             M::Unsuspend, M::Unsuspend, M::ResetBio, M::Dismiss, M::SetRole(Role::ALL[rng.index(3)]),
         ];
-        match rng.below(30) {
+        match rng.below(32) {
+            30 => rare_operation(rng, oracle, subject),
+            31 => RemoveSpam {
+                users: vec![user(rng, oracle)],
+                reason: text,
+            }
+            .into(),
             0 => IssueServiceToken {
                 name: ["robot", "alice"][rng.index(2)].to_owned(),
                 password_hash: "$0".to_owned(),
@@ -52,14 +64,7 @@ impl Steps {
             .into(),
             7..14 => FileAppeal { action, text }.into(),
             // Otherwise few histories would have a moderator.
-            14 | 15 => Decide {
-                subject: Some(Subject::User(user(rng, oracle))),
-                appeal: None,
-                measure: M::SetRole(Role::ALL[1 + rng.index(2)]),
-                reason: text,
-                is_operator: true,
-            }
-            .into(),
+            14 | 15 => promotion(rng, oracle).into(),
             _ => Decide {
                 subject: Some(subject),
                 appeal: rng
@@ -71,5 +76,46 @@ impl Steps {
             }
             .into(),
         }
+    }
+}
+
+fn rare_operation(rng: &mut Rng, oracle: &Oracle, subject: Subject) -> Operation {
+    let (user, created) = (user(rng, oracle), Timestamp(0));
+    let decision = Decide {
+        subject: Some(subject),
+        appeal: None,
+        measure: M::Hold,
+        reason: String::new(),
+        is_operator: true,
+    };
+    match rng.below(3) {
+        0 => AckMail {
+            user,
+            tag: 0,
+            created,
+        }
+        .into(),
+        1 => DecideUnchanged {
+            version: 0,
+            decision,
+        }
+        .into(),
+        _ => SecureAccount {
+            verified_hash: oracle.password_of(user).unwrap_or_default(),
+            password_hash: "$1".to_owned(),
+            codes: Vec::new(),
+            kept_email: Some("0@x".to_owned()),
+        }
+        .into(),
+    }
+}
+
+fn promotion(rng: &mut Rng, oracle: &Oracle) -> Decide {
+    Decide {
+        subject: Some(Subject::User(user(rng, oracle))),
+        appeal: None,
+        measure: M::SetRole(Role::ALL[1 + rng.index(2)]),
+        reason: String::new(),
+        is_operator: true,
     }
 }

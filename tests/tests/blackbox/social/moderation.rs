@@ -36,7 +36,8 @@ async fn an_operator_moderates_before_there_is_an_admin() {
         .expect("a token");
     let token = issued["token"].as_str().expect("a token");
     let log = call(node, token, "GET /moderation/actions", Value::Null, 200).await;
-    let first = &log["items"][7];
+    // The entry about the robot itself is omitted.
+    let first = &log["items"][6];
     assert_eq!(
         json!([first["kind"], first["reason"]]),
         json!(["take_down", "rule 3"])

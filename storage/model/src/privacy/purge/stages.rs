@@ -8,12 +8,16 @@ use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{CommentId, SLOT_BITS, UserId, VideoId};
+use crate::moderation::report::CaseStatus;
+use crate::moderation::{case, spam};
 use crate::privacy::block::{self, Barrier};
 use crate::privacy::deletion;
+use crate::privacy::visibility;
 use crate::privacy::visibility::{Access, UserState, VideoState};
 use crate::social::message::UserPair;
 use crate::social::notification::{self, Notification};
 use crate::social::{comment, favorite, relation};
+use crate::video::job::{self, Task};
 use crate::video::replaced;
 use crate::{moderation, video};
 
@@ -77,31 +81,53 @@ impl<V: View> Step<'_, '_, V> {
     /// Works on the current stage. Returns whether it has ended, or `None` after the last stage.
     fn stage(&mut self) -> Result<Option<bool>, Fault> {
         let PurgeId { part, owner, video } = self.id;
-        let has_ended = match (part, self.pending.position.stage) {
-            (Part::Video, 0) => self.video_record(),
-            (Part::Video, 1) => self.delete_all::<key::FormerFile>(video),
-            (Part::Video, 2) => self.each(video, |step, key: key::Favorite, _| {
-                favorite::remove(step.tx, key.user, video).map(drop)
-            }),
-            (Part::Video, 3) => self.delete_all::<key::FavoriteEnded>(video),
-            (Part::Video, 4) => self.each(video, |step, key: key::CommentOn, _| {
-                step.comment(video, key.comment.0)
-            }),
-            (Part::Account, stage) => return self.account_stage(owner, stage),
-            (Part::Comments, 0) => {
-                let last = self.pending.comments;
-                let is_due = |key: &key::CommentBy| key.comment.0 >> SLOT_BITS <= last;
-                self.each_while(owner, is_due, |step, key, video| {
-                    step.comment(video, key.comment)
-                })
-            }
-            (Part::References, 0) => self.delete_shared(|key: &key::FavoriteEnded| key.user),
-            (Part::References, 1) => self.delete_shared(|key: &key::FollowEnded| key.followee),
-            // In this order, because reading a notification moves it from the first kind to the second.
-            (Part::References, 2) => self.remove_actors::<key::UnreadNotification>(),
-            (Part::References, 3) => self.remove_actors::<key::ReadNotification>(),
-            _ => return Ok(None),
-        };
+        let has_ended =
+            match (part, self.pending.position.stage) {
+                (Part::Video, 0) => {
+                    job::cancel(self.tx, Task::Fingerprint.of(owner, video))?;
+                    self.video_record()
+                }
+                (Part::Video, 1) => self.delete_all::<key::FormerFile>(video),
+                (Part::Video, 2) => self.each(video, |step, key: key::Favorite, _| {
+                    favorite::remove(step.tx, key.user, video).map(drop)
+                }),
+                (Part::Video, 3) => self.delete_all::<key::FavoriteEnded>(video),
+                (Part::Video, 4) => self.each(video, |step, key: key::CommentOn, _| {
+                    step.comment(video, key.comment.0)
+                }),
+                (Part::Account, stage) => return self.account_stage(owner, stage),
+                (Part::Spam, _)
+                    if visibility::standing(&self.tx.db, owner)?.state == UserState::Active =>
+                {
+                    return Ok(None);
+                }
+                (Part::Spam, 0) => self.each(owner, |step, key: key::PublishedBy, ()| {
+                    spam::take_down(step.tx, key.video.0)
+                }),
+                (Part::Spam, 1) => self.each(owner, |step, key: key::OpenCaseOf, summary| {
+                    match summary.is_urgent() {
+                        true => Ok(()),
+                        false => case::close(step.tx, key.case, CaseStatus::Actioned),
+                    }
+                }),
+                // Likes, follows and follow requests.
+                (Part::Spam, stage @ 2..5) => {
+                    return self.account_stage(owner, [5, 6, 9][usize::from(stage) - 2]);
+                }
+                (Part::Comments, 0) | (Part::Spam, 5) => {
+                    let last = self.pending.comments;
+                    let is_due = |key: &key::CommentBy| key.comment.0 >> SLOT_BITS <= last;
+                    self.each_while(owner, is_due, |step, key, video| {
+                        step.comment(video, key.comment)
+                    })
+                }
+                (Part::References, 0) => self.delete_shared(|key: &key::FavoriteEnded| key.user),
+                (Part::References, 1) => self.delete_shared(|key: &key::FollowEnded| key.followee),
+                // In this order, because reading a notification moves it from the first kind to the second.
+                (Part::References, 2) => self.remove_actors::<key::UnreadNotification>(),
+                (Part::References, 3) => self.remove_actors::<key::ReadNotification>(),
+                _ => return Ok(None),
+            };
         has_ended.map(Some)
     }
 
@@ -140,6 +166,13 @@ impl<V: View> Step<'_, '_, V> {
             14 => self.each(user, |step, key, ()| {
                 moderation::forget_notice(step.tx, &key)
             }),
+            15.. if !self.tx.has_v0_10() => return Ok(None),
+            15 => self.each(user, |step, key: key::EvidenceOf, evidence| {
+                case::remove(step.tx, &key, evidence.since);
+                Ok(())
+            }),
+            16 => self.delete_all::<key::InvitedWith>(user),
+            17 => self.delete_all::<key::QueuedMail>(user),
             _ => return Ok(None),
         };
         has_ended.map(Some)
@@ -316,7 +349,7 @@ impl<V: View> Step<'_, '_, V> {
                 &PurgeId::of_user(Part::References, owner).key(),
                 &self.pending,
             ),
-            Part::Comments | Part::References => return Ok(()),
+            Part::Comments | Part::References | Part::Retired | Part::Spam => return Ok(()),
         }
         // The owner's counters reach zero with the last of these purges.
         let counts = key::UserCount { user: owner };

@@ -2,13 +2,16 @@
 use std::cmp::Reverse;
 
 use super::{Actor, Kind, Notification, Summary, Topic};
+use crate::account::alert::Alert;
 use crate::account::user::{self, Profile};
 use crate::engine::key::{self, Newest};
 use crate::engine::read::Read;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
+use crate::moderation::role;
 use crate::page::Page;
+use crate::privacy::visibility::Role;
 use crate::privacy::visibility::{self, Context, Viewpoint};
 use crate::social::comment::CommentItem;
 use crate::time::Timestamp;
@@ -29,6 +32,7 @@ pub struct NotificationItem {
     pub comment: Option<CommentItem>,
     /// The id of a moderator's action.
     pub action: Option<u64>,
+    pub alert: Option<Alert>,
     pub created: Timestamp,
     pub is_read: bool,
 }
@@ -143,6 +147,10 @@ pub(super) fn visible_actors(
     }
     let is_shown = match group.topic.kind {
         Kind::Upload | Kind::Moderation => true,
+        Kind::Alert => {
+            Alert::of(group.topic) != Some(Alert::UrgentReport)
+                || role::effective(view, user)? > Role::User
+        }
         // Requests are accepted or declined, so the unnamed ones have probably gone too.
         Kind::FollowRequest => !actors.is_empty(),
         // A few hidden actors must not hide the many that are only counted.
@@ -200,6 +208,7 @@ fn item(
         video: video::named_items(view, Some(user), video.as_slice())?.pop(),
         comment,
         action: (kind == Kind::Moderation).then_some(detail),
+        alert: Alert::of(group.topic),
         created: group.created,
         is_read: *is_read,
     }))

@@ -1,6 +1,7 @@
 //! The script syntax of the commands about renditions, jobs and replaced blobs.
 use model::engine::command::Operation;
 use model::id::{NodeId, UserId, VideoId};
+use model::moderation::copies::Fingerprint;
 use model::time::Timestamp;
 use model::video::Publish;
 use model::video::job::{
@@ -67,6 +68,9 @@ pub(super) fn operation(
             let result = match (args.option("file"), args.option("cover")) {
                 (Some(key), _) => JobResult::Renditions(vec![rendition(key)]),
                 (_, Some(key)) => JobResult::Cover(blob(key, "image/jpeg")),
+                _ if job.task == Task::Fingerprint => {
+                    JobResult::Fingerprint(Fingerprint::new(vec![[1; 32]; 2]))
+                }
                 _ => JobResult::Failed("undecodable".to_owned()),
             };
             FinishJob { job, lease, result }.into()

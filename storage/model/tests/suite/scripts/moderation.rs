@@ -1,10 +1,15 @@
 //! The script syntax of moderation. A subject is `user=`, `video=`, with `comment=` or `message=`.
+use model::account::alert::AckMail;
 use model::engine::command::Operation;
 use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::moderation::action::Measure as M;
 use model::moderation::report::Category;
-use model::moderation::{Decide, FileAppeal, FileReport, IssueServiceToken, Subject};
+use model::moderation::spam::RemoveSpam;
+use model::moderation::{
+    Decide, DecideUnchanged, FileAppeal, FileReport, IssueServiceToken, Subject,
+};
 use model::privacy::visibility::{Labels, Role};
+use model::time::Timestamp;
 
 use super::line::Args;
 use crate::world::token;
@@ -40,7 +45,7 @@ pub(super) fn operation(word: &str, args: &Args, named: Named) -> Option<Operati
         "file_report" => FileReport {
             subject: subject?,
             link: None,
-            category: Category::Spam,
+            category: [Category::Spam, Category::ChildSafety][usize::from(has("urgent"))],
             text: "t".to_owned(),
             is_guest: has("guest"),
         }
@@ -51,6 +56,26 @@ pub(super) fn operation(word: &str, args: &Args, named: Named) -> Option<Operati
             measure: measures.into_iter().find(|it| has(it.name()))?,
             reason: "r".to_owned(),
             is_operator: has("operator"),
+        }
+        .into(),
+        "decide_unchanged" => match operation("decide", args, named)? {
+            Operation::Decide(decision) => DecideUnchanged {
+                version: 0,
+                decision,
+            }
+            .into(),
+            _ => return None,
+        },
+        "remove_spam" => RemoveSpam {
+            users: vec![named.2?],
+            reason: "r".to_owned(),
+        }
+        .into(),
+        "secure_account" => crate::abuse::secure_account().into(),
+        "ack_mail" => AckMail {
+            user: named.2?,
+            tag: args.number("tag")?,
+            created: Timestamp(args.number("created")?),
         }
         .into(),
         "file_appeal" => FileAppeal {

@@ -1,0 +1,128 @@
+//! Recognises re-encoded copies of videos that were taken down.
+//!
+//! A takedown queues [`Task::Fingerprint`], which stores perceptual hashes of the video's frames. A later upload gets
+//! [`Task::Compare`]. Different takes of one scene can match, so a match is held for review and never rejected.
+use serde::{Deserialize, Serialize};
+
+use super::{enforce, first, named};
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::record::Video;
+use crate::engine::transaction::Transaction;
+use crate::engine::view::View;
+use crate::error::{Error, Fault};
+use crate::id::VideoId;
+use crate::privacy::visibility::{self, Audience, UserState, VideoState};
+use crate::video::job::{self, JobId, Task};
+
+/// Frames match up to this Hamming distance, as PDQ's authors recommend.
+const DISTANCE_MAX: u32 = 31;
+/// A frame this close to the previous stored one adds nothing.
+const REDUNDANT_DISTANCE: u32 = 6;
+/// Limits a fingerprint to 64 kB.
+const FRAMES_MAX: usize = 2000;
+
+/// The PDQ hash of one frame.
+pub type FrameHash = [u8; 32];
+
+/// The distinct frames of a video that was taken down. Like the bar on its files, it outlives the video. It is
+/// empty if the video could not be decoded.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fingerprint(Vec<FrameHash>);
+
+impl Fingerprint {
+    /// `frames` are consecutive. If there are too many distinct ones, they are thinned evenly.
+    #[must_use]
+    pub fn new(mut frames: Vec<FrameHash>) -> Self {
+        frames.dedup_by(|next, kept| distance(next, kept) <= REDUNDANT_DISTANCE);
+        let count = frames.len().min(FRAMES_MAX);
+        Self(
+            (0..count)
+                .map(|index| frames[index * frames.len() / count])
+                .collect(),
+        )
+    }
+
+    /// Returns whether at least 80 % of `samples`, from another video, are frames of this one.
+    #[must_use]
+    pub fn matches(&self, samples: &[FrameHash]) -> bool {
+        let is_unknown = |sample: &&FrameHash| {
+            self.0
+                .iter()
+                .all(|frame| distance(frame, sample) > DISTANCE_MAX)
+        };
+        !samples.is_empty()
+            && samples
+                .iter()
+                .filter(is_unknown)
+                .nth(samples.len() / 5)
+                .is_none()
+    }
+}
+
+/// Returns the first fingerprint after that of `video`.
+pub fn next(view: &impl View, video: VideoId) -> Result<Option<(VideoId, Fingerprint)>, Fault> {
+    let next = view.list((), Some(&key::FingerprintOf { video })).next();
+    Ok(next.transpose()?.map(|(key, it)| (key.video, it)))
+}
+
+/// Queues the fingerprint of a video that is taken down, and removes that of a restored one.
+pub(super) fn track(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &Video,
+) -> Result<(), Fault> {
+    let (key, id) = (
+        key::FingerprintOf { video },
+        Task::Fingerprint.of(record.author, video),
+    );
+    match (record.access.state, tx.db.has(&key)?) {
+        (VideoState::TakenDown, false) if !tx.db.has(&id.key())? => job::enqueue(tx, id, None),
+        (VideoState::TakenDown | VideoState::Deleted, _) => {}
+        (_, true) => tx.db.delete(&key),
+        (_, false) => job::cancel(tx, id)?,
+    }
+    Ok(())
+}
+
+/// Queues the comparison of a video that its author has begun to share.
+pub(super) fn compare(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Fault> {
+    if !first(tx.db.list::<key::BarredFile>((), None), 1)?.is_empty()
+        && job::has_transcoder(&tx.db, tx.request_time)?
+    {
+        let record = named(&tx.db, &key::VideoById { video })?;
+        if is_shared(&record) {
+            job::enqueue(tx, Task::Compare.of(record.author, video), None);
+        }
+    }
+    Ok(())
+}
+
+/// Holds the video of `job`, which matches `original`, unless either has changed its state since.
+pub(crate) fn hold(
+    tx: &mut Transaction<'_, impl View>,
+    job: JobId,
+    record: &Video,
+    original: VideoId,
+) -> Result<(), Error> {
+    let standing = visibility::standing(&tx.db, job.author)?;
+    if is_shared(record)
+        && standing.state != UserState::Deleted
+        && tx.db.has(&key::FingerprintOf { video: original })?
+    {
+        enforce::hold_copy(tx, job, standing, original)?;
+    }
+    Ok(())
+}
+
+fn is_shared(record: &Video) -> bool {
+    record.access.audience != Audience::Private
+        && matches!(record.access.state, VideoState::Live | VideoState::Held)
+}
+
+fn distance(one: &FrameHash, other: &FrameHash) -> u32 {
+    let words = one.as_chunks().0.iter().zip(other.as_chunks().0);
+    words
+        .map(|(a, b)| (u64::from_ne_bytes(*a) ^ u64::from_ne_bytes(*b)).count_ones())
+        .sum()
+}

@@ -1,0 +1,107 @@
+//! What an action replaced, so that its reversal undoes only that action.
+use serde::{Deserialize, Serialize};
+
+use super::action::{self, Action, AppealStatus, Measure};
+use super::{Subject, named};
+use crate::engine::key::{self};
+use crate::engine::read::Read;
+use crate::engine::transaction::Transaction;
+use crate::engine::view::View;
+use crate::error::Fault;
+use crate::id::VideoId;
+use crate::privacy::visibility::{Labels, VideoState};
+
+/// The state before a label, a takedown or a suspension. It is not stored if all fields have their defaults.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Prior {
+    pub labels: Labels,
+    /// The video awaited review.
+    pub was_held: bool,
+    /// The takedown or suspension that was in force.
+    pub action: Option<u64>,
+}
+
+impl Prior {
+    /// Reads what `action` is about to replace.
+    pub(super) fn capture(view: &impl View, action: &Action) -> Result<Self, Fault> {
+        let in_force = action.in_force().map_or(Ok(None), |key| view.read(&key))?;
+        let access = |video| named(view, &key::VideoById { video }).map(|it| it.access);
+        let mut prior = Self::default();
+        match (action.measure, action.target.subject) {
+            (Measure::Suspend(_), _) => prior.action = in_force,
+            (Measure::Label(_), Subject::Video(video)) => prior.labels = access(video)?.labels,
+            (Measure::TakeDown, Subject::Video(video)) => match access(video)?.state {
+                VideoState::TakenDown => {
+                    prior = Self {
+                        action: in_force,
+                        ..Self::of(view, in_force)?
+                    }
+                }
+                state => prior.was_held = state == VideoState::Held,
+            },
+            _ => {}
+        }
+        Ok(prior)
+    }
+
+    pub(super) fn store(self, tx: &mut Transaction<'_, impl View>, action: u64) {
+        if tx.has_v0_10() && self != Self::default() {
+            tx.db.put(&key::BeforeAction { action }, &self);
+        }
+    }
+
+    pub(super) fn of(view: &impl View, action: Option<u64>) -> Result<Self, Fault> {
+        let stored = action.map_or(Ok(None), |action| view.read(&key::BeforeAction { action }))?;
+        Ok(stored.unwrap_or_default())
+    }
+}
+
+/// Returns the labels of `video` without the changes of the action `id`, which chose `set`.
+pub(super) fn labels_without(
+    view: &impl View,
+    id: u64,
+    video: VideoId,
+    set: Labels,
+) -> Result<Labels, Fault> {
+    let (before, now) = (
+        Prior::of(view, Some(id))?.labels,
+        named(view, &key::VideoById { video })?.access.labels,
+    );
+    let undo = |label: fn(Labels) -> bool| {
+        label(if label(before) == label(set) {
+            now
+        } else {
+            before
+        })
+    };
+    Ok(Labels {
+        is_sensitive: undo(|it| it.is_sensitive),
+        is_ai_generated: undo(|it| it.is_ai_generated),
+    })
+}
+
+/// Puts the latest action that `id` replaced back in force, unless it has expired or was overturned. Returns whether
+/// there was one.
+pub(super) fn reinstate(tx: &mut Transaction<'_, impl View>, id: u64) -> Result<bool, Fault> {
+    let reversed = action::get(&tx.db, id)?.action;
+    let (user, mut current) = (reversed.target.user, id);
+    while let Some(earlier) = Prior::of(&tx.db, Some(current))?.action {
+        let item = action::get(&tx.db, earlier)?;
+        let stands = item
+            .appeal
+            .is_none_or(|it| it.status != AppealStatus::Overturned)
+            && item.action.expires.is_none_or(|it| it > tx.now);
+        if stands && let Some(key) = item.action.in_force() {
+            tx.db.put(&key, &earlier);
+            if let Some(expires) = reversed.expires {
+                tx.db.delete(&key::SuspensionEnd { expires, user });
+            }
+            if let Some(expires) = item.action.expires {
+                tx.db.put(&key::SuspensionEnd { expires, user }, &());
+            }
+            return Ok(true);
+        }
+        current = earlier;
+    }
+    Ok(false)
+}

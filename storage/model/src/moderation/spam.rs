@@ -1,0 +1,197 @@
+//! Tools against a wave of spam: the list of new accounts, and one decision for many of them.
+use serde::{Deserialize, Serialize};
+
+use super::action::Measure;
+use super::reversal::Prior;
+use super::{Subject, Target, enforce, named};
+use crate::account::registration::UsedInvitation;
+use crate::account::user::{self, Profile};
+use crate::engine::command::Reply;
+use crate::engine::key::Key;
+use crate::engine::key::{self};
+use crate::engine::read::Read;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
+use crate::error::Fault;
+use crate::id::{CommentId, SLOT_BITS};
+use crate::id::{UserId, VideoId};
+use crate::page::Page;
+use crate::privacy::purge::{self, Part, PurgeId};
+use crate::privacy::visibility::{self, Access, Audience, Context, Role, UserState, VideoState};
+use crate::social::comment::{self, CommentItem};
+use crate::time::Timestamp;
+use crate::video;
+
+/// The maximum number of users in one [`RemoveSpam`].
+pub const USERS_MAX: usize = 500;
+/// An account's comments and cases are counted up to this number.
+const COUNTED_MAX: usize = 1000;
+
+/// A moderator suspends accounts indefinitely, and queues a purge of [`Part::Spam`] for each. Staff and deleted
+/// accounts are skipped. The reason is already validated.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoveSpam {
+    pub users: Vec<UserId>,
+    pub reason: String,
+}
+
+/// An account with its origin and activity.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AccountItem {
+    pub profile: Profile,
+    pub registered: Timestamp,
+    pub invitation: Option<UsedInvitation>,
+    pub comment_count: u64,
+    /// Zero for the viewer's own account.
+    pub open_cases: u64,
+}
+
+/// Returns an account for the moderator `viewer`; `None` if it is missing or deleted.
+pub fn account(
+    view: &impl View,
+    viewer: Option<UserId>,
+    user: UserId,
+) -> Result<Option<AccountItem>, Fault> {
+    fn count<K: Key>(view: &impl View, user: UserId) -> Result<u64, Fault> {
+        view.list::<K>(user, None)
+            .take(COUNTED_MAX)
+            .try_fold(0, |count, entry| entry.map(|_| count + 1))
+    }
+    let Some(profile) = user::profile(view, viewer, user)? else {
+        return Ok(None);
+    };
+    Ok(Some(AccountItem {
+        profile,
+        registered: named(view, &key::UserById { user })?.registered,
+        invitation: view.read(&key::InvitedWith { user })?,
+        comment_count: count::<key::CommentBy>(view, user)?,
+        open_cases: count::<key::OpenCaseOf>(view, user)? * u64::from(viewer != Some(user)),
+    }))
+}
+
+/// Returns all accounts, or those that used `invitation`, newest first. The sort key is the number of the account.
+pub fn accounts(
+    view: &impl View,
+    viewer: Option<UserId>,
+    invitation: Option<u64>,
+    after: Option<u64>,
+    limit: usize,
+) -> Result<Page<AccountItem>, Fault> {
+    let mut end = after
+        .unwrap_or(u64::MAX)
+        .min(view.read(&key::Watermarks {})?.unwrap_or_default().users + 1);
+    let ids = std::iter::from_fn(|| {
+        let found = last_before(view, end).transpose()?;
+        Some(found.map(|user| {
+            end = user.0 >> SLOT_BITS;
+            (end, user)
+        }))
+    });
+    Page::collect(ids, limit, |users| {
+        let mut items = Vec::new();
+        for user in users {
+            if invitation.is_none()
+                || view.read(&key::InvitedWith { user })?.map(|it| it.id) == invitation
+            {
+                items.extend(account(view, viewer, user)?);
+            }
+        }
+        Ok(items)
+    })
+}
+
+/// Returns the comments of `author` under the videos that the moderator `viewer` may see, oldest first.
+pub fn comments(
+    view: &impl View,
+    viewer: Option<UserId>,
+    author: &Profile,
+    after: Option<CommentId>,
+    limit: usize,
+) -> Result<Page<(VideoId, CommentItem)>, Fault> {
+    let after = after.map(|comment| key::CommentBy {
+        author: author.id,
+        comment,
+    });
+    let entries = view
+        .list(author.id, after.as_ref())
+        .map(|entry| entry.map(|(key, video)| (key.comment.0, (video, key.comment))));
+    Page::collect(entries, limit, |batch| {
+        let mut items = Vec::new();
+        for (video, id) in batch {
+            if visibility::video(view, viewer, video, Context::Direct)?.is_some() {
+                items.push((
+                    video,
+                    CommentItem::new(id, author.clone(), comment::referenced(view, video, id)?),
+                ));
+            }
+        }
+        Ok(items)
+    })
+}
+
+/// Takes down a video of a spam account, unless only its author can see it.
+pub(crate) fn take_down(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Fault> {
+    let mut record = named(&tx.db, &key::VideoById { video })?;
+    if record.access.audience == Audience::Private || record.access.state == VideoState::TakenDown {
+        return Ok(());
+    }
+    let access = Access {
+        state: VideoState::TakenDown,
+        ..record.access
+    };
+    let (user, subject) = (record.author, Subject::Video(video));
+    let reason = "its account was removed as spam".to_owned();
+    let action = enforce::automated(
+        Target { user, subject },
+        Measure::TakeDown,
+        reason,
+        tx.stamp,
+    );
+    let prior = Prior::capture(&tx.db, &action)?;
+    video::set_access(tx, video, &mut record, access)?;
+    let id = enforce::record(tx, &action)?;
+    prior.store(tx, id);
+    Ok(())
+}
+
+impl RemoveSpam {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        tx.actor_with(Role::Moderator)?;
+        for user in self.users.into_iter().take(USERS_MAX) {
+            let standing = tx.db.read(&key::UserById { user })?.map(|it| it.standing);
+            let Some(standing) =
+                standing.filter(|it| it.role == Role::User && it.state != UserState::Deleted)
+            else {
+                continue;
+            };
+            if standing.state == UserState::Active
+                || enforce::suspension_end(&tx.db, user)?.is_some()
+            {
+                enforce::suspend_unseen(tx, user, standing, &self.reason)?;
+            }
+            purge::enqueue(tx, PurgeId::of_user(Part::Spam, user))?;
+        }
+        Ok(Reply::Done)
+    }
+}
+
+/// Returns the last user whose number is below `end`. Views scan only forwards, and a recovery leaves gaps in the
+/// numbers, so a gap is bisected.
+fn last_before(view: &impl View, mut end: u64) -> Result<Option<UserId>, Fault> {
+    let (mut low, mut probe, mut found) = (0, end.saturating_sub(1), None);
+    while probe > low {
+        let next = view
+            .list_from::<key::UserById>((), key::UserById::prefix(probe << SLOT_BITS))
+            .next()
+            .transpose()?;
+        match next
+            .map(|(key, _)| key.user)
+            .filter(|it| it.0 >> SLOT_BITS < end)
+        {
+            Some(user) => (low, found) = (user.0 >> SLOT_BITS, Some(user)),
+            None => end = probe,
+        }
+        probe = low.midpoint(end);
+    }
+    Ok(found)
+}

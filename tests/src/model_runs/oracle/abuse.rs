@@ -1,0 +1,115 @@
+//! The oracle's rules of level 11 that span several commands.
+use model::error::Rejection;
+use model::id::UserId;
+use model::moderation::Subject;
+use model::moderation::action::Measure;
+use model::privacy::visibility::{Audience, Role, Standing, UserState, VideoState, ViewerStanding};
+
+use super::{Oracle, Video};
+
+impl Oracle {
+    pub(in super::super) fn has_v0_10(&self) -> bool {
+        self.level >= 11
+    }
+
+    pub(in super::super) fn viewer_standing(&self, viewer: Option<UserId>) -> ViewerStanding {
+        match viewer.filter(|_| self.has_v0_10()) {
+            Some(me) if self.active(me).is_err() => ViewerStanding::Suspended,
+            Some(me) if self.role(me) > Role::User => ViewerStanding::Staff,
+            _ => ViewerStanding::Ordinary,
+        }
+    }
+
+    /// Checks that `user` may stop being an active admin.
+    pub(super) fn keep_admin(&self, user: UserId) -> Result<(), Rejection> {
+        let admins = self
+            .user_ids()
+            .into_iter()
+            .filter(|it| self.role(*it) == Role::Admin && !self.is_service(Some(*it)));
+        match self.has_v0_10() && admins.eq([user]) {
+            true => Err(Rejection::LastAdmin),
+            false => Ok(()),
+        }
+    }
+
+    pub(super) fn is_reviewable(&self, video: &Video) -> bool {
+        let (audience, subject) = (video.access.audience, Subject::Video(video.id));
+        audience == Audience::Public && !self.standing(video.author).privacy.is_private
+            || audience != Audience::Private && video.access.state == VideoState::Held
+            || self.is_reported(subject)
+            || self.is_appealed(subject)
+    }
+
+    /// Applies the consequences of the latest command's changes to `before`.
+    pub(super) fn follow_standings(&mut self, before: Vec<(UserId, Standing)>) {
+        let is_public = |it: Standing| it.state == UserState::Active && !it.privacy.is_private;
+        let barred = Vec::from_iter(
+            self.videos
+                .iter()
+                .filter(|it| it.is_barred)
+                .map(|it| it.hash),
+        );
+        for (user, old) in before {
+            if self.role(user) == Role::User {
+                self.site.invitations.retain(|it| it.creator != Some(user));
+            }
+            if self.has_v0_10() && !is_public(old) && is_public(self.standing(user)) {
+                for it in &mut self.videos {
+                    if it.author == user && it.access.is_published() && barred.contains(&it.hash) {
+                        it.access.state = VideoState::Held;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Releases the avatars of `user` that are neither current nor evidence.
+    pub(super) fn release_avatars(&mut self, user: UserId) {
+        let is_reported = self.is_reported(Subject::User(user));
+        for own in self
+            .users
+            .iter_mut()
+            .filter(|it| it.id == user)
+            .map(|it| &mut it.account)
+        {
+            own.reported_avatars.retain(|_| is_reported);
+            let old = own.avatars.extract_if(.., |it| {
+                Some(it.0) != own.avatar && !own.reported_avatars.contains(&it.0)
+            });
+            self.processing
+                .replaced
+                .extend(old.map(|it| (it.1, self.site.now)));
+        }
+    }
+
+    pub(super) fn purge_spam(&mut self, owner: UserId) {
+        if self.active(owner).is_ok() {
+            return;
+        }
+        for index in (0..self.videos.len()).rev() {
+            let Video {
+                id, author, access, ..
+            } = self.videos[index];
+            if author == owner
+                && access.audience != Audience::Private
+                && matches!(access.state, VideoState::Live | VideoState::Held)
+            {
+                let (subject, now) = (Subject::Video(id), self.site.now);
+                let mut action = self.action(Measure::TakeDown, subject, owner, now);
+                self.lift(subject, false);
+                (action.id, action.restricts) = (self.next_moderation_id(now), Some(subject));
+                self.moderation.actions.push(action);
+                (
+                    self.videos[index].access.state,
+                    self.videos[index].is_barred,
+                ) = (VideoState::TakenDown, true);
+            }
+        }
+        self.moderation.reports.retain(|it| it.1 != owner);
+        self.release_avatars(owner);
+        self.likes.retain(|it| it.0 != owner);
+        self.follows.retain(|it| it.0 != owner);
+        self.relations.requests.retain(|it| it.0 != owner);
+        self.remove_comments(owner, self.moderation.spam_comments[&owner]);
+    }
+}
