@@ -183,9 +183,10 @@ async function reportAndMute({ mira, theo, moderator, step }) {
     await theo.video.getByText("Rain at two").waitFor();
     await theo.watches();
     await mira.menu("Moderation").click();
-    for (const text of ["Welcome back!", "I could watch this all evening."]) {
-      await mira.page.locator(".case", { hasText: text }).getByRole("button", { name: "Dismiss" }).click();
-    }
+    await mira.page.locator(".case", { hasText: "I could watch this" }).getByRole("button", { name: "Dismiss" }).click();
+    // The case about her own message is for the operator.
+    const { stdout } = await operate("user", "cases", "mira");
+    await operate("user", "close-case", stdout.match(/case (\d+): a message\n.*Welcome back!/)[1]);
     await mira.sees("There are no open reports.");
   });
 }
@@ -262,10 +263,10 @@ async function leave({ mira, theo, node, step, look }, video) {
 }
 
 /** Runs a command of the operator on the first node. */
-function operate(...words) {
+export function operate(...words) {
   return promisify(execFile)(process.env.YIN_APP_PROGRAM, [...words, "--data", process.env.YIN_APP_DATA]);
 }
 
-function configure(settings) {
+export function configure(settings) {
   return Promise.all(Object.entries(settings).map((setting) => operate("config", "set", ...setting)));
 }

@@ -5,15 +5,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 const TIMEOUT_MS = 90_000;
 const POLL_MS = 50;
 
-/** Waits for a mail, removes it, and returns the route of its link. */
-export async function nextMail() {
+/** Removes mails until one has a link that matches `wanted`, and returns its route. */
+export async function nextMail(wanted = /code=/) {
   const folder = `${process.env.YIN_APP_MAILDIR}/new`;
   for (const deadline = Date.now() + TIMEOUT_MS; Date.now() < deadline; await sleep(POLL_MS)) {
     const [name] = await readdir(folder);
     if (!name) continue;
     const mail = await readFile(`${folder}/${name}`, "utf8");
     await rm(`${folder}/${name}`);
-    return decoded(mail).match(/#\/\S+/)[0];
+    const [route] = decoded(mail).match(/#\/\S+/);
+    if (wanted.test(route)) return route;
   }
   throw new Error("no mail arrived");
 }

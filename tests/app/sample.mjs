@@ -45,8 +45,8 @@ export async function addSample(node) {
 }
 
 /** Returns a client of the API for a new user. */
-export async function register(node, name) {
-  return clientOf(node, await call(node, undefined, "POST", "users", { name, password: PASSWORD }));
+export async function register(node, name, invite) {
+  return clientOf(node, await call(node, undefined, "POST", "users", { name, password: PASSWORD, invite }));
 }
 
 /** Returns a client of the API with a new session. */

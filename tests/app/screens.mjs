@@ -99,7 +99,7 @@ export async function glanceAt(person, name, out) {
 /** Waits until all pictures are there and nothing moves but the video and its line. */
 async function settled(page) {
   await page.waitForFunction(() => {
-    const images = [...document.images].every((image) => image.complete);
+    const images = [...document.images].every((image) => image.complete || image.getBoundingClientRect().top > innerHeight);
     const movements = document.getAnimations().filter((one) => !one.effect.target.matches(".timeline"));
     const isOver = (one) => one.playState === "finished" || one.effect.getTiming().iterations === Infinity;
     return images && movements.every(isOver);

@@ -6,6 +6,7 @@
 // BROWSER is the path of the program. OUT gets the screenshots, and after a failure a Playwright trace for each user.
 // The nodes' mail arrives in DIR. YIN is the server's program, and DATA the data directory of the first node.
 // `tests/tests/blackbox/social/app.rs` starts this.
+import { abuseStory } from "./abuse.mjs";
 import { accountStory, upgradeStory } from "./accounts.mjs";
 import { communityStory } from "./community.mjs";
 import { discoveryStory } from "./discovery.mjs";
@@ -18,6 +19,7 @@ import { addSample } from "./sample.mjs";
 import { composeReadmeImages, screensStory } from "./screens.mjs";
 
 const STORIES = {
+  abuse: [abuseStory],
   accounts: [accountStory],
   community: [communityStory],
   discovery: [discoveryStory],

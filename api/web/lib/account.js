@@ -129,6 +129,19 @@ export async function changePassword(old_password, new_password) {
   }
 }
 
+/** Replaces the password and the recovery codes, ends all sessions, and logs in again. Passes the codes to `show`. */
+export async function secureAccount(body, show) {
+  const { name } = account.value;
+  try {
+    show((await call("POST", "me/security-reset", { body, ...SLOW })).recovery_codes);
+  } catch (failure) {
+    if (!failure.isRejection || !failure.isRepeated) throw failure;
+    await logInAfterLostResponse(name, body.new_password, failure);
+    return show(await newRecoveryCodes(body.new_password));
+  }
+  await logIn(name, body.new_password);
+}
+
 /** Sets a new password with a one-time code, and logs in. */
 export async function resetPassword(name, code, new_password) {
   try {

@@ -1,6 +1,7 @@
 // The moderation console: three queues, and a tab with the site's counts and the other tools.
 import { useEffect } from "preact/hooks";
 
+import { Accounts } from "./accounts.js";
 import { Invites } from "./invites.js";
 import { Log } from "./log.js";
 import { Queue } from "./queue.js";
@@ -21,6 +22,7 @@ import { Subpage } from "../ui/subpage.js";
 const QUEUES = new Map([["reports", "open_reports"], ["review", "held_videos"], ["appeals", "open_appeals"]]);
 /** The component, title and icon of each tool. */
 const TOOLS = new Map([
+  ["accounts", [Accounts, "newAccounts", "person"]],
   ["log", [Log, "auditLog", "list"]],
   ["people", [FindUser, "peopleAndRoles", "people"]],
   ["invites", [Invites, "invitations", "mail"]],

@@ -1,4 +1,4 @@
-// A queue of cases, oldest first. Each shows the content in place, and takes one tap to decide.
+// A queue of cases: urgent ones first, then the oldest. Each shows the content in place, and takes one tap to decide.
 import { useMemo, useState } from "preact/hooks";
 
 import { VideoLink } from "./action.js";
@@ -11,29 +11,41 @@ import { reachable } from "../lib/server.js";
 import { explain, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { reloadVideo } from "../lib/video.js";
-import { TEXT_MAX } from "../pages/report.js";
+import { CATEGORIES, TEXT_MAX } from "../pages/report.js";
 import { Cover } from "../ui/cover.js";
-import { Field } from "../ui/form.js";
+import { Field, Select } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { Empty, ListEnd, usePages } from "../ui/lists.js";
+import { Empty, ListEnd, usePages, useResource } from "../ui/lists.js";
+import { showNotice } from "../ui/notice.js";
 import { PersonRow } from "../ui/person.js";
 
+const SUBJECT_CHANGED = 3048;
 const SUSPENSION = { kind: "suspend", duration_ms: 7 * DAY_MS, text: "suspendForWeek" };
 
-/** `queue` is reports, review or appeals. `onChange` is called after each decision. */
-export function Queue({ queue, onChange }) {
+/** `queue` is reports, review or appeals. `user` limits it to one user. `onChange` is called after each decision. */
+export function Queue({ queue, user, onChange }) {
+  const [category, setCategory] = useState("");
   const [loads, setLoads] = useState(0);
   const reload = () => {
     setLoads(loads + 1);
     onChange();
   };
-  return html`<${Cases} queue=${queue} onChange=${onChange} reload=${reload} key=${loads} />`;
+  const hasFilter = queue === "reports" && !user;
+  const query = { queue, ...(user && { user_id: user }), ...(hasFilter && category && { category }) };
+  const options = [["", t("allCategories")], ...CATEGORIES.map((name) => [name, t(`category.${name}`)])];
+  return html`
+    ${hasFilter && html`
+      <div class="filter"><${Select} label=${t("category")} value=${category} options=${options} onChange=${setCategory} /></div>
+    `}
+    <${Cases} queue=${queue} query=${query} onChange=${onChange} reload=${reload} key="${category}/${loads}" />
+  `;
 }
 
-function Cases({ queue, onChange, reload }) {
-  const cases = usePages("moderation/reports", keepCase, { queue });
+function Cases({ queue, query, onChange, reload }) {
+  const cases = usePages("moderation/reports", keepCase, query);
   useRecords();
+  if (cases.isEmpty && (query.user_id || query.category)) return html`<p class="hint">${t("noCases")}</p>`;
   if (cases.isEmpty) return html`<${Empty} icon="check" title=${t("queueEmpty")} hint=${t(`queueEmpty.${queue}`)} />`;
   const close = (item) => {
     cases.remove(item);
@@ -55,17 +67,21 @@ function keepCase(item) {
 
 function Case({ item, ...choices }) {
   const { target, user, video, copied_text, report_count: count, appeal, created_at } = item;
+  const { evidence = [] } = item;
+  const texts = [...new Set([copied_text, ...evidence.map(({ text }) => text)])].filter((it) => it && it !== video?.title);
   const [hasHistory, setHistory] = useState(false);
   return html`
     <li class="card case ${video ? "has-player" : ""}">
       <header>
         <h2>${term("target", target.kind)}${count > 0 && ` · ${t("reportCount", { count })}`}</h2>
+        ${item.urgent && html`<span class="status is-upheld">${t("urgent")}</span>`}
         <small><time datetime=${created_at}>${ago(created_at)}</time></small>
       </header>
       ${video && html`<${Player} video=${video} />`}
       <div class="stack">
         ${video && html`<div><p class="quoted"><b>${video.title}</b></p><${Badges} video=${video} /></div>`}
-        ${copied_text && copied_text !== video?.title && html`<blockquote class="evidence">${copied_text}</blockquote>`}
+        ${texts.map((text) => html`<blockquote class="evidence">${text}</blockquote>`)}
+        ${evidence.map(({ avatar }) => avatar && !appeal && html`<${ReportedAvatar} user=${user.id} avatar=${avatar} />`)}
         ${target.kind === "video" && !video && html`<p class="hint">${t("videoDeleted")}</p>`}
         ${target.kind === "comment" && html`<${VideoLink} id=${target.video_id} isComment />`}
         <ul class="rows flush">
@@ -76,7 +92,7 @@ function Case({ item, ...choices }) {
           <//>
         </ul>
         ${hasHistory && html`<${History} user=${user.id} />`}
-        <${Reports} reports=${item.reports} />
+        <${Reports} ...${item} />
         ${appeal && html`<${Appeal} appeal=${appeal} />`}
         <${Choices} item=${item} ...${choices} />
       </div>
@@ -107,12 +123,18 @@ function Player({ video }) {
   `;
 }
 
-function Reports({ reports }) {
+function ReportedAvatar({ user, avatar }) {
+  const { value } = useResource(`moderation/users/${user}/avatar`, undefined, { avatar });
+  return value && html`<img src=${value.url} width="128" height="128" alt=${t("reportedAvatar")} />`;
+}
+
+function Reports({ reports, categories = [] }) {
+  const count = (name, group) => categories.find(({ category }) => category === name)?.count ?? group.length;
   return reports.length > 0 && html`
     <ul class="complaints">
       ${[...byCategory(reports)].map(([category, group]) => html`
         <li>
-          <b><${Icon} name="flag" />${term("category", category)}${group.length > 1 && ` × ${group.length}`}</b>
+          <b><${Icon} name="flag" />${term("category", category)}${group.length > 1 && ` × ${count(category, group)}`}</b>
           ${group.map(({ text }) => text && html`<p>${text}</p>`)}
         </li>
       `)}
@@ -152,7 +174,7 @@ function choicesOf({ target, user, video, appeal }, queue) {
 
 function Choices({ item, queue, onClose, reload }) {
   const { target: { user_id, video_id, comment_id, message_id }, user, video, appeal } = item;
-  const target = { user_id, video_id, comment_id, message_id };
+  const target = { user_id, video_id, comment_id, message_id, version: item.version };
   const choices = choicesOf(item, queue).filter(Boolean);
   const category = byCategory(item.reports)[0]?.[0];
   const suggest = (kind) => {
@@ -163,14 +185,16 @@ function Choices({ item, queue, onClose, reload }) {
   const [{ isWaiting, failure }, setState] = useState(/** @type {Props} */ ({}));
   const key = useMemo(newKey, [edited]);
   const send = async ({ kind, labels = undefined, duration_ms = undefined }) => {
-    const ids = appeal ? { action_id: appeal.action.id } : target;
+    const ids = appeal ? { action_id: appeal.action.id, version: item.version } : target;
     const reason = edited?.trim() || suggest(kind);
     setState({ isWaiting: true });
     try {
       await decide({ ...ids, kind, labels, duration_ms, reason }, `${key}-${kind}`, video);
       onClose();
     } catch (failure) {
-      setState({ failure });
+      if (failure.code !== SUBJECT_CHANGED) return setState({ failure });
+      showNotice(explain(failure));
+      reload();
     }
   };
   const kinds = [...accountKinds(user), ...(video ? videoKinds(video) : []), "legal_hold"];

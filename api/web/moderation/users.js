@@ -1,8 +1,10 @@
 // Finding a user, and a user's page with their role, the measures against them, and their history.
 import { useState } from "preact/hooks";
 
+import { VideoLink } from "./action.js";
 import { accountKinds, showDecision } from "./decision.js";
 import { Log } from "./log.js";
+import { Queue } from "./queue.js";
 import { call, read } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { loadMe } from "../lib/me.js";
@@ -10,9 +12,10 @@ import { cacheUser } from "../lib/records.js";
 import { go } from "../lib/route.js";
 import { Failure } from "../lib/server.js";
 import { t } from "../lib/texts.js";
+import { ago } from "../lib/times.js";
 import { Form, NameField } from "../ui/form.js";
 import { html } from "../ui/html.js";
-import { ListEnd, useResource } from "../ui/lists.js";
+import { ListEnd, usePages, useResource } from "../ui/lists.js";
 import { confirmFirst, showMenu } from "../ui/menu.js";
 import { showNotice } from "../ui/notice.js";
 import { PersonRow } from "../ui/person.js";
@@ -40,9 +43,28 @@ export function UserPage({ id, me }) {
   return html`
     <div class="stack" key=${changes}>
       <${Account} id=${id} isAdmin=${me.role === "admin"} onDone=${() => setChanges(changes + 1)} />
+      <h2>${t("count.open_cases")}</h2>
+      <div><${Queue} queue="reports" user=${id} onChange=${() => setChanges(changes + 1)} /></div>
       <h2>${t("history")}</h2>
       <div><${Log} user=${id} /></div>
+      <${Comments} user=${id} />
     </div>
+  `;
+}
+
+function Comments({ user }) {
+  const comments = usePages(`moderation/users/${user}/comments`, ({ comment, video_id }) => ({ ...comment, video_id }));
+  return !comments.isEmpty && !comments.failure?.isNotFound && html`
+    <h2>${t("comments")}</h2>
+    <ul class="cards">
+      ${comments.items.map(({ id, text, video_id, created_at }) => html`
+        <li class="card" key=${id}>
+          <p class="quoted"><small>${ago(created_at)}</small>${text}</p>
+          <${VideoLink} id=${video_id} isComment />
+        </li>
+      `)}
+    </ul>
+    <${ListEnd} ...${comments} />
   `;
 }
 

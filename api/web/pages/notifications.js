@@ -9,7 +9,7 @@ import { go, goBack, openPanel } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
-import { explain, short, t } from "../lib/texts.js";
+import { explain, short, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { isVeiled } from "../lib/video.js";
 import { Cover } from "../ui/cover.js";
@@ -24,7 +24,7 @@ import { Preferences } from "../ui/preferences.js";
 /** The icon of each kind. Kinds that only a newer release knows are not shown. */
 const KINDS = {
   like: "heart", comment: "comment", reply: "comment", mention: "at", follow: "person", follow_request: "person",
-  upload: "film", moderation: "shield",
+  upload: "film", moderation: "shield", alert: "warning",
 };
 const PREFERENCES = ["likes", "comments", "replies", "mentions", "follows", "uploads"];
 
@@ -113,7 +113,8 @@ function Row({ item, isFresh }) {
  * "Ann and 12 others liked your video."
  * @param {Props} props
  */
-function Sentence({ kind, actor, actor_count, video }) {
+function Sentence({ kind, alert, actor, actor_count, video }) {
+  if (alert) return term("pushed", alert);
   if (kind === "upload") return t(video?.status === "failed" ? "notified.failed" : "notified.upload");
   if (kind === "moderation") return t("notified.moderation");
   const count = actor_count - 1;
@@ -121,7 +122,8 @@ function Sentence({ kind, actor, actor_count, video }) {
   return html`<b>${actor ? nameOf(actor) : t("someone")}</b>${others}${t(`notified.${kind}`)}`;
 }
 
-function routeOf({ kind, actor, actor_count, video }) {
+function routeOf({ kind, alert, actor, actor_count, video }) {
+  if (alert) return alert === "urgent_report" ? "/moderation" : "/settings/secure";
   if (kind === "moderation") return "/settings/status";
   if (kind === "follow_request") return "/settings/follow-requests";
   if (video) return `/video/${video.id}`;

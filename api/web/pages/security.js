@@ -2,14 +2,16 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 
 import { verifyEmail } from "./recovery.js";
-import { SLOW, call, changePassword, newRecoveryCodes } from "../lib/account.js";
+import { SLOW, call, changePassword, newRecoveryCodes, secureAccount } from "../lib/account.js";
 import { cacheMe, loadMe } from "../lib/me.js";
 import { goBack } from "../lib/route.js";
 import { t } from "../lib/texts.js";
 import { Codes } from "../ui/codes.js";
-import { CodeField, Field, Form, PasswordField } from "../ui/form.js";
+import { Dialog } from "../ui/dialog.js";
+import { CodeField, Field, Form, PasswordField, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
+import { closeModal, modal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 
 /** @param {Props} props */
@@ -23,9 +25,39 @@ export function Password({ me }) {
   return html`
     <${Form} action=${t("changePassword")} onSubmit=${save}>
       <p class="hint">${t("changePasswordHint")}</p>
+      <a class="link" href="#/settings/secure">${t("secureInstead")}</a>
       <input hidden autocomplete="username" value=${me.name} />
       <${PasswordField} label=${t("currentPassword")} name="old_password" />
       <${PasswordField} label=${t("newPassword")} name="new_password" isNew />
+    <//>
+  `;
+}
+
+/** @param {Props} props */
+export function SecureAccount({ me }) {
+  const [keepsEmail, setKeepsEmail] = useState(false);
+  // A dialog, because the new session replaces this page.
+  const show = (codes) => {
+    const done = () => {
+      closeModal();
+      goBack("/settings");
+    };
+    modal.value = html`<${Dialog} title=${t("secured")} icon="key" isSticky><${Codes} name=${me.name} codes=${codes} onDone=${done} /><//>`;
+  };
+  const save = ({ old_password, new_password }) => {
+    return secureAccount({ old_password, new_password, keep_email: keepsEmail ? me.email : undefined }, show);
+  };
+  return html`
+    <${Form} action=${t("secureAccount")} onSubmit=${save}>
+      <p class="hint">${t("secureHint")}</p>
+      <input hidden autocomplete="username" value=${me.name} />
+      <${PasswordField} label=${t("currentPassword")} name="old_password" />
+      <${PasswordField} label=${t("newPassword")} name="new_password" isNew />
+      ${me.email && html`
+        <div class="switches">
+          <${Switch} label=${t("keepEmail", me)} hint=${t("keepEmailHint")} isOn=${keepsEmail} onChange=${setKeepsEmail} />
+        </div>
+      `}
     <//>
   `;
 }

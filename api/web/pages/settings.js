@@ -5,7 +5,7 @@ import { NotificationSettings } from "./notifications.js";
 import { Blocked, FollowRequests, Muted, Privacy } from "./privacy.js";
 import { History, WatchedVideos } from "./recommendations.js";
 import { Reports } from "./report.js";
-import { Email, Password, RecoveryCodes } from "./security.js";
+import { Email, Password, RecoveryCodes, SecureAccount } from "./security.js";
 import { Sessions } from "./sessions.js";
 import { Standing, Suspension } from "./standing.js";
 import { autoplay } from "../feed/players.js";
@@ -30,6 +30,7 @@ import { theme } from "../ui/theme.js";
 const SUBPAGES = new Map([
   ["profile", [EditProfile, "editProfile"]],
   ["password", [Password, "changePassword"]],
+  ["secure", [SecureAccount, "secureAccount"]],
   ["recovery-codes", [RecoveryCodes, "recoveryCodes"]],
   ["email", [Email, "email"]],
   ["sessions", [Sessions, "sessions"]],
@@ -120,6 +121,7 @@ function Account({ name }) {
       <${Entry} to="notifications" icon="bell" />
       <${Entry} to="history" icon="sparkle" />
       <${Entry} to="password" icon="lock" />
+      <${Entry} to="secure" icon="shield" />
       <${Entry} to="recovery-codes" icon="key" value=${me && (count ? t("codesLeft", { count }) : t("notSet"))} />
       ${hasEmail && html`<${Entry} to="email" icon="mail" value=${me && email} />`}
       <${Entry} to="sessions" icon="computer" />

@@ -30,12 +30,12 @@ export function usePages(path, keep = (item) => item, query = {}) {
 
 /**
  * Loads one resource when the component appears. Until there is a `value`, the result suits `ListEnd`.
- * @type {<P extends string>(path: P, keep?: Function)
+ * @type {<P extends string>(path: P, keep?: Function, query?: object)
  *   => { value?: ApiResponse<"GET", `v1/${P}`>, failure?: any, more: Function }}
  */
-export function useResource(path, keep = (value) => value) {
+export function useResource(path, keep = (value) => value, query = undefined) {
   const [state, setState] = useState(/** @type {Props} */ ({}));
-  const more = () => read(path).then((value) => setState({ value: keep(value) }), (failure) => setState({ failure }));
+  const more = () => read(path, query).then((value) => setState({ value: keep(value) }), (failure) => setState({ failure }));
   useEffect(() => { more(); }, [path]);
   return { ...state, more };
 }

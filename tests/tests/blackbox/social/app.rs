@@ -32,7 +32,7 @@ macro_rules! stories {
 }
 
 stories!(
-    accounts, community, discovery, inbox, live, meeting, processing, screens, upgrade
+    abuse, accounts, community, discovery, inbox, live, meeting, processing, screens, upgrade
 );
 
 #[tokio::test]

@@ -1,0 +1,114 @@
+// A stolen account is secured, a copy of a removed video is held, and a spam wave is undone while the leader dies.
+import { strict as assert } from "node:assert";
+import { execFileSync } from "node:child_process";
+
+import { configure, operate } from "./community.mjs";
+import { nextMail } from "./mailbox.mjs";
+import { PASSWORD, PHONE, Person, loggedIn } from "./people.mjs";
+import { call, logIn, register, until } from "./sample.mjs";
+import { glanceAt } from "./screens.mjs";
+
+const SPAM = new URL("../fixtures/clip1.mp4", import.meta.url).pathname;
+
+export async function abuseStory({ browser, home, second, third, out, step }) {
+  const nodes = [home, second, third];
+  const [admin, ann] = await Promise.all(["mira", "ann"].map((name) => register(home.url, name)));
+  await operate("user", "role", "mira", "admin");
+  await step("ann learns of a thief's recovery codes, and ends them", () => secure(browser, home.url, ann, out));
+  await step("a re-encoded copy of a removed video is held", () => reupload(home.url, admin, out));
+  await step("thirty bots push twenty videos", () => attack(home.url, admin));
+  await step("mira removes them on her phone", () => defend(browser, nodes, admin, out));
+}
+
+async function secure(browser, node, owner, out) {
+  await owner.call("PUT", "me/email", { email: "ann@example.org", password: PASSWORD });
+  await owner.call("POST", "email-verifications", { name: "ann", code: (await nextMail()).split("code=")[1] });
+  const thief = await logIn(node, "ann");
+  const { recovery_codes: [code] } = await thief.call("POST", "me/recovery-codes", { password: PASSWORD });
+  await nextMail(/settings\/secure/);
+  const ann = await Person.arrive(browser, `${node}/#/inbox`, PHONE, loggedIn(owner));
+  await ann.reads("Your recovery codes were replaced");
+  await glanceAt(ann, "alerts", out);
+  await ann.page.getByText("Your recovery codes were replaced").click();
+  await ann.field("ann@example.org is mine").check();
+  await glanceAt(ann, "secure", out);
+  await ann.submit({ "Current password": PASSWORD, "New password": "another horse" });
+  await ann.button("I’ve saved them").click();
+  await assert.rejects(thief.call("GET", "me"), { status: 401 });
+  await assert.rejects(call(node, undefined, "POST", "password-resets", { name: "ann", code, new_password: PASSWORD }));
+  await ann.open("#/settings");
+  await ann.reads("ann@example.org");
+  await ann.context.close();
+}
+
+async function reupload(node, admin, out) {
+  const ffmpeg = (name, ...args) => {
+    execFileSync("ffmpeg", ["-v", "error", "-y", ...args, "-t", "2", "-pix_fmt", "yuv420p", `${out}/${name}`]);
+    return `${out}/${name}`;
+  };
+  const file = ffmpeg("original.mp4", "-f", "lavfi", "-i", "mandelbrot=s=320x240");
+  const ben = await register(node, "ben");
+  const { id } = await ben.publish("original", file);
+  await admin.call("POST", "moderation/actions", { kind: "take_down", video_id: id, reason: "rule 3" });
+  await ben.call("DELETE", `videos/${id}`);
+  await assert.rejects(ben.publish("same", file), { status: 403 });
+  const copy = await ben.publish("copy", ffmpeg("copy.mp4", "-i", file, "-s", "240x180", "-crf", "28"));
+  await until(() => ben.call("GET", `videos/${copy.id}`), ({ status }) => status === "held");
+}
+
+async function attack(node, admin) {
+  await configure({ registration: "invite" });
+  const { code } = await admin.call("POST", "invites", { uses: 100, note: "Poster" });
+  const [bots, videos] = [[], []];
+  const { items: [honest] } = await admin.call("GET", "feeds/latest");
+  for (let number = 0; number < 32; number++) bots.push(await register(node, `bot${number}`, code));
+  for (let number = 0; number < 20; number++) videos.push(await bots[number % 2].publish("Free coins", SPAM));
+  await Promise.all(bots.slice(2).map(async (bot) => {
+    for (const { id } of videos) await bot.call("PUT", `videos/${id}/like`);
+    const { id } = await bot.call("POST", `videos/${honest.id}/comments`, { text: "Free coins" });
+    await admin.call("POST", "reports", { video_id: honest.id, comment_id: id, category: "spam" });
+  }));
+  await call(node, undefined, "POST", "reports", { video_id: honest.id, category: "child_safety" });
+  await until(() => admin.call("GET", "feeds/trending"), hasSpam);
+}
+
+async function defend(browser, nodes, admin, out) {
+  const status = JSON.parse((await operate("status", "--output", "json")).stdout);
+  const [leader] = nodes.splice(status.leader - 1, 1);
+  const mira = await Person.arrive(browser, `${nodes[0].url}/#/inbox`, PHONE, loggedIn(admin));
+  await mira.page.getByText("An urgent report needs a moderator").click();
+  await mira.page.locator(".case").first().getByText("Urgent").waitFor();
+  await glanceAt(mira, "urgent", out);
+  const writes = [];
+  mira.page.on("request", (request) => request.method() === "GET" || writes.push(request.url()));
+  await mira.open("#/moderation/accounts");
+  await mira.page.getByRole("link", { name: "bot31" }).click();
+  await mira.sees("Open cases");
+  await mira.page.locator(".case").waitFor();
+  await glanceAt(mira, "bot", out);
+  await mira.open("#/moderation/accounts");
+  await mira.field("Invitation").selectOption("Poster");
+  await mira.button("Select all").click();
+  await mira.button("Remove 32 accounts…").waitFor();
+  await glanceAt(mira, "accounts", out);
+  await mira.button("Remove 32 accounts…").click();
+  await mira.sees("Remove as spam");
+  await glanceAt(mira, "preview", out);
+  await mira.press("Suspend and remove");
+  await mira.seesNotice("32 accounts suspended");
+  assert.ok(writes.length <= 5, writes.join());
+  process.kill(leader.pid, "SIGKILL");
+  const killed = Date.now();
+  for (const { url } of nodes) {
+    // Reads fail until there is a leader again.
+    const get = (path) => () => call(url, admin.token, "GET", path).catch((it) => assert.ok(it.status > 500, it));
+    for (const feed of ["trending", "for-you"]) await until(get(`feeds/${feed}`), (page) => page && !hasSpam(page));
+    const { items: [last] } = await until(get("moderation/reports"), (page) => page?.items.length === 1);
+    assert.ok(last.urgent);
+  }
+  console.log(`  ${writes.length} write requests; clean ${Date.now() - killed} ms after the leader was killed`);
+}
+
+function hasSpam({ items }) {
+  return items.some(({ title }) => title === "Free coins");
+}
