@@ -379,3 +379,28 @@ async fn a_case_keeps_what_was_reported_and_is_hidden_from_its_subject() {
     assert_eq!(ada.call(&route).await.status, 404);
     assert_eq!(mia.list("/moderation/actions", "/kind").await, ["set_role"]);
 }
+
+#[tokio::test]
+async fn removing_comments_closes_their_cases_unless_they_are_urgent() {
+    let (cluster, guest) = start(1).await;
+    let mia = guest.register_as(&cluster, "mia", Role::Moderator).await;
+    let (bot, video) = (
+        guest.register("bot").await,
+        mia.upload(clip()).await.is(201),
+    );
+    for category in ["spam", "self_harm"] {
+        let route = format!("POST /videos/{}/comments", id(&video));
+        let comment = bot.send(&route, json!({"text": category})).await.is(201);
+        let report =
+            json!({"video_id": id(&video), "comment_id": id(&comment), "category": category});
+        guest.send("POST /reports", report).await.is(201);
+    }
+    mia.act("remove_comments", json!({"user_id": bot.id()}))
+        .await
+        .is(201);
+    let queue = mia.queue("reports").await;
+    assert_eq!(
+        json!([queue[0]["copied_text"], queue[1]]),
+        json!(["self_harm", null])
+    );
+}

@@ -7,7 +7,7 @@ use model::engine::command::Reply;
 use model::engine::key;
 use model::engine::read::Read as _;
 use model::error::Fault;
-use model::moderation::action::Measure;
+use model::moderation::action::{self, AppealStatus, Measure};
 use model::moderation::queue::Queue;
 use model::moderation::report::CaseStatus;
 use model::moderation::{Decide, Subject};
@@ -29,7 +29,7 @@ pub(crate) struct Decision {
 pub(crate) enum About {
     Name(String),
     Id(Subject),
-    /// An open case.
+    /// An open case, or an action with an open appeal.
     Case(u64),
 }
 
@@ -59,9 +59,12 @@ pub(crate) async fn decide(
     ReadyNode(admin): ReadyNode,
     Json(decision): Json<Decision>,
 ) -> Result<Json<Decided>, Response> {
-    let subject = match decision.about {
-        About::Name(name) => Subject::User(users::named(&admin, name.trim()).await?),
-        About::Id(subject) => subject,
+    let (subject, appeal) = match decision.about {
+        About::Name(name) => (
+            Some(Subject::User(users::named(&admin, name.trim()).await?)),
+            None,
+        ),
+        About::Id(subject) => (Some(subject), None),
         About::Case(case) => {
             let found = admin
                 .current_view()
@@ -69,14 +72,10 @@ pub(crate) async fn decide(
                 .read(&key::CaseById { case })
                 .map_err(unavailable)?;
             let open = found.filter(|it| it.status == CaseStatus::Open);
-            open.ok_or_else(|| {
-                failure(
-                    StatusCode::NOT_FOUND,
-                    "no such open case: see `yin user cases`",
-                )
-            })?
-            .target
-            .subject
+            (
+                open.map(|it| it.target.subject),
+                open.is_none().then_some(case),
+            )
         }
     };
     if !is_line(&decision.reason, 1000) {
@@ -84,8 +83,8 @@ pub(crate) async fn decide(
         return Err(failure(StatusCode::BAD_REQUEST, cause));
     }
     let decide = Decide {
-        subject: Some(subject),
-        appeal: None,
+        subject,
+        appeal,
         measure: decision.measure,
         reason: decision.reason,
         is_operator: true,
@@ -98,7 +97,7 @@ pub(crate) async fn decide(
     Ok(Json(Decided { action_id: id }))
 }
 
-/// Describes the first 100 open cases about a user.
+/// Describes the first 100 open cases about a user, and their open appeals.
 pub(crate) async fn cases(
     ReadyNode(admin): ReadyNode,
     Json(name): Json<String>,
@@ -128,7 +127,22 @@ pub(crate) async fn cases(
                 reports: reports.collect(),
             })
         });
+    let actions = action::audit_log(&view, None, Some(user), None, 1000).map_err(unavailable)?;
+    let appeals = actions.into_iter().filter_map(|it| {
+        let appeal = it.appeal.filter(|it| it.status == AppealStatus::Open)?;
+        let reports = vec![(
+            format!("appeal against {}", it.action.measure.name()),
+            appeal.text,
+        )];
+        Some(Ok(OpenCase {
+            id: it.id,
+            subject: it.action.target.subject,
+            texts: Vec::new(),
+            reports,
+        }))
+    });
     cases
+        .chain(appeals)
         .collect::<Result<_, Fault>>()
         .map(Json)
         .map_err(unavailable)

@@ -208,7 +208,7 @@ impl NewDirectory {
             .await
     }
 
-    /// Like [`NewDirectory::found`], also for a cluster that keeps its id.
+    /// Like [`NewDirectory::bootstrap`], also for a cluster that keeps its id.
     pub(super) async fn found_as(
         &self,
         replayed: Replayed,

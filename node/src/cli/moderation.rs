@@ -179,7 +179,7 @@ fn describe(cases: &[OpenCase]) -> String {
         lines.extend(
             case.reports
                 .iter()
-                .map(|(category, text)| format!("  report of {category}: {text:?}")),
+                .map(|(category, text)| format!("  {category}: {text:?}")),
         );
     }
     lines.join("\n")

@@ -19,7 +19,7 @@ use sha2::{Digest as _, Sha256};
 
 /// The number of reports of each category that a summary names.
 const SAMPLES_MAX: u64 = 5;
-/// The maximum number of copies that one sweep visits.
+/// The maximum number of copies or cases that one command visits.
 const SWEPT_MAX: usize = 1000;
 
 /// What a flood of reports in one category cannot hide.
@@ -182,6 +182,20 @@ pub(crate) fn close(
         tx.db.delete(&key::OpenCaseOf { user, case });
         set(tx, &Queue::urgent_key(case), false)?;
         release_avatars(tx, user)?;
+    }
+    Ok(())
+}
+
+/// Closes the cases about the comments of `user`, except urgent ones, which may need more than a removal.
+pub(super) fn close_comments(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+) -> Result<(), Fault> {
+    for (key::OpenCaseOf { case, .. }, summary) in first(tx.db.list(user, None), SWEPT_MAX)? {
+        let subject = named(&tx.db, &key::CaseById { case })?.target.subject;
+        if matches!(subject, Subject::Comment(..)) && !summary.is_urgent() {
+            close(tx, case, CaseStatus::Actioned)?;
+        }
     }
     Ok(())
 }

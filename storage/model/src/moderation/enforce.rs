@@ -65,7 +65,10 @@ pub(super) fn enforce(
             let state = UserState::Active;
             user::set_standing(tx, user, Standing { state, ..standing })?;
         }
-        (M::RemoveComments, _) => deletion::remove_comments_of(tx, user)?,
+        (M::RemoveComments, _) => {
+            deletion::remove_comments_of(tx, user)?;
+            case::close_comments(tx, user)?;
+        }
         (M::ResetAvatar | M::ResetBio | M::ResetDisplayName, _) => reset(tx, user, measure)?,
         (M::SetRole(role), _) => user::set_standing(tx, user, Standing { role, ..standing })?,
         _ => return Err(Rejection::ActionNotApplicable.into()),
