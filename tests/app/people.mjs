@@ -10,7 +10,7 @@ export const PHONE = { viewport: { width: 390, height: 844 }, isMobile: true, ha
 export const DESKTOP = { viewport: { width: 1280, height: 800 } };
 export const PASSWORD = "correct horse";
 /**
- * No faults of the page: a dead node refuses connections, a busy one responses 503, and Firefox rejects the style
+ * No faults of the page: a dead node refuses connections, a busy one responds 503, and Firefox rejects the style
  * `body {}`, which Playwright adds before it takes a picture.
  */
 const HARMLESS = /net::ERR_|status of 503|sha256-YjaKGiklmzC6wjXA513HAMmzus8VE61XCOT/;

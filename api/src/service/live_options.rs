@@ -122,7 +122,7 @@ impl Options {
         if self.words.names == WordAction::Mask {
             return Err(InvalidSetting {
                 name: "words.names",
-                reason: "must be pass or refuse: a user with a masked name could not log in"
+                reason: "must be pass or reject: a user with a masked name could not log in"
                     .to_owned(),
             });
         }

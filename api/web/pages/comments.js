@@ -26,7 +26,7 @@ export function Comments({ video }) {
   useRecords();
   const path = `videos/${video.id}/comments`;
   const comments = usePages(path, keepComment);
-  // While a reply is written: the `comment` that it responds, and the `add` function of its thread.
+  // While a reply is written: the `comment` that it replies to, and the `add` function of its thread.
   const [target, setTarget] = useState(null);
   const recount = () => reloadVideo(video);
   useEffect(() => {

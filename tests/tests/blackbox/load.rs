@@ -221,7 +221,7 @@ pub(crate) fn hold_against(what: &str, sent: &BTreeMap<String, WriteResult>, fou
                 assert!(is_there, "{what}: {text} was acknowledged and is lost");
             }
             WriteResult::NotApplied => {
-                assert!(!is_there, "{what}: {text} was refused and is there");
+                assert!(!is_there, "{what}: {text} was rejected and is there");
             }
             WriteResult::Unknown => {}
         }

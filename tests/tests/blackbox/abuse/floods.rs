@@ -303,7 +303,7 @@ async fn a_flood_of_one_kind_leaves_the_others_responding() {
         drop(flood);
     }
     // The operator sees which client it was.
-    wait::until("the refused client", TIMEOUT, || async {
+    wait::until("the rejected client", TIMEOUT, || async {
         let rejected = node.admin("limits").ok()?;
         let clients = rejected.as_array()?.iter();
         let mut clients =

@@ -39,7 +39,7 @@ async fn rejected(client: &Client, login: &Login, what: &str, clip: Vec<u8>) {
             );
         }
         Outcome::NotApplied(_) => {}
-        Outcome::Unknown(reason) => panic!("{what}: no clear answer: {reason}"),
+        Outcome::Unknown(reason) => panic!("{what}: no clear response: {reason}"),
     }
 }
 
@@ -168,7 +168,7 @@ async fn without_s3_publishing_fails_clearly_and_the_rest_continues() {
     match client.publish(&login, "meanwhile", clip()).await {
         Outcome::Responded(body) => assert_ne!(body["status_code"], 0, "{body}"),
         Outcome::NotApplied(_) => {}
-        Outcome::Unknown(reason) => panic!("no clear answer: {reason}"),
+        Outcome::Unknown(reason) => panic!("no clear response: {reason}"),
     }
     assert!(
         begun.elapsed() < Duration::from_secs(20),

@@ -104,7 +104,7 @@ async fn a_revoked_node_is_rejected_by_every_other() {
     );
     for n in &others {
         // The log entry may reach a follower a little later.
-        wait::until("the thief to be refused", TIMEOUT, || async {
+        wait::until("the thief to be rejected", TIMEOUT, || async {
             let response = send_request(&thief, &cluster.nodes[*n], *n as u64 + 1).await;
             matches!(response, Err(Error::Rejected { reason, .. }) if reason.contains("retired"))
                 .then_some(())
@@ -164,7 +164,7 @@ async fn certificates_renew_themselves_and_old_ones_are_rejected() {
         }
     }
     let thief = impostor(&first);
-    wait::until("the first certificate to be refused", TIMEOUT, || async {
+    wait::until("the first certificate to be rejected", TIMEOUT, || async {
         let response = send_request(&thief, &cluster.nodes[0], 1).await;
         matches!(response, Err(error) if error.to_string().contains("renewed twice")).then_some(())
     })
@@ -217,7 +217,7 @@ async fn join_tokens_admit_one_node_are_listed_and_withdrawn() {
         .expect("a token")
         .clone_into(&mut cluster.token);
     let new = cluster.add();
-    wait::until("the join to be refused", TIMEOUT, || async {
+    wait::until("the join to be rejected", TIMEOUT, || async {
         let log = cluster.nodes[new].log();
         log.contains("the join token is unknown").then_some(())
     })

@@ -191,7 +191,7 @@ fn problem(node: &Node) -> Option<String> {
 }
 
 async fn no_problem(node: &Node) {
-    wait::until("the bucket to answer", TIMEOUT, || async {
+    wait::until("the bucket to respond", TIMEOUT, || async {
         problem(node).is_none().then_some(())
     })
     .await;
