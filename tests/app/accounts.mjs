@@ -178,7 +178,7 @@ export function upgradeStory({ browser, home, out, step }) {
     await noa.open("#/settings/profile");
     await noa.button("Log in").click();
     await noa.submit({ "User name": "noa", Password: PASSWORD });
-    await noa.submit({ Bio: "Hello" });
+    await noa.submit({ "Display name": "Noa" });
     await noa.reads("This feature will be available");
     await lookAt(noa, "upgrade", out);
     noa.hasNoErrors(404, 503);

@@ -139,6 +139,7 @@ pub struct Node {
 impl Node {
     /// It will keep its data in `data`, and print to `log`.
     pub fn new(data: PathBuf, log: PathBuf) -> Result<Self> {
+        crate::client::provide_tls();
         Ok(Self {
             data,
             http: free_address()?,

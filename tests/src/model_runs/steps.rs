@@ -383,7 +383,9 @@ impl Steps {
             incarnation: [1; 16],
             zone: String::new(),
         };
-        match rng.below(10) {
+        // Most of these operations need a member, so the first of them usually creates one.
+        let is_first = oracle.nodes() == 0 && rng.in_thousand(700);
+        match if is_first { 0 } else { rng.below(10) } {
             6 => level::raise([level::OLDEST, level::LATEST][rng.index(2)]),
             8 => Operation::RenewNode(RenewNode {
                 node: NodeId(rng.below(oracle.nodes() + 2)),

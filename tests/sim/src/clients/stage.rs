@@ -10,6 +10,7 @@ use model::account::token::TokenHash;
 use model::cluster::{Bootstrap, Identity, NodeInfo};
 use model::engine::command::{Operation, Reply as Replied, RequestId};
 use model::id::NodeId;
+use model::video::media::{Need, Properties};
 use model::video::{BlobRef, Publish};
 use raft::interface::{Error, Proposal, Written};
 use raft::replica::Replica;
@@ -166,6 +167,10 @@ impl ClientContext {
             title: title.to_owned(),
             video: blob(video),
             cover: blob(cover),
+            properties: Properties {
+                need: Need::Smaller,
+                ..Properties::default()
+            },
             ..Publish::default()
         }))
     }

@@ -108,8 +108,8 @@ async fn a_profile_names_the_busy_functions_for_clients_with_its_token() {
     assert_eq!(made.0, 200, "{}", String::from_utf8_lossy(&made.1));
     let names = unpacked(&made.1);
     // On a busy machine, a short profile may lack a sample of any particular function.
-    let expected = if tier::is_long() { BUSY } else { "tokio::" };
-    assert!(names.contains(expected), "{names}");
+    let has_others = !tier::is_long() && names.contains("tokio::");
+    assert!(names.contains(BUSY) || has_others, "{names}");
     let folder = cluster.dir.path();
     read_by_go(folder, &made.1, BUSY);
 
