@@ -290,8 +290,13 @@ impl OrderCertificate {
 
 /// Continues the order from any status. Returns its chain, or `None` if it is invalid.
 async fn finish(order: &mut Order, csr: &[u8]) -> Result<Option<String>> {
-    if order.state().status == OrderStatus::Pending {
-        request_validation(order).await?;
+    if order.state().status == OrderStatus::Pending
+        && let Err(error) = request_validation(order).await
+    {
+        // A validation can fail before the CA responds to the request that starts it.
+        if order.refresh().await?.status != OrderStatus::Invalid {
+            return Err(error);
+        }
     }
     for poll in 1..=POLLS_MAX {
         match order.state().status {
