@@ -101,8 +101,14 @@ impl Decide {
         };
 
         let prior = Prior::capture(&tx.db, &action)?;
+        let is_checked = tx.has_v0_10() && by.is_some() && measure == Measure::Restore;
+        let was_closed = is_checked && !is_reviewable(&tx.db, target.subject)?;
         if has_effect && !bar_deleted(tx, &action, standing)? {
             enforce(tx, target, measure, standing)?;
+        }
+        // A video that was held returns to review. Unless its author appeals, that must not reveal it.
+        if was_closed && is_reviewable(&tx.db, target.subject)? {
+            return Err(Rejection::VideoNotFound.into());
         }
         match (action.appeal, case) {
             (Some(id), _) if measure == Measure::Dismiss => {
@@ -229,4 +235,14 @@ fn verdict(
         (_, Restore | Approve | Unsuspend) => (Restore, is_in_force),
         _ => return Err(Rejection::ActionNotApplicable.into()),
     })
+}
+
+fn is_reviewable(view: &impl View, subject: Subject) -> Result<bool, Error> {
+    let Subject::Video(video) = subject else {
+        return Ok(true);
+    };
+    let record = view
+        .read(&key::VideoById { video })?
+        .ok_or(Rejection::VideoNotFound)?;
+    Ok(visibility::is_reviewable(view, video, &record)?)
 }
