@@ -18,7 +18,8 @@ use transport::network::Network;
 use crate::codec;
 use crate::interface::{Error, Reading, Status};
 use crate::leader_breaker::LeaderBreaker;
-use crate::members::member_survey::Survey;
+use crate::members::learner_pacing::LearnerPacing;
+use crate::members::member_survey::{LearnerReports, Survey};
 use crate::members::voter_check::VoterCheck;
 use crate::message::WriteOutcome;
 use crate::options::{Options, Parts};
@@ -108,6 +109,8 @@ pub(crate) struct Core {
     start: u64,
     /// The members' responses to the latest check.
     pub(crate) survey: Mutex<Arc<Survey>>,
+    pub(crate) learner_reports: LearnerReports,
+    pub(crate) pacing: LearnerPacing,
     seal: Mutex<Option<Seal>>,
 }
 
@@ -182,6 +185,8 @@ impl Core {
             start: parts.start,
             own_requests: AtomicU64::new(u64::try_from(started).unwrap_or(0)),
             survey: Mutex::default(),
+            learner_reports: LearnerReports::default(),
+            pacing: LearnerPacing::default(),
             seal: Mutex::default(),
         }
     }

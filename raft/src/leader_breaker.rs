@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::core::{Core, Leadership};
 use crate::interface::Error;
+use crate::members::learner_pacing;
 use crate::options::BREAKER_RULES;
 
 /// The origin of a request.
@@ -78,7 +79,8 @@ async fn late(core: &Core, breaker: &CircuitBreaker) {
     // Over long distances, a write takes two round trips when all is well, and a heartbeat is one.
     let slow_after = breaker.slow_after().max(core.heartbeat() * 4);
     sleep(slow_after).await;
-    let heard_until = core.leader_contact.last() + core.heartbeat() * 3;
+    let interval = learner_pacing::heartbeat_interval(core, core.me());
+    let heard_until = core.leader_contact.last() + interval + core.heartbeat() * 2;
     if core.leader().leader.is_none() || heard_until < Instant::now() {
         sleep_until(began + slow_after.max(core.election() * 2)).await;
     }

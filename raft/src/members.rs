@@ -2,6 +2,7 @@
 pub(crate) mod health;
 pub(crate) mod heartbeat;
 pub mod leader_placement;
+pub(crate) mod learner_pacing;
 pub(crate) mod maintenance;
 pub mod member_survey;
 pub(crate) mod membership;

@@ -36,6 +36,11 @@ pub(crate) mod service {
     pub(crate) const REVOKE: Service = service(15, TrafficClass::Urgent, "raft-revoke-sessions");
     /// Asks a member to give up what leaders before this term granted.
     pub(crate) const YIELD: Service = service(16, TrafficClass::Urgent, "raft-yield-leases");
+    /// Waits until other nodes have given up these sorted sessions, and returns whether they have. From level 11 on.
+    pub(crate) const AWAIT_REVOCATION: Service =
+        service(17, TrafficClass::Urgent, "raft-await-revocation");
+    /// Like [`PEEK`], with the report of the learner that sends it. From level 11 on.
+    pub(crate) const REPORT: Service = service(18, TrafficClass::Urgent, "raft-report");
     pub(crate) const SNAPSHOT_KEPT: Service =
         service(24, TrafficClass::Urgent, "raft-snapshot-kept");
     pub(crate) const SNAPSHOT_REST: Service = service(25, TrafficClass::Bulk, "raft-snapshot-rest");
@@ -243,6 +248,12 @@ pub(crate) enum WriteOutcome {
     Rejected { reason: String, retry_after_ms: u64 },
     /// It may be in the log, or may still get there.
     Unknown { reason: String },
+    /// Committed at `index`, but not to be acknowledged before [`service::AWAIT_REVOCATION`] succeeds for `sessions`.
+    Revoking {
+        reply: Reply,
+        index: u64,
+        sessions: Vec<SessionKey>,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

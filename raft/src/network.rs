@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::OptionFuture;
 use futures_util::{Stream, StreamExt};
 use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
@@ -23,6 +24,7 @@ use transport::network::{Error, Network, PeerId, Service};
 
 use crate::codec::{self, Raw};
 use crate::core::Core;
+use crate::members::learner_pacing;
 use crate::message::{
     Appended, SnapshotHead, SnapshotRest, SnapshotTaken, Transfer, Transferred, WireVoteRequest,
     WireVoteResponse, encode_append, service,
@@ -159,11 +161,45 @@ impl Peer {
         (place, Duration::from_millis(time as u64))
     }
 
+    /// Returns how long to wait instead of sending this client's request, if it is a heartbeat that is not due.
+    fn dropped_heartbeat(&self) -> Option<Duration> {
+        let core = self.core.upgrade().filter(|_| self.is_heartbeat)?;
+        (!learner_pacing::admit_heartbeat(&core, self.peer.0)).then(|| core.heartbeat() / 2)
+    }
+
+    /// Pauses between the appends to a learner. openraft builds each one when it is polled, from all entries so far.
+    fn paced<S>(&self, input: S) -> BoxStream<'static, AppendEntriesRequest<Types>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+    {
+        let next = |(peer, mut input, pause): (Self, S, Option<_>)| async move {
+            OptionFuture::from(pause).await;
+            let request = input.next().await?;
+            let [last, committed] =
+                [last_of(&request), request.leader_commit].map(|id| index_of(id.as_ref()));
+            let core = peer.core.upgrade().filter(|_| !peer.is_heartbeat);
+            let pause =
+                core.and_then(|core| learner_pacing::pause(&core, peer.peer.0, last, committed));
+            Some((request, (peer, input, pause)))
+        };
+        Box::pin(futures_util::stream::unfold(
+            (self.clone(), input, None),
+            next,
+        ))
+    }
+
     async fn append(
         self,
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> RpcResult<StreamAppendResult<Types>> {
+        if let Some(pause) = self.dropped_heartbeat() {
+            // Meanwhile openraft merges the heartbeats of further reads, without waking this task.
+            tokio::time::sleep(pause).await;
+            return Err(RPCError::Network(NetworkError::from_string(
+                "heartbeats to learners are paced",
+            )));
+        }
         let previous = request.prev_log_id;
         let last = request
             .entries
@@ -252,7 +288,8 @@ impl RaftNetworkV2<Types> for Peer {
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         let peer = self.clone();
-        let responses = input
+        let responses = self
+            .paced(input)
             .map(move |request| {
                 let sent = last_of(&request);
                 let append = peer.clone().append(request, option.clone());

@@ -82,7 +82,7 @@ pub struct Timing {
     pub election_max_ms: u64,
     /// A wall clock that is further than this from the majority's is reported as wrong.
     pub clock_skew_ms_max: u64,
-    /// How often every node checks its disk and polls the status of the other members.
+    /// How often every node checks its disk and polls the status of the voters.
     pub watch_ms: u64,
 }
 

@@ -21,7 +21,7 @@ use crate::leader_breaker;
 use crate::leader_breaker::RequestOrigin;
 use crate::members::health;
 use crate::members::heartbeat;
-use crate::members::member_survey::Survey;
+use crate::members::member_survey::{self, Survey};
 use crate::members::membership;
 use crate::message::Admin;
 use crate::options::{Options, Parts};
@@ -106,6 +106,7 @@ impl Replica {
             tokio::spawn(session_lease::member::run(Arc::clone(&core), requested)),
             tokio::spawn(session_lease::member::keep(Arc::clone(&core))),
             tokio::spawn(health::run(Arc::clone(&core))),
+            tokio::spawn(member_survey::watch_learners(Arc::clone(&core))),
             tokio::spawn(heartbeat::run(Arc::clone(&core))),
             tokio::spawn(snapshot_schedule::run(Arc::clone(&core))),
             tokio::spawn(stale_copy::notify_all(Arc::clone(&core))),

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use openraft::raft::{AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest};
 use storage::state::SnapshotInfo;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use transport::network::{
     Error, Handler, HandlerError, HandlerFuture, Handlers, PeerId, Receiver, Service,
 };
@@ -18,7 +19,7 @@ use crate::members::heartbeat;
 use crate::members::membership;
 use crate::members::voter_check::{self, Voters};
 use crate::message::{
-    Admin, Appended, NodeInfo, Revocation, SnapshotHead, SnapshotRest, SnapshotTaken,
+    Admin, Appended, NodeInfo, ReadIndex, Revocation, SnapshotHead, SnapshotRest, SnapshotTaken,
     StartAnnouncement, Transfer, Transferred, WireVoteRequest, WireVoteResponse, Write,
     decode_append, service,
 };
@@ -62,6 +63,8 @@ pub(crate) fn handlers(core: &Arc<Core>) -> Handlers {
             service::SESSIONS,
             service::REVOKE,
             service::YIELD,
+            service::AWAIT_REVOCATION,
+            service::REPORT,
         ]
         .map(send)
         .into(),
@@ -97,13 +100,20 @@ impl ServiceHandler {
                 core.write_origins.note(from.0, writes.len());
                 // The rest is for the way back: an outcome that arrives too late counts as unknown.
                 let timeout = left.mul_f32(0.9);
-                let outcomes = proposer::propose_all(&core, from.0, writes, timeout).await;
+                let _unpaced = core.pacing.begin_write(from.0);
+                let outcomes = proposer::propose_forwarded(&core, from.0, writes, timeout).await;
+                core.pacing.require(from.0, core.applied.progress.applied());
                 Ok(codec::encode(&outcomes))
             }
             service::READ_INDEX => {
                 let raft = running(&core)?;
                 match read_index::respond_as_leader(&raft).await {
-                    Some(index) => Ok(codec::encode(&index)),
+                    Some(response) => {
+                        if let ReadIndex::At(index) = response {
+                            core.pacing.require(from.0, index);
+                        }
+                        Ok(codec::encode(&response))
+                    }
                     None => Err(HandlerError("this replica is stopping".to_owned())),
                 }
             }
@@ -113,7 +123,11 @@ impl ServiceHandler {
                 Ok(codec::encode(&outcome))
             }
             service::TRANSFER => self.transfer(&core, from, &body).await,
-            service::PEEK => {
+            service::PEEK | service::REPORT => {
+                if self.service == service::REPORT {
+                    core.learner_reports
+                        .insert(from.0, Some(codec::decode(self.service.name, &body)?));
+                }
                 status::check_disk(&core);
                 let about = NodeInfo {
                     now: core.clock.now(),
@@ -124,31 +138,54 @@ impl ServiceHandler {
             }
             service::START => {
                 let reported: StartAnnouncement = codec::decode(self.service.name, &body)?;
+                core.pacing.on_start(from.0);
                 // This syncs a small file, once per start of another node. Another thread would keep the
                 // stores open after this replica has stopped.
                 Ok(codec::encode(&stale_copy::hear(&core, from, &reported)))
             }
             service::VOTERS => Ok(codec::encode(&Voters::known(&core, &running(&core)?))),
+            service::SNAPSHOT_KEPT => {
+                let id: String = codec::decode(self.service.name, &body)?;
+                Ok(codec::encode(&core.incoming_snapshots.kept_bytes(&id)))
+            }
+            _ => self.session_lease(&core, from, &body, left).await,
+        }
+    }
+
+    async fn session_lease(
+        &self,
+        core: &Arc<Core>,
+        from: PeerId,
+        body: &[u8],
+        left: Duration,
+    ) -> Result<Bytes, HandlerError> {
+        match self.service {
             service::SESSIONS => {
-                let sessions: Vec<SessionKey> = codec::decode(self.service.name, &body)?;
-                let response = session_lease::leader::respond(&core, from.0, &sessions, left).await;
+                let sessions: Vec<SessionKey> = codec::decode(self.service.name, body)?;
+                let response = session_lease::leader::respond(core, from.0, &sessions, left).await;
                 Ok(codec::encode(&response))
             }
             service::REVOKE => {
-                let revocation: Revocation = codec::decode(self.service.name, &body)?;
-                let revoked = session_lease::member::revoke(&core, &revocation);
+                let revocation: Revocation = codec::decode(self.service.name, body)?;
+                let revoked = session_lease::member::revoke(core, &revocation);
                 let revoked = revoked.map_err(|error| HandlerError(error.to_string()))?;
                 Ok(codec::encode(&revoked))
             }
             service::YIELD => {
-                let term: u64 = codec::decode(self.service.name, &body)?;
-                let yielded = session_lease::member::yield_leases(&core, term).await;
+                let term: u64 = codec::decode(self.service.name, body)?;
+                let yielded = session_lease::member::yield_leases(core, term).await;
                 let stopping = || HandlerError("this replica is stopping".to_owned());
                 Ok(codec::encode(&yielded.ok_or_else(stopping)?))
             }
-            service::SNAPSHOT_KEPT => {
-                let id: String = codec::decode(self.service.name, &body)?;
-                Ok(codec::encode(&core.incoming_snapshots.kept_bytes(&id)))
+            service::AWAIT_REVOCATION => {
+                let sessions: Vec<SessionKey> = codec::decode(self.service.name, body)?;
+                let revoked = session_lease::leader::revoke_leases(
+                    core,
+                    from.0,
+                    &sessions,
+                    Instant::now() + left,
+                );
+                Ok(codec::encode(&revoked.await))
             }
             other => Err(HandlerError(format!("no such service: {}", other.name))),
         }

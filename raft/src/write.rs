@@ -14,14 +14,20 @@ use model::error::Rejection;
 use model::time::Timestamp;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use transport::network::PeerId;
 
+use crate::codec;
 use crate::core::{Core, Leadership, leader_replaced};
 use crate::interface::{Error, Proposal, Written};
-use crate::message::{Write, WriteOutcome};
+use crate::message::{Write, WriteOutcome, service};
 use crate::read::position::Position;
+use crate::read::session_lease::SessionKey;
 
 /// The first pause between two attempts; it doubles up to the heartbeat interval.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
+
+const NOT_REVOKED: &str =
+    "the write is committed, but another node may still return older data to this client";
 
 /// # Errors
 /// As [`crate::replica::Replica::write`].
@@ -126,6 +132,16 @@ impl RetriedWrite<'_> {
                     WriteOutcome::Done { reply, index } => {
                         return outcome_of(reply, index, self.doubt.is_some());
                     }
+                    WriteOutcome::Revoking {
+                        reply,
+                        index,
+                        sessions,
+                    } => {
+                        if self.await_revocation(leader, &sessions).await {
+                            return outcome_of(reply, index, self.doubt.is_some());
+                        }
+                        self.doubt = Some(NOT_REVOKED.to_owned());
+                    }
                     WriteOutcome::NotLeader { .. } => reason = "no leader accepted the request",
                     WriteOutcome::Unknown { reason } => {
                         self.doubt.get_or_insert(reason);
@@ -166,6 +182,21 @@ impl RetriedWrite<'_> {
             () = leader_replaced(&mut leadership, leader) => WriteOutcome::Unknown {
                 reason: "the leader changed while the write was in progress".to_owned(),
             },
+        }
+    }
+
+    /// Returns whether `leader` confirms that other nodes have given up `sessions`. The request bypasses the batcher.
+    async fn await_revocation(&self, leader: u64, sessions: &[SessionKey]) -> bool {
+        let timeout = self.deadline.saturating_duration_since(Instant::now());
+        let (service, mut leadership) = (service::AWAIT_REVOCATION, self.leadership.clone());
+        let request =
+            self.core
+                .network
+                .request(PeerId(leader), service, codec::encode(&sessions), timeout);
+        tokio::select! {
+            biased;
+            response = request => response.is_ok_and(|it| matches!(codec::decode(service.name, &it), Ok(true))),
+            () = leader_replaced(&mut leadership, leader) => false,
         }
     }
 

@@ -9,6 +9,7 @@ mod durability;
 mod faults;
 mod full_disk;
 mod leadership;
+mod learners;
 mod lease_paths;
 mod leases;
 mod levels;

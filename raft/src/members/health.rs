@@ -1,4 +1,4 @@
-//! Periodically checks this node's disk and all other members. Transfers leadership if this node is unfit to
+//! Periodically checks this node's disk and the other members. Transfers leadership if this node is unfit to
 //! lead: its disk is nearly full, or it is no longer a voter.
 //!
 //! Raft's safety does not require this, but a leader that cannot write blocks all writes. A wrong wall clock
@@ -94,7 +94,7 @@ async fn check(core: &Arc<Core>, last_check: &mut LastCheck) {
     }
     // Until it has recovered, this node may know an old log time and an old level.
     if *core.is_recovered.borrow() {
-        maintenance::act(core, leadership.term, &surveyed).await;
+        maintenance::act(core, leadership.term, &members, &surveyed).await;
     }
     check_quorum(core, &members, &surveyed.survey);
     if let Some((reason, fit)) = unfit(core, &members, &surveyed.survey) {
@@ -102,7 +102,7 @@ async fn check(core: &Arc<Core>, last_check: &mut LastCheck) {
     }
 }
 
-/// Asks all members how they are, and keeps the responses for the operator.
+/// Surveys the members, and keeps the result for the operator.
 async fn survey_members(core: &Core, members: &Members) -> Result<SurveyResult, Error> {
     let (level, log_time) = (core.level()?, core.log_time()?);
     let surveyed = member_survey::take(core, members, level, log_time).await;

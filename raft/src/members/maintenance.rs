@@ -16,12 +16,12 @@ use crate::time::stamp::ClockReading;
 use crate::write::proposer;
 
 /// Acts on what the members responded in `term`.
-pub(crate) async fn act(core: &Core, term: u64, surveyed: &SurveyResult) {
+pub(crate) async fn act(core: &Core, term: u64, members: &Members, surveyed: &SurveyResult) {
     // The leader's stamps begin here, unless a write came first.
     if let Err(error) = core.stamp_at_once() {
         return tracing::warn!(%error, "could not determine log time");
     }
-    raise(core, surveyed).await;
+    raise(core, members, surveyed).await;
     let Some(clocks) = surveyed.clocks else {
         // Too few voters responded. The next check may bring more.
         return;
@@ -79,7 +79,7 @@ pub(crate) async fn accept_clocks(core: &Core, members: &Members) -> AdminOutcom
             reply: Reply::Rejected(reason),
             ..
         } => rejected(reason.to_string()),
-        WriteOutcome::Done { .. } => AdminOutcome::Done,
+        WriteOutcome::Done { .. } | WriteOutcome::Revoking { .. } => AdminOutcome::Done,
         WriteOutcome::NotLeader { leader } => AdminOutcome::NotLeader { leader },
         WriteOutcome::Rejected { reason, .. } => rejected(reason),
         WriteOutcome::Unknown { reason } => AdminOutcome::Unknown { reason },
@@ -87,13 +87,24 @@ pub(crate) async fn accept_clocks(core: &Core, members: &Members) -> AdminOutcom
 }
 
 /// Raises the feature level if every member knows a higher one.
-async fn raise(core: &Core, surveyed: &SurveyResult) {
+async fn raise(core: &Core, members: &Members, surveyed: &SurveyResult) {
     let survey = &surveyed.survey;
     let levels = survey.members.values().map(|member| member.level);
     let common = levels.min().filter(|_| survey.silent.is_empty());
     let Some(common) = common.filter(|common| *common > survey.level) else {
         return;
     };
+    // A learner's report may be missing, or date from before a downgrade.
+    let learners = members
+        .learners
+        .iter()
+        .copied()
+        .filter(|node| *node != core.me());
+    let reports =
+        member_survey::query_all(core, learners.clone(), ClockReading::now(&*core.clock)).await;
+    if reports.values().filter(|it| it.level >= common).count() < learners.count() {
+        return;
+    }
     tracing::info!(
         feature_level = common,
         "all members support a new feature level; activating it"

@@ -1,18 +1,25 @@
-//! Polls all members for their clock offset, supported feature level and disk space status.
+//! Collects the members' clock offsets, supported feature levels and disk space status.
 //!
-//! Every node polls every two seconds (`Timing::watch_ms`) and shows the results to operators. The leader also
-//! acts on them ([`crate::members::health`], [`crate::members::maintenance`]).
+//! Every node polls the voters every two seconds (`Timing::watch_ms`), and a learner includes its own report. So
+//! voters know all members, and the traffic is linear in their number. A learner is polled only if its report is
+//! overdue, and by a separate task, because a new leader takes no writes before its first survey ends.
+//!
+//! The leader acts on the results ([`crate::members::health`], [`crate::members::maintenance`]).
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use model::id::NodeId;
 use model::time::Timestamp;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use transport::network::PeerId;
 
 use crate::codec;
 use crate::core::Core;
+use crate::members::learner_pacing::is_learner;
 use crate::message::{NodeInfo, service};
 use crate::time::stamp::{ClockReading, MajorityClocks};
 
@@ -27,7 +34,7 @@ pub struct Survey {
     pub level: u32,
     /// The highest level that this node's build knows.
     pub known_level: u32,
-    /// The members that responded, including this node.
+    /// The members that responded, including this node. A learner knows other learners only during an upgrade.
     pub members: BTreeMap<NodeId, MemberReport>,
     /// Members that did not respond.
     pub silent: BTreeSet<NodeId>,
@@ -37,7 +44,7 @@ pub struct Survey {
 }
 
 /// One member's status report.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberReport {
     /// Its clock offset from the requesting node, in milliseconds. The response is assumed to date
     /// from the middle of the round trip, so the error is at most half a round trip.
@@ -80,7 +87,67 @@ pub(crate) struct SurveyResult {
     pub(crate) clocks: Option<MajorityClocks>,
 }
 
-/// Asks all `members`, and compares their clocks.
+/// The latest report of each learner and its time of arrival; `None` if the learner did not respond to a poll.
+#[derive(Default)]
+pub(crate) struct LearnerReports(Mutex<BTreeMap<u64, Option<(Instant, MemberReport)>>>);
+
+impl LearnerReports {
+    pub(crate) fn insert(&self, node: u64, report: Option<MemberReport>) {
+        self.0
+            .lock()
+            .insert(node, report.map(|it| (Instant::now(), it)));
+    }
+}
+
+/// Polls the learners whose reports are overdue, until the replica stops.
+pub(crate) async fn watch_learners(core: Arc<Core>) {
+    let mut stopping = core.stopping.subscribe();
+    loop {
+        tokio::select! {
+            biased;
+            _ = stopping.wait_for(|is_stopping| *is_stopping) => return,
+            () = poll_overdue(&core) => {}
+        }
+    }
+}
+
+async fn poll_overdue(core: &Core) {
+    let interval = Duration::from_millis(core.options.timing.watch_ms);
+    tokio::time::sleep(interval / 2).await;
+    let survey = Arc::clone(&core.survey.lock());
+    let mut learners = BTreeSet::from_iter(core.status.borrow().learners.iter().map(|node| node.0));
+    // During an upgrade, every node shows which members the cluster waits for.
+    if learners.remove(&core.me()) && survey.level >= survey.known_level {
+        learners.clear();
+    }
+    core.learner_reports.0.lock().retain(|node, report| {
+        let is_recent = report.is_some_and(|(arrived, _)| arrived.elapsed() < interval * 5 / 4);
+        if is_recent {
+            learners.remove(node)
+        } else {
+            learners.contains(node)
+        }
+    });
+    let mut reports = query_all(
+        core,
+        learners.iter().copied(),
+        ClockReading::now(&*core.clock),
+    )
+    .await;
+    let own_off_ms = survey
+        .members
+        .get(&core.options.node)
+        .map_or(0, |it| it.off_ms);
+    for node in learners {
+        let report = reports.remove(&node).map(|it| MemberReport {
+            off_ms: it.ahead_ms + own_off_ms,
+            ..it
+        });
+        core.learner_reports.insert(node, report);
+    }
+}
+
+/// Polls the voters, compares their clocks, and adds the learners' latest reports.
 pub(crate) async fn take(
     core: &Core,
     members: &Members,
@@ -88,10 +155,10 @@ pub(crate) async fn take(
     log_time: Timestamp,
 ) -> SurveyResult {
     let reading = ClockReading::now(&*core.clock);
-    let all = || members.voters.union(&members.learners).copied();
+    let all = || members.voters.iter().copied();
     let mut seen = query_all(core, all(), reading).await;
     let silent = all().filter(|node| *node != core.me() && !seen.contains_key(node));
-    let silent = silent.map(NodeId).collect();
+    let mut silent = BTreeSet::from_iter(silent.map(NodeId));
     let mine = MemberReport {
         ahead_ms: 0,
         off_ms: 0,
@@ -109,6 +176,23 @@ pub(crate) async fn take(
         let right = log_ahead_ms.clamp(reached, not_passed);
         for member in seen.values_mut() {
             member.off_ms = member.ahead_ms - right;
+        }
+    }
+    let own_off_ms = seen[&core.me()].off_ms;
+    for node in &members.learners {
+        match core.learner_reports.0.lock().get(node) {
+            Some(Some((_, report))) => {
+                let ahead_ms = report.off_ms.saturating_sub(own_off_ms);
+                seen.insert(
+                    *node,
+                    MemberReport {
+                        ahead_ms,
+                        ..*report
+                    },
+                );
+            }
+            Some(None) => silent.extend([NodeId(*node)]),
+            None => {}
         }
     }
     let survey = Survey {
@@ -157,9 +241,13 @@ async fn send_request(core: &Core, node: u64, reading: ClockReading) -> Option<M
     let began = core.clock.since_boot();
     let sent_at = Instant::now();
     let timeout = TIMEOUT.max(Duration::from_millis(core.options.timing.election_min_ms));
+    let (service, body) = match own_report(core, node) {
+        Some(report) => (service::REPORT, codec::encode(&report)),
+        None => (service::PEEK, NodeInfo::request()),
+    };
     let response = core
         .network
-        .request(PeerId(node), service::PEEK, NodeInfo::request(), timeout)
+        .request(PeerId(node), service, body, timeout)
         .await;
     let half_way = began + sent_at.elapsed() / 2;
     let about =
@@ -179,6 +267,23 @@ async fn send_request(core: &Core, node: u64, reading: ClockReading) -> Option<M
         off_ms: 0,
         level: about.level,
         is_disk_low: about.is_disk_low,
+    })
+}
+
+/// Returns this learner's report for `node`, if that responded last time. A link that fails in one direction must not
+/// look healthy.
+fn own_report(core: &Core, node: u64) -> Option<MemberReport> {
+    let survey = Arc::clone(&core.survey.lock());
+    let is_wanted = survey.level >= model::engine::level::V0_10
+        && survey.members.contains_key(&NodeId(node))
+        && is_learner(core, core.me());
+    let last = survey
+        .members
+        .get(&core.options.node)
+        .filter(|_| is_wanted)?;
+    Some(MemberReport {
+        is_disk_low: core.is_disk_low(),
+        ..*last
     })
 }
 

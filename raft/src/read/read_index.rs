@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use openraft::ReadPolicy;
+use openraft::LinearizerOption;
 use openraft::errors::{LinearizableReadError, RaftError};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -154,20 +154,25 @@ pub(crate) struct ConfirmedIndex {
 
 /// Responds at the leader, once a quorum has confirmed that it still leads.
 pub(crate) async fn respond_as_leader(raft: &Raft) -> Option<ReadIndex> {
-    match confirm(raft).await {
+    match confirm(raft, true).await {
         Ok(confirmed) => Some(ReadIndex::At(confirmed.index)),
         Err(no) => no,
     }
 }
 
-/// As [`respond_as_leader`], for the leader itself.
+/// As [`respond_as_leader`], for the leader itself. Unless the read `is_urgent`, it causes no heartbeat, and
+/// waits for the next periodic one.
 ///
 /// # Errors
 /// The response for nodes that asked; `None` when openraft has stopped.
-pub(crate) async fn confirm(raft: &Raft) -> Result<ConfirmedIndex, Option<ReadIndex>> {
-    // Never `LeaseRead`: a follower that restarts forgets the lease it gave.
+pub(crate) async fn confirm(
+    raft: &Raft,
+    is_urgent: bool,
+) -> Result<ConfirmedIndex, Option<ReadIndex>> {
+    // No earlier acknowledgement counts: a follower that restarts forgets the lease it gave.
+    let option = LinearizerOption::new(Some(Duration::ZERO), is_urgent);
     let handle = raft.clone();
-    let pending = async move { handle.get_read_linearizer(ReadPolicy::ReadIndex).await };
+    let pending = async move { handle.get_read_linearizer(option).await };
     match uncancelled(raft, pending).await {
         Ok(linearizer) => {
             let id = linearizer.read_log_id();

@@ -73,6 +73,8 @@ pub(crate) struct SessionLeases {
     is_age_wanted: AtomicBool,
     /// Wakes [`member::keep`].
     wanted: Notify,
+    /// Notified whenever a node has confirmed a revocation.
+    confirmed: Notify,
 }
 
 struct LeaseState {
@@ -146,6 +148,7 @@ impl SessionLeases {
             waiting,
             is_age_wanted: AtomicBool::default(),
             wanted: Notify::new(),
+            confirmed: Notify::new(),
         }
     }
 

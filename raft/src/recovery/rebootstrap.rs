@@ -143,6 +143,16 @@ pub fn entry_stamp(entry: &Bytes) -> Result<Option<Timestamp>, Fault> {
     latest_stamp(&codec::decode_entry(entry)?)
 }
 
+/// Returns whether an encoded entry has only [periodic](model::engine::command::Operation::is_periodic) commands.
+pub fn is_periodic(entry: &Bytes) -> Result<bool, Fault> {
+    let Payload::Normal(batch) = codec::decode_entry(entry)?.payload else {
+        return Ok(false);
+    };
+    Ok(codec::decode_batch(&batch)?
+        .iter()
+        .all(|it| it.operation.is_periodic()))
+}
+
 /// Makes `node` the only member of a new cluster. Its log begins after the last entry that `state`
 /// has. `changes` are committed with that: the new identity.
 ///

@@ -76,12 +76,15 @@ fn behind(core: &Core) -> u64 {
         .bytes(status.snapshot_index + 1..status.applied_index + 1)
 }
 
-/// Takes a snapshot, so that the log is purged, if a new node would otherwise have to apply all of it.
+/// Makes a new node start from a snapshot, if that is cheaper than applying the whole log.
 pub(crate) async fn before_newcomer(core: &Core) {
-    let status = status::now(core);
-    // The entries that are kept behind a snapshot are sent from the log in any case.
-    if status.purged_index == 0 && status.applied_index > core.options.limits.keep_entries {
-        renew(core, 0, 0).await;
+    // openraft sends the log as long as it has the first entry. The others stay, for followers that lag.
+    if status::now(core).purged_index == 0
+        && renew(core, 0, 0).await
+        && let Ok(raft) = core.raft()
+        && let Err(error) = raft.trigger().purge_log(1).await
+    {
+        tracing::warn!(%error, "could not purge the log; a new node will apply all of it");
     }
 }
 

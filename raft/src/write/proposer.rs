@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::join;
 use futures_util::stream::FuturesUnordered;
+use model::account::token::TokenHash;
 use model::engine::command::{Command, Operation, Reply, RequestId};
 use model::engine::level;
 use model::time::Timestamp;
@@ -24,7 +25,7 @@ use crate::interface::Error;
 use crate::message::{Write, WriteOutcome};
 use crate::queued::{Missing, MissingReason, OutcomeReceiver, QueuedWrite, queued_write};
 use crate::read::session_lease::SessionKey;
-use crate::read::session_lease::leader::revoke_leases;
+use crate::read::session_lease::leader::{begin_revocation, revoke_leases};
 use crate::recovery::cancel_safety::uncancelled;
 use crate::status;
 use crate::time::entry_times::EntryMoment;
@@ -33,71 +34,90 @@ use crate::types::{CommandBatch, Types};
 /// Proposes `write` of a client of this node, if this node leads. Waits at most `timeout` for its outcome.
 pub(crate) async fn propose(core: &Core, write: Write, timeout: Duration) -> WriteOutcome {
     core.write_origins.note(core.me(), 1);
-    let outcomes = propose_all(core, core.me(), vec![write], timeout).await;
-    let mut outcomes = outcomes.into_iter();
-    outcomes.next().expect("each write has an outcome")
+    let (node, actor, deadline) = (core.me(), write.actor, Instant::now() + timeout);
+    let receiver = match enqueue(core, write) {
+        ControlFlow::Continue(receiver) => receiver,
+        ControlFlow::Break(outcome) => return outcome,
+    };
+    // Other nodes begin to give up the session while the write is committed.
+    let session = actor.map(SessionKey::from);
+    let revoking = revoke_leases(core, node, session.as_slice(), deadline);
+    let (outcome, _) = join(wait_for_outcome(core, receiver, deadline), revoking).await;
+    after_revocation(core, node, actor, outcome, deadline).await
 }
 
-/// Like [`propose`], for writes that came together from clients of `node`. The outcomes are in the same
-/// order.
-pub(crate) async fn propose_all(
-    core: &Core,
+/// Like [`propose`], for a batch from clients of `node`. The outcomes are in the same order.
+///
+/// The batch does not wait for a revocation, or an unresponsive holder would delay all users of `node`. A write that
+/// needs one gets [`WriteOutcome::Revoking`].
+pub(crate) async fn propose_forwarded(
+    core: &Arc<Core>,
     node: u64,
     writes: Vec<Write>,
     timeout: Duration,
 ) -> Vec<WriteOutcome> {
     let deadline = Instant::now() + timeout;
-    let mut sessions = SessionKey::sorted(writes.iter().filter_map(|write| write.actor));
     // All enter the queue before the first outcome is awaited, so that they share an entry.
-    let entered: Vec<_> = writes.into_iter().map(|it| enqueue(core, it)).collect();
-    if !entered.iter().any(ControlFlow::is_continue) {
-        return wait_for_each(core, entered, deadline).await;
-    }
-    // Other nodes begin to give up these sessions while the writes are committed.
-    let (mut outcomes, _) = join(
-        wait_for_each(core, entered, deadline),
-        revoke_leases(core, node, &sessions, deadline),
-    )
-    .await;
-    // The holder of an ended session must learn of that before its next read.
-    for outcome in &outcomes {
-        if let WriteOutcome::Done {
-            reply: Reply::SessionsEnded { sessions: ended },
-            ..
-        } = outcome
-        {
-            sessions.extend(ended.iter().map(|id| SessionKey(id.0)));
-            sessions.sort_unstable();
-            sessions.dedup();
-        }
-    }
-    let is_done = |outcome: &WriteOutcome| matches!(outcome, WriteOutcome::Done { .. });
-    // Again, because a node may have got one of them in between, without the writes.
-    if outcomes.iter().any(is_done) && !revoke_leases(core, node, &sessions, deadline).await {
-        let reason =
-            "the write is committed, but another node may still return older data to this client";
-        for outcome in outcomes.iter_mut().filter(|outcome| is_done(outcome)) {
-            *outcome = WriteOutcome::Unknown {
-                reason: reason.to_owned(),
-            };
-        }
+    let entered = Vec::from_iter(writes.into_iter().map(|it| (it.actor, enqueue(core, it))));
+    let accepted = entered.iter().filter(|(_, it)| it.is_continue());
+    begin_revocation(
+        core,
+        node,
+        &SessionKey::sorted(accepted.filter_map(|(actor, _)| *actor)),
+    );
+    let mut outcomes = Vec::with_capacity(entered.len());
+    for (actor, entered) in entered {
+        let outcome = match entered {
+            ControlFlow::Continue(receiver) => wait_for_outcome(core, receiver, deadline).await,
+            ControlFlow::Break(outcome) => outcome,
+        };
+        let sessions = affected_sessions(actor, &outcome);
+        outcomes.push(match outcome {
+            _ if core.sessions.are_released(node, &sessions) => outcome,
+            WriteOutcome::Done { reply, index }
+                if core.level().is_ok_and(|it| it >= level::V0_10) =>
+            {
+                WriteOutcome::Revoking {
+                    reply,
+                    index,
+                    sessions,
+                }
+            }
+            _ => after_revocation(core, node, actor, outcome, deadline).await,
+        });
     }
     outcomes
 }
 
-async fn wait_for_each(
-    core: &Core,
-    entered: Vec<ControlFlow<WriteOutcome, OutcomeReceiver>>,
-    deadline: Instant,
-) -> Vec<WriteOutcome> {
-    let mut outcomes = Vec::with_capacity(entered.len());
-    for entered in entered {
-        outcomes.push(match entered {
-            ControlFlow::Continue(receiver) => wait_for_outcome(core, receiver, deadline).await,
-            ControlFlow::Break(no) => no,
-        });
+/// Returns the sorted sessions that other nodes must give up before `outcome` is acknowledged.
+fn affected_sessions(actor: Option<TokenHash>, outcome: &WriteOutcome) -> Vec<SessionKey> {
+    let WriteOutcome::Done { reply, .. } = outcome else {
+        return Vec::new();
+    };
+    let mut sessions = Vec::from_iter(actor.map(SessionKey::from));
+    // The holder of an ended session must learn of that before its next read.
+    if let Reply::SessionsEnded { sessions: ended } = reply {
+        sessions.extend(ended.iter().map(|id| SessionKey(id.0)));
+        sessions.sort_unstable();
+        sessions.dedup();
     }
-    outcomes
+    sessions
+}
+
+/// Revokes again after the commit, because a node may have got the session in between, without the write.
+async fn after_revocation(
+    core: &Core,
+    node: u64,
+    actor: Option<TokenHash>,
+    outcome: WriteOutcome,
+    deadline: Instant,
+) -> WriteOutcome {
+    if revoke_leases(core, node, &affected_sessions(actor, &outcome), deadline).await {
+        return outcome;
+    }
+    WriteOutcome::Unknown {
+        reason: super::NOT_REVOKED.to_owned(),
+    }
 }
 
 fn enqueue(core: &Core, write: Write) -> ControlFlow<WriteOutcome, OutcomeReceiver> {

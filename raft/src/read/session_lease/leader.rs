@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{join, join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use openraft::async_runtime::watch::WatchReceiver;
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout_at};
 use transport::network::PeerId;
 
@@ -20,7 +20,7 @@ use crate::read::read_index;
 
 /// Responds to a request of `node` about these sorted `sessions`, within the time `left`.
 pub(crate) async fn respond(
-    core: &Core,
+    core: &Arc<Core>,
     node: u64,
     sessions: &[SessionKey],
     left: Duration,
@@ -46,18 +46,18 @@ pub(crate) async fn revoke_leases(
         if until_open(core, deadline).await.is_none() {
             return false;
         }
-        let (term, revocations) = {
-            let mut state = core.sessions.lock();
-            let now = core.clock.since_boot();
-            let Some(TermTable { term, table }) = &mut state.table else {
-                return false;
-            };
-            (*term, table.write(node, sessions, now))
+        let Some((term, revocations)) = core.sessions.write(node, sessions) else {
+            return false;
         };
         if revocations.is_empty() {
             return true;
         }
-        let taken = revoke(core, term, &revocations).await;
+        let taken = tokio::select! {
+            biased;
+            // An earlier revocation may be confirmed first.
+            () = core.sessions.until_released(node, sessions) => return true,
+            taken = revoke(core, term, &revocations) => taken,
+        };
         if Instant::now() >= deadline {
             return false;
         }
@@ -66,6 +66,30 @@ pub(crate) async fn revoke_leases(
             sleep(core.heartbeat() / 2).await;
         }
     }
+}
+
+/// Starts what [`revoke_leases`] will wait for.
+pub(crate) fn begin_revocation(core: &Arc<Core>, node: u64, sessions: &[SessionKey]) {
+    if let Some((term, revocations)) = core.sessions.write(node, sessions) {
+        spawn_revoke(core, term, revocations);
+    }
+}
+
+/// Runs [`revoke`] to its end even if no caller waits, which takes one request timeout at most.
+fn spawn_revoke(
+    core: &Arc<Core>,
+    term: u64,
+    revocations: Revocations,
+) -> Option<JoinHandle<Option<RevocationResults>>> {
+    let core = (!revocations.is_empty()).then(|| Arc::clone(core))?;
+    Some(tokio::spawn(async move {
+        let mut stopping = core.stopping.subscribe();
+        tokio::select! {
+            biased;
+            _ = stopping.wait_for(|is_stopping| *is_stopping) => None,
+            taken = revoke(&core, term, &revocations) => Some(taken),
+        }
+    }))
 }
 
 /// Returns once `node`, which is about to be removed from the cluster, has no lease and gets none. The next
@@ -127,7 +151,7 @@ pub(crate) async fn run(core: Arc<Core>) {
 }
 
 async fn grant(
-    core: &Core,
+    core: &Arc<Core>,
     node: u64,
     sessions: &[SessionKey],
     deadline: Instant,
@@ -141,12 +165,28 @@ async fn grant(
     let term = until_open(core, deadline).await?;
     let may_hold = may_hold(core, node);
     let taken = core.sessions.request(term, node, sessions, may_hold)?;
-    let (confirmed, taken_back) = join(
-        read_index::confirm(&raft),
-        revoke(core, term, &taken.revocations),
-    )
-    .await;
-    let confirmed = confirmed.ok()?;
+    let revoking = spawn_revoke(core, term, taken.revocations.clone());
+    // A renewal can wait for the next heartbeat, unless the lease might expire meanwhile.
+    let delay = core.heartbeat() + core.network.round_trip(PeerId(node)).unwrap_or_default();
+    let is_urgent = !sessions.is_empty() || delay >= core.sessions.timing.pace();
+    let confirmed = read_index::confirm(&raft, is_urgent).await.ok()?;
+    let moved = taken.revocations.nodes.values().flatten().copied();
+    let mut taken_back = RevocationResults {
+        applied: 0,
+        kept: moved.collect(),
+    };
+    if let Some(revoking) = revoking {
+        // Other sessions do not wait for a slow holder. Those that it keeps are requested again.
+        let has_others = taken_back.kept.len() < sessions.len();
+        let limit = if has_others {
+            Instant::now() + core.heartbeat() / 10
+        } else {
+            deadline
+        };
+        if let Ok(Ok(Some(results))) = timeout_at(limit, revoking).await {
+            taken_back = results;
+        }
+    }
     if confirmed.term != term {
         // This node lost the leadership and got it back. In between, another leader may have granted leases.
         core.sessions.lead(confirmed.term);
@@ -158,15 +198,45 @@ async fn grant(
             *grant = SessionGrant::Later;
         }
     }
+    let index = confirmed.index.max(taken_back.applied);
+    if !sessions.is_empty() {
+        core.pacing.require(node, index);
+    }
     Some(SessionResponse::Given {
         term,
-        index: confirmed.index.max(taken_back.applied),
+        index,
         lease: taken.lease,
         sessions: grants,
     })
 }
 
 impl super::SessionLeases {
+    /// Records a write of `node`, and returns the term and what must be revoked; `None` until the term is open.
+    fn write(&self, node: u64, sessions: &[SessionKey]) -> Option<(u64, Revocations)> {
+        let is_open = self.led.borrow().is_open;
+        let mut state = self.lock();
+        let TermTable { term, table } = state.table.as_mut().filter(|_| is_open)?;
+        Some((*term, table.write(node, sessions, self.clock.since_boot())))
+    }
+
+    /// Returns whether [`revoke_leases`] would succeed without waiting.
+    pub(crate) fn are_released(&self, node: u64, sessions: &[SessionKey]) -> bool {
+        sessions.is_empty()
+            || self
+                .write(node, sessions)
+                .is_some_and(|(_, it)| it.is_empty())
+    }
+
+    async fn until_released(&self, node: u64, sessions: &[SessionKey]) {
+        loop {
+            let confirmed = self.confirmed.notified();
+            if self.are_released(node, sessions) {
+                return;
+            }
+            confirmed.await;
+        }
+    }
+
     fn request(
         &self,
         term: u64,
@@ -250,13 +320,15 @@ async fn revoke(core: &Core, term: u64, revocations: &Revocations) -> Revocation
         (*node, sessions, revoke_at(core, *node, revocation).await)
     });
     let mut taken = RevocationResults::default();
-    for (node, sessions, response) in join_all(pending).await {
+    let mut pending = FuturesUnordered::from_iter(pending);
+    while let Some((node, sessions, response)) = pending.next().await {
         let mut state = core.sessions.lock();
         let table = state.table.as_mut().filter(|it| it.term == term);
         if let Some(Revoked { applied }) = response {
             taken.applied = taken.applied.max(applied);
             if let Some(it) = table {
                 it.table.confirm(node, revocations);
+                core.sessions.confirmed.notify_waiters();
             }
         } else {
             taken.kept.extend(sessions);
@@ -280,6 +352,8 @@ async fn revoke_at(core: &Core, node: u64, revocation: Revocation) -> Option<Rev
     // A learner may be further away than the profile says, which is about voters.
     let round_trip = core.network.round_trip(PeerId(node));
     let timeout = core.heartbeat() * 2 + round_trip.unwrap_or_default();
+    // Its lease ends by then, however slow its link has become.
+    let timeout = timeout.min(core.sessions.timing.wait);
     let pending = core
         .network
         .request(PeerId(node), service::REVOKE, body, timeout);

@@ -134,7 +134,7 @@ pub(crate) async fn keep(core: Arc<Core>) {
     }
 }
 
-async fn renew(core: &Core) {
+async fn renew(core: &Arc<Core>) {
     metrics::counter!("yin_raft_lease_renewals_total").increment(1);
     request(core, Vec::new()).await;
 }
@@ -245,7 +245,7 @@ fn no_leader(core: &Core) -> Error {
 }
 
 /// Asks about the sessions of all these reads at once.
-async fn share(core: &Core, reads: Vec<QueuedSession>) {
+async fn share(core: &Arc<Core>, reads: Vec<QueuedSession>) {
     metrics::counter!("yin_raft_session_rounds_total").increment(1);
     let mut sessions: Vec<SessionKey> = reads.iter().map(|read| read.session).collect();
     sessions.sort_unstable();
@@ -262,7 +262,7 @@ async fn share(core: &Core, reads: Vec<QueuedSession>) {
 
 /// Queries the leader about these sorted `sessions`, and renews this node's lease. Returns a permission for each
 /// session, or fewer when there is no response.
-async fn request(core: &Core, sessions: Vec<SessionKey>) -> Vec<Option<ReadPermission>> {
+async fn request(core: &Arc<Core>, sessions: Vec<SessionKey>) -> Vec<Option<ReadPermission>> {
     let mut leadership = core.leadership.subscribe();
     let led = *leadership.borrow_and_update();
     let sent = core.clock.since_boot();
@@ -282,7 +282,7 @@ async fn request(core: &Core, sessions: Vec<SessionKey>) -> Vec<Option<ReadPermi
 }
 
 async fn query_leader(
-    core: &Core,
+    core: &Arc<Core>,
     Leadership { leader, .. }: Leadership,
     sessions: &[SessionKey],
 ) -> Option<SessionResponse> {

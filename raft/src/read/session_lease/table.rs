@@ -84,8 +84,8 @@ pub(crate) struct ReceivedRequest {
 }
 
 /// Sessions that nodes have to give up.
-#[derive(Debug, Default)]
-#[cfg_attr(test, derive(Clone, Hash))]
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(test, derive(Hash))]
 pub(crate) struct Revocations {
     /// The latest decision. Sessions that are granted by a later one stay.
     pub(crate) number: u64,
