@@ -4,13 +4,17 @@
 //! accepted only if it carries its sender's own id.
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use async_trait::async_trait;
 use chitchat::transport::{Socket, Transport};
 use chitchat::{ChitchatId, ChitchatMessage, Deserializable as _, Serializable as _};
-use tokio::sync::{Mutex, OwnedMutexGuard, mpsc};
+use tokio::sync::{Mutex, OwnedMutexGuard, mpsc, watch};
+use tokio::time::Instant;
 use transport::network::{Network, PeerId, PeerMessage};
+
+use crate::members::{MemberList, slowdown};
 
 /// chitchat's header: magic number (2), version (1), kind (1).
 const HEADER_BYTES: usize = 4;
@@ -24,16 +28,22 @@ const DIGEST_NUMBERS: usize = 3;
 pub(crate) struct ChitchatTransport {
     network: Arc<dyn Network>,
     inbox: Arc<Mutex<mpsc::Receiver<PeerMessage>>>,
+    interval: Duration,
+    members: watch::Receiver<Arc<MemberList>>,
 }
 
 impl ChitchatTransport {
     pub(crate) fn new(
         network: Arc<dyn Network>,
         inbox: mpsc::Receiver<PeerMessage>,
+        interval: Duration,
+        members: watch::Receiver<Arc<MemberList>>,
     ) -> ChitchatTransport {
         ChitchatTransport {
             network,
             inbox: Arc::new(Mutex::new(inbox)),
+            interval,
+            members,
         }
     }
 
@@ -51,6 +61,9 @@ impl Transport for ChitchatTransport {
         Ok(Box::new(ChitchatSocket {
             network: self.network.clone(),
             inbox,
+            interval: self.interval,
+            members: self.members.clone(),
+            round_began: Instant::now(),
         }))
     }
 }
@@ -58,6 +71,22 @@ impl Transport for ChitchatTransport {
 struct ChitchatSocket {
     network: Arc<dyn Network>,
     inbox: OwnedMutexGuard<mpsc::Receiver<PeerMessage>>,
+    interval: Duration,
+    members: watch::Receiver<Arc<MemberList>>,
+    /// When the last round that was not skipped began.
+    round_began: Instant,
+}
+
+impl ChitchatSocket {
+    /// Returns whether to skip the current round. chitchat's own interval cannot change while it runs.
+    fn skips_round(&mut self) -> bool {
+        let (elapsed, half) = (self.round_began.elapsed(), self.interval / 2);
+        if elapsed + half >= self.interval * slowdown(self.members.borrow().len()) {
+            self.round_began = Instant::now();
+            return false;
+        }
+        elapsed > half
+    }
 }
 
 #[async_trait]
@@ -66,6 +95,9 @@ impl Socket for ChitchatSocket {
     async fn send(&mut self, to: SocketAddr, message: ChitchatMessage) -> anyhow::Result<()> {
         // This node may be in the list of seeds, or have lived at this address under an earlier id.
         if to == self.network.local_addr() {
+            return Ok(());
+        }
+        if matches!(message, ChitchatMessage::Syn { .. }) && self.skips_round() {
             return Ok(());
         }
         let body = message.serialize_to_vec();

@@ -22,7 +22,7 @@ const INTERVAL_MIN: Duration = Duration::from_millis(10);
 pub struct Options {
     /// Messages of other clusters are ignored.
     pub cluster_id: String,
-    /// The interval between rounds: 200 to 500 ms within a region, 1 s between continents.
+    /// The interval between rounds: 200 to 500 ms within a region, 1 s between continents. Large clusters skip rounds.
     pub interval: Duration,
     /// How long a dead node is remembered.
     pub dead_grace: Duration,
@@ -80,7 +80,8 @@ impl Gossip {
         let (ending, ended) = watch::channel(());
         let seeds = Arc::new(Mutex::new(BTreeSet::new()));
         add(&seeds, std::mem::take(&mut options.seeds));
-        let transport = ChitchatTransport::new(network.clone(), inbox);
+        let transport =
+            ChitchatTransport::new(network.clone(), inbox, options.interval, members.clone());
         let task = GossipTask::new(options, network, transport, seeds.clone(), publish);
         let first = task.start_chitchat().await.map_err(Error::Chitchat)?;
         tokio::spawn(async move {

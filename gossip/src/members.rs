@@ -27,9 +27,6 @@ pub struct NodeReport {
     pub load: u32,
     /// Free bytes on the data disk.
     pub disk_free_bytes: u64,
-    /// Wall clock of this report in ms since the epoch. Only older builds use it, because it
-    /// arrives late.
-    pub clock_ms: u64,
     /// This node is configured never to vote.
     pub is_voteless: bool,
     /// Smoothed round-trip times from this node to others, at most [`ROUND_TRIPS_MAX`].
@@ -51,11 +48,18 @@ pub struct MemberView {
 /// All known nodes, this one included.
 pub type MemberList = BTreeMap<PeerId, MemberView>;
 
+/// Returns the factor by which a cluster of `nodes` slows its rounds: 1 below 12 nodes, up to 6 from 36 on.
+///
+/// Every exchange lists all nodes, at about 43 bytes each. The limit keeps the detection of a failure within 36 rounds.
+pub(crate) fn slowdown(nodes: usize) -> u32 {
+    u32::try_from(nodes / 6).unwrap_or(u32::MAX).clamp(1, 6)
+}
+
 /// Each field has its own key, so only changed fields are sent. Keys never change their meaning,
 /// because nodes of other releases read them, too.
 impl NodeReport {
     /// Returns the keys and values for gossip. Texts longer than [`TEXT_BYTES_MAX`] are cut.
-    pub(crate) fn keys(&self) -> [(&'static str, String); 12] {
+    pub(crate) fn keys(&self) -> [(&'static str, String); 11] {
         [
             ("http_url", cut(&self.http_url)),
             ("http_url_source", cut(&self.http_url_source)),
@@ -66,7 +70,6 @@ impl NodeReport {
             ("applied", self.applied.to_string()),
             ("load", self.load.to_string()),
             ("disk_free_bytes", self.disk_free_bytes.to_string()),
-            ("clock_ms", self.clock_ms.to_string()),
             ("is_voteless", self.is_voteless.to_string()),
             ("round_trips", write_round_trips(&self.round_trips)),
         ]
@@ -88,7 +91,6 @@ impl NodeReport {
             applied: number(get("applied")),
             load: number(get("load")),
             disk_free_bytes: number(get("disk_free_bytes")),
-            clock_ms: number(get("clock_ms")),
             is_voteless: get("is_voteless") == Some("true"),
             round_trips: get("round_trips").map(read_round_trips).unwrap_or_default(),
         }
@@ -160,7 +162,6 @@ mod tests {
             applied: u64::MAX,
             load: 7,
             disk_free_bytes: 1 << 40,
-            clock_ms: 1_700_000_000_000,
             is_voteless: true,
             round_trips: [
                 (PeerId(2), Duration::from_micros(410)),

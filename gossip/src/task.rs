@@ -2,7 +2,7 @@
 //!
 //! This task determines liveness instead of chitchat's failure detector. That detector counts reports, and a
 //! node in a larger cluster receives more reports per round, so it tolerates ever shorter gaps. Here a node is
-//! dead once its heartbeat counter has not increased for [`ROUNDS_MISSED`] rounds, regardless of cluster size.
+//! dead once its heartbeat counter has not increased for [`ROUNDS_MISSED`] rounds that were not skipped.
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use transport::network::{Network, PeerId};
 
 use crate::chitchat_transport::{ChitchatTransport, peer};
 use crate::handle::{Options, add};
-use crate::members::{MemberList, MemberView, NodeReport};
+use crate::members::{MemberList, MemberView, NodeReport, slowdown};
 
 /// A node is dead when its heartbeat has not grown for this many rounds.
 const ROUNDS_MISSED: u32 = 6;
@@ -45,7 +45,7 @@ struct Observations {
     heartbeats: HashMap<PeerId, LastHeartbeat>,
     /// The generation of each node with which its address was given to the network.
     passed_on: HashMap<PeerId, u64>,
-    next_seed: usize,
+    rounds: usize,
     has_warned_of_duplicate: bool,
 }
 
@@ -206,8 +206,10 @@ impl GossipTask {
         if unknown.is_empty() {
             return;
         }
-        observations.next_seed = (observations.next_seed + 1) % unknown.len();
-        if let Err(error) = chitchat.gossip(unknown[observations.next_seed]) {
+        observations.rounds += 1;
+        // Each seed is chosen for long enough to include a round that is not skipped.
+        let turn = observations.rounds / slowdown(members.len()) as usize;
+        if let Err(error) = chitchat.gossip(unknown[turn % unknown.len()]) {
             tracing::debug!(%error, "could not gossip with a seed");
         }
     }
@@ -284,7 +286,8 @@ impl GossipTask {
     }
 
     fn dead_after(&self) -> Duration {
-        DEAD_AFTER_MIN.max(self.options.interval.saturating_mul(ROUNDS_MISSED))
+        let rounds = ROUNDS_MISSED * slowdown(self.publish.borrow().len());
+        DEAD_AFTER_MIN.max(self.options.interval.saturating_mul(rounds))
     }
 }
 

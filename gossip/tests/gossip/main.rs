@@ -131,7 +131,6 @@ fn report(applied: u64) -> NodeReport {
         applied,
         load: 3,
         disk_free_bytes: 1 << 40,
-        clock_ms: 1_700_000_000_000,
         round_trips: BTreeMap::new(),
     }
 }
@@ -471,4 +470,32 @@ async fn it_runs_in_memory_too_and_heals_after_a_cut() {
         })
         .await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_cluster_skips_rounds_and_still_tells_the_living_from_the_dead() {
+    let hub = Hub::new();
+    let networks = Vec::from_iter((1..=24).map(|peer| hub.join(PeerId(peer))));
+    let mut nodes = Vec::new();
+    for network in &networks {
+        let seeds = vec![transport::memory::address_of(PeerId(1))];
+        nodes.push(start(network.clone(), seeds, 1).await);
+    }
+    for gossip in &nodes {
+        until(gossip, "all", |members| living(members).len() == 24).await;
+    }
+    let sent = || networks.iter().map(|it| it.sent().messages).sum::<u64>();
+    let before = sent();
+    for _ in 0..60 {
+        tokio::time::sleep(INTERVAL).await;
+        assert!(
+            nodes
+                .iter()
+                .all(|it| living(&it.members().borrow()).len() == 24)
+        );
+    }
+    // A round is three exchanges of three messages, and three of four rounds are skipped.
+    assert!(sent() - before <= 24 * 9 * 17, "{}", sent() - before);
+    hub.leave(PeerId(24));
+    until(&nodes[0], "one lost", |members| living(members).len() == 23).await;
 }

@@ -28,6 +28,8 @@ pub(crate) const ROUND_TRIPS: Service = Service {
 
 /// How often a node shares what it has learned.
 const SHARE_EVERY: Duration = Duration::from_secs(2);
+/// A larger cluster shares less often, so that a node sends this many requests per run on average.
+const PEERS_PER_RUN: usize = 6;
 /// How long a node waits for the others to take it. What gets lost is measured again.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -60,6 +62,7 @@ impl ClusterEdge {
                 edge: self.clone(),
                 members,
                 greeted: BTreeSet::new(),
+                skipped: 0,
             }),
         ]
     }
@@ -122,6 +125,8 @@ struct ShareLatencies {
     edge: ClusterEdge,
     members: watch::Receiver<Arc<MemberList>>,
     greeted: BTreeSet<PeerId>,
+    /// Runs since the last one that shared.
+    skipped: usize,
 }
 
 #[async_trait]
@@ -132,7 +137,11 @@ impl Job for ShareLatencies {
 
     async fn work(&mut self) -> Result<Progress> {
         let members = self.members.borrow().clone();
-        self.edge.share(&members, &mut self.greeted).await;
+        self.skipped += 1;
+        if self.skipped * PEERS_PER_RUN >= members.len() {
+            self.skipped = 0;
+            self.edge.share(&members, &mut self.greeted).await;
+        }
         Ok(Progress::Done)
     }
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 use api::edge::nodes::UrlSource;
 use gossip::members::NodeReport;
 use jobs::{Job, Spec};
-use raft::clock::Clock;
 use raft::replica::Replica;
 use storage::free_space::Reserve;
 use tokio::sync::watch;
@@ -25,7 +24,6 @@ pub(crate) struct GossipReporter {
     pub(crate) replica: Replica,
     pub(crate) reserve: Arc<Reserve>,
     pub(crate) load: api::Load,
-    pub(crate) clock: Arc<dyn Clock>,
     pub(crate) http_url: String,
     pub(crate) url_source: UrlSource,
     /// See [`NodeReport::cluster_name`].
@@ -38,13 +36,20 @@ pub(crate) struct GossipReporter {
 impl GossipReporter {
     pub(crate) fn job(self) -> Box<dyn Job> {
         let spec = Spec::every_node("report-to-gossip").every(REPORT_EVERY);
+        let (mut round_trips, mut age) = (BTreeMap::new(), 0);
         spec.run(move || {
-            self.gossip.report(self.node_report());
+            // They always change slightly, and each change reaches every node. So a longer list is updated less often.
+            let current = self.round_trips();
+            age += 1;
+            if age >= current.len() {
+                (round_trips, age) = (current, 0);
+            }
+            self.gossip.report(self.node_report(round_trips.clone()));
             std::future::ready(Ok(()))
         })
     }
 
-    fn node_report(&self) -> NodeReport {
+    fn node_report(&self, round_trips: BTreeMap<PeerId, Duration>) -> NodeReport {
         let status = self.replica.status();
         let load = u32::try_from(self.load.in_flight()).unwrap_or(u32::MAX);
         metrics::gauge!("yin_http_in_flight").set(load);
@@ -57,10 +62,10 @@ impl GossipReporter {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             applied: status.applied_index,
             load,
-            disk_free_bytes: disk_space::check(&self.reserve).free_bytes,
-            clock_ms: self.clock.now().0,
+            // In whole MiB, so that a log line does not change it.
+            disk_free_bytes: disk_space::check(&self.reserve).free_bytes >> 20 << 20,
             is_voteless: self.is_voteless,
-            round_trips: self.round_trips(),
+            round_trips,
         }
     }
 

@@ -9,6 +9,7 @@ use quinn::{Connection, ConnectionError};
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
 
+use crate::activity::Activity;
 use crate::close_codes;
 use crate::counters::Counters;
 use crate::frame::{FrameError, FrameReader, HEADER_BYTES, StreamKind, VERSION};
@@ -31,12 +32,16 @@ const TIMEOUTS_MAX: u32 = 3;
 /// time.
 const SILENCE_MIN: Duration = Duration::from_millis(500);
 
+/// A quiet connection is dropped if a message is not acknowledged within this time.
+const ACKNOWLEDGEMENT_TIMEOUT: Duration = Duration::from_millis(1_500);
+
 /// A connection to a peer that has proved its identity.
 pub(crate) struct PeerConnection {
     pub(crate) peer: PeerId,
     /// How often the peer's certificate was renewed.
     pub(crate) renewals: u64,
     pub(crate) quic: Connection,
+    pub(crate) activity: Activity,
     pub(crate) counters: Arc<Counters>,
     log: OnceCell<SharedStream>,
     forward: OnceCell<SharedStream>,
@@ -54,12 +59,14 @@ impl PeerConnection {
     pub(crate) fn new(
         (peer, renewals): (PeerId, u64),
         quic: Connection,
+        activity: Activity,
         counters: Arc<Counters>,
     ) -> PeerConnection {
         PeerConnection {
             peer,
             renewals,
             quic,
+            activity,
             counters,
             log: OnceCell::new(),
             forward: OnceCell::new(),
@@ -164,7 +171,7 @@ impl PeerConnection {
         silence.timeouts += 1;
         if silence.timeouts >= TIMEOUTS_MAX && now - silence.heard >= SILENCE_MIN {
             tracing::warn!(peer = %self.peer, timeouts = silence.timeouts, "closing an unresponsive connection");
-            self.quic.close(close_codes::SILENT, b"no answer");
+            self.quic.close(close_codes::SILENT, b"no response");
         }
     }
 
@@ -182,7 +189,15 @@ impl PeerConnection {
             .write_all_chunks(&mut pieces)
             .await
             .map_err(|error| error.to_string())?;
-        stream.finish().map_err(|error| error.to_string())
+        stream.finish().map_err(|error| error.to_string())?;
+        if self.activity == Activity::Quiet
+            && tokio::time::timeout(ACKNOWLEDGEMENT_TIMEOUT, stream.stopped())
+                .await
+                .is_err()
+        {
+            self.quic.close(close_codes::SILENT, b"no response");
+        }
+        Ok(())
     }
 
     /// Sends one request on its own stream.

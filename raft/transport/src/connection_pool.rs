@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::access::Access;
+use crate::activity::{Activity, ActivityTracker};
 use crate::close_codes;
 use crate::connection::PeerConnection;
 use crate::counters::Counters;
@@ -66,8 +67,9 @@ impl Dialler {
         &self,
         address: SocketAddr,
         expected: Option<PeerId>,
+        activity: Activity,
     ) -> Result<PeerConnection, DialFailure> {
-        let (connection, proven) = self.connect(address, expected).await?;
+        let (connection, proven) = self.connect(address, expected, activity).await?;
         let (peer, renewals) = proven;
         let objection = match expected {
             Some(expected) if expected != peer => Some(format!(
@@ -88,6 +90,7 @@ impl Dialler {
         Ok(PeerConnection::new(
             proven,
             connection,
+            activity,
             self.counters.clone(),
         ))
     }
@@ -103,7 +106,7 @@ impl Dialler {
 
     /// Returns the node that responds at `address`, by its certificate. It can be this node.
     pub(crate) async fn node_at(&self, address: SocketAddr) -> Result<PeerId, String> {
-        let connected = self.connect(address, None).await;
+        let connected = self.connect(address, None, Activity::Busy).await;
         let (connection, (peer, _)) = connected.map_err(|failure| failure.reason)?;
         connection.close(close_codes::BYE, b"");
         Ok(peer)
@@ -126,12 +129,14 @@ impl Dialler {
         &self,
         address: SocketAddr,
         expected: Option<PeerId>,
+        activity: Activity,
     ) -> Result<(Connection, (PeerId, u64)), DialFailure> {
         let name = match expected {
             Some(peer) => node_name(&self.cluster_id, peer),
             None => cluster_name(&self.cluster_id),
         };
-        let config = self.config.read().clone();
+        let mut config = self.config.read().clone();
+        config.transport_config(tls::transport(activity));
         let connecting = self
             .endpoint
             .connect_with(config, address, &name)
@@ -288,6 +293,7 @@ struct EntryState {
     has_met_foreign_peer: bool,
     /// The round trip of the last connection.
     round_trip: Duration,
+    activity: ActivityTracker,
     phase: Phase,
 }
 
@@ -321,9 +327,14 @@ impl PoolEntry {
                 failures: 0,
                 has_met_foreign_peer: false,
                 round_trip: Duration::ZERO,
+                activity: ActivityTracker::new(Instant::now()),
                 phase: Phase::Idle,
             }),
         }
+    }
+
+    pub(crate) fn on_request(&self) {
+        self.state().activity.on_request(Instant::now());
     }
 
     /// Returns the connection, and dials it if necessary, until `deadline`. Fails at once during
@@ -336,7 +347,9 @@ impl PoolEntry {
         let (mut outcome, until) = {
             let mut state = self.state();
             let outcome = match &state.phase {
-                Phase::Up(connection) if connection.is_open() => {
+                Phase::Up(connection)
+                    if connection.is_open() && connection.activity == state.activity.at(now) =>
+                {
                     let Some(reason) = self.dialler.rejection(connection.peer, connection.renewals)
                     else {
                         return Ok(connection.clone());
@@ -377,8 +390,9 @@ impl PoolEntry {
         }
         state.phase = Phase::Dialling(outcome.clone());
         let (entry, address, moves) = (self.clone(), state.address, state.moves);
+        let activity = state.activity.at(Instant::now());
         tokio::spawn(async move {
-            let dialled = entry.dialler.dial(address, entry.expected).await;
+            let dialled = entry.dialler.dial(address, entry.expected, activity).await;
             let dialled = entry.finish_dial(moves, dialled.map(Arc::new));
             // There may be no caller left that waits for it.
             announce.send_replace(Some(dialled));

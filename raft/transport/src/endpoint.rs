@@ -355,6 +355,7 @@ impl EndpointState {
         }
         let entry = self.pool.of_peer(peer);
         let entry = entry.ok_or_else(|| StreamError::Unsent("its address is unknown".into()))?;
+        entry.on_request();
         entry
             .connection(deadline)
             .await

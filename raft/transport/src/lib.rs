@@ -17,6 +17,7 @@ pub mod proof;
 pub mod tls;
 pub mod token;
 
+mod activity;
 mod close_codes;
 mod congestion;
 mod connection;

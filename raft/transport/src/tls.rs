@@ -22,6 +22,7 @@ use rustls::{
 };
 use sha2::{Digest as _, Sha256};
 
+use crate::activity::Activity;
 use crate::congestion::LossTolerantConfig;
 use crate::identity::{self, NodeIdentity, peer_of, renewals_of};
 use crate::network::PeerId;
@@ -31,10 +32,6 @@ pub(crate) const PROTOCOL: &[u8] = b"yin/1";
 /// The only protocol for peers without a certificate.
 pub(crate) const JOIN_PROTOCOL: &[u8] = b"yin-join/1";
 
-/// A connection counts as dead when nothing arrives for this long.
-const IDLE: Duration = Duration::from_secs(5);
-/// Pause between pings on a quiet connection. Some pings may get lost before [`IDLE`] ends.
-const KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// Urgent requests and transfers that one peer may have open.
 const BIDI_STREAMS_MAX: u32 = 4096;
 /// Messages that one peer may have open.
@@ -68,7 +65,8 @@ pub(crate) fn quic_configs(identity: &NodeIdentity) -> Result<QuicConfigs, Strin
     let RustlsConfigs { server, client } = rustls_configs(identity)?;
     let mut server_config =
         ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(server).map_err(text)?));
-    server_config.transport_config(transport());
+    // The shorter timeout of both ends applies, so the dialling node chooses it.
+    server_config.transport_config(transport(Activity::Quiet));
     Ok(QuicConfigs {
         endpoint: endpoint(identity),
         server: server_config,
@@ -267,7 +265,7 @@ fn date(seconds: i64) -> SystemTime {
 pub(crate) fn client_config(client: rustls::ClientConfig) -> Result<ClientConfig, String> {
     let crypto = QuicClientConfig::try_from(client).map_err(text)?;
     let mut config = ClientConfig::new(Arc::new(crypto));
-    config.transport_config(transport());
+    config.transport_config(transport(Activity::Busy));
     Ok(config)
 }
 
@@ -311,12 +309,13 @@ impl ConnectionIdGenerator for RandomIds {
     }
 }
 
-fn transport() -> Arc<TransportConfig> {
+pub(crate) fn transport(activity: Activity) -> Arc<TransportConfig> {
+    let (keep_alive, idle) = activity.timers();
     let mut config = TransportConfig::default();
-    let idle = IdleTimeout::try_from(IDLE).expect("five seconds are a valid idle time");
+    let idle = IdleTimeout::try_from(idle).expect("a valid idle time");
     config
         .max_idle_timeout(Some(idle))
-        .keep_alive_interval(Some(KEEP_ALIVE))
+        .keep_alive_interval(Some(keep_alive))
         .max_concurrent_bidi_streams(VarInt::from_u32(BIDI_STREAMS_MAX))
         .max_concurrent_uni_streams(VarInt::from_u32(UNI_STREAMS_MAX))
         .stream_receive_window(VarInt::from_u32(STREAM_WINDOW_BYTES))

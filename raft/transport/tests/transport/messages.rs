@@ -128,3 +128,20 @@ async fn a_node_that_reads_no_messages_keeps_a_bounded_number() {
     }
     assert!((500..=1100).contains(&kept), "{kept} were kept");
 }
+
+#[tokio::test]
+async fn a_quiet_connection_carries_messages_and_is_replaced_without_a_failed_request() {
+    let cluster = Cluster::new();
+    let (one, two) = (cluster.node(1), cluster.node(2));
+    two.serve(echo());
+    let mut inbox = two.messages().unwrap();
+    one.set_address(PeerId(2), two.local_addr());
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(31)).await;
+    tokio::time::resume();
+    for _ in 0..3 {
+        one.message(two.local_addr(), "hello".into());
+        bounded(inbox.recv()).await.unwrap();
+        bounded(send_request(&one, 2, FORWARD, b"x")).await.unwrap();
+    }
+}
