@@ -103,6 +103,10 @@ pub trait Blobs: Send + Sync + 'static {
     fn on_disk(&self) -> Option<&local::LocalBlobs> {
         None
     }
+    /// Returns the [silence](crate::breaker::CircuitBreaker::silence) of the store's circuit breaker.
+    fn silence(&self) -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
 }
 
 impl ByteRange {

@@ -10,8 +10,12 @@
 //! 6 s    it is half-open: the next call is a trial, and the others still fail immediately
 //! 7 s    the trial succeeded after 1 s: the breaker closes, and all calls are allowed again
 //! ```
+//!
+//! A quiet node makes too few calls for that. So the bucket's breaker also opens in an *outage*: a call has failed, and
+//! none has got a response for [`OUTAGE_AFTER`] since.
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
@@ -20,6 +24,9 @@ use tokio::time::Instant;
 
 /// The window is counted in so many parts, and forgotten part by part.
 const PARTS: u64 = 10;
+
+/// The longest restart of a service. A longer silence is an outage.
+pub const OUTAGE_AFTER: Duration = Duration::from_secs(10);
 
 /// When a breaker opens, and for how long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +63,9 @@ pub struct CircuitBreaker {
 
 #[derive(Debug)]
 struct SharedBreaker {
+    detects_outages: AtomicBool,
+    /// When the first call since the last response failed or became slow.
+    silent_since: Mutex<Option<Instant>>,
     began: Instant,
     state: Mutex<BreakerState>,
 }
@@ -139,9 +149,39 @@ impl CircuitBreaker {
         Self {
             shared: Arc::new(SharedBreaker {
                 began: Instant::now(),
+                detects_outages: AtomicBool::new(false),
+                silent_since: Mutex::default(),
                 state: Mutex::new(state),
             }),
         }
+    }
+
+    /// Makes the breaker open in an outage too. Something must then retry a failed call, to end the silence.
+    #[must_use]
+    pub fn with_outages(self) -> Self {
+        self.shared.detects_outages.store(true, Ordering::Relaxed);
+        self
+    }
+
+    /// Returns for how long calls have only failed or been slow; zero if the breaker is disabled.
+    #[must_use]
+    pub fn silence(&self) -> Duration {
+        let since = *self.shared.silent_since.lock();
+        since
+            .filter(|_| self.lock().rules.calls_min > 0)
+            .map_or(Duration::ZERO, |it| it.elapsed())
+    }
+
+    /// Opens the breaker if an outage has begun. Returns whether there is one.
+    fn check_outage(&self) -> bool {
+        let is_outage = self.silence() >= OUTAGE_AFTER;
+        if is_outage
+            && let mut state = self.lock()
+            && matches!(state.gate, Gate::Closed(_))
+        {
+            state.change(Gate::Open { until: self.now() });
+        }
+        is_outage
     }
 
     /// Admits a call.
@@ -149,6 +189,7 @@ impl CircuitBreaker {
     /// # Errors
     /// If the breaker is open. The value is the time until the next trial call.
     pub fn admit(&self) -> Result<BreakerCall, Duration> {
+        self.check_outage();
         let phase = self.lock().admit(self.now())?;
         Ok(BreakerCall {
             breaker: self.clone(),
@@ -176,6 +217,7 @@ impl CircuitBreaker {
     /// Records that the service responded to a request that bypassed the breaker. The next call may
     /// be a trial.
     pub fn is_back(&self) {
+        *self.shared.silent_since.lock() = None;
         let now = self.now();
         if let Gate::Open { until } = &mut self.lock().gate {
             *until = now;
@@ -203,6 +245,9 @@ impl CircuitBreaker {
 
     #[must_use]
     pub fn status(&self) -> BreakerStatus {
+        if self.check_outage() {
+            return BreakerStatus::Open;
+        }
         let now = self.now();
         match self.lock().gate {
             Gate::Closed(_) => BreakerStatus::Closed,
@@ -248,7 +293,7 @@ impl BreakerCall {
         response.await
     }
 
-    /// Records that the service responded. Has no effect after [`Self::failed`].
+    /// Records that the service responded. After [`Self::failed`], the call still counts as slow.
     pub fn on_response(&mut self) {
         self.record_outcome(false);
     }
@@ -259,6 +304,11 @@ impl BreakerCall {
     }
 
     fn record_outcome(&mut self, is_slow: bool) {
+        let shared = &self.breaker.shared;
+        if shared.detects_outages.load(Ordering::Relaxed) {
+            let mut since = shared.silent_since.lock();
+            *since = is_slow.then(|| since.unwrap_or_else(Instant::now));
+        }
         if !std::mem::replace(&mut self.is_reported, true) {
             let now = self.breaker.now();
             self.breaker.lock().ended(self.phase, is_slow, now);
@@ -537,6 +587,25 @@ mod tests {
                 breaker.gave_up(phase, now);
             }
             prop_assert!(breaker.admit(now).is_ok(), "stays open for ever");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_failure_and_then_silence_is_an_outage_until_a_trial_succeeds() {
+        let breaker = CircuitBreaker::new("bucket", BreakerRules::new(3_000, 5)).with_outages();
+        // Restarts do not add up.
+        for (seconds, status) in [
+            (9, BreakerStatus::Closed),
+            (9, BreakerStatus::Closed),
+            (10, BreakerStatus::Open),
+        ] {
+            breaker.admit().unwrap().failed();
+            tokio::time::advance(Duration::from_secs(seconds)).await;
+            assert_eq!(breaker.status(), status);
+            let mut trial = breaker.admit().unwrap();
+            assert_eq!(breaker.admit().is_ok(), status == BreakerStatus::Closed);
+            trial.on_response();
+            assert_eq!(breaker.status(), BreakerStatus::Closed);
         }
     }
 }

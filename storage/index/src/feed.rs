@@ -61,6 +61,8 @@ pub struct FeedIndex {
     free_slots: Vec<usize>,
     /// The first views in each batch after `counted`.
     uncounted: VecDeque<(Timestamp, Vec<VideoId>)>,
+    /// An upper bound of each author's video ids, for the following feed.
+    newest: HashMap<UserId, VideoId>,
     /// The best trends, computed on demand after each change.
     trending: OnceLock<Vec<(f64, (u32, VideoId))>>,
 }
@@ -90,12 +92,19 @@ struct Video {
 impl Index for FeedIndex {
     fn build(view: &impl View) -> Result<Self, Fault> {
         let mut index = Self::default();
+        for entry in view.list::<key::PublishedBy>((), None) {
+            let (key, ()) = entry?;
+            index.newest.entry(key.author).or_insert(key.video.0);
+        }
         index.update(view, &[Event::ViewsChanged])?;
         Ok(index)
     }
 
     fn update(&mut self, view: &impl View, events: &[Event]) -> Result<(), Fault> {
         for event in events {
+            if let Event::VideoPublished { video, author } = *event {
+                self.newest.insert(author, video);
+            }
             if let Event::StandingChanged { user, .. } = *event
                 && self.users.contains_key(&user)
             {
@@ -134,6 +143,16 @@ impl Index for FeedIndex {
 }
 
 impl FeedIndex {
+    /// Lowers the bounds of [`model::video::feed::followed`] users, and removes those without videos.
+    pub fn bound_authors(&self, authors: &mut Vec<(VideoId, UserId)>) {
+        authors.retain_mut(|(bound, author)| {
+            self.newest
+                .get(author)
+                .inspect(|it| *bound = **it)
+                .is_some()
+        });
+    }
+
     /// Adds a batch, whose id must not be less than that of any earlier one.
     pub fn add(&mut self, batch: Timestamp, groups: &[Group]) {
         self.rescale(self.tuning, batch.max(self.epoch));

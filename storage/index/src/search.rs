@@ -11,7 +11,7 @@ mod text;
 use std::collections::BTreeSet;
 
 use model::engine::event::Event;
-use model::engine::key::{self, Key as _};
+use model::engine::key::{self, Key};
 use model::engine::read::Read as _;
 use model::engine::record;
 use model::engine::view::View;
@@ -42,7 +42,7 @@ pub struct Search {
 }
 
 /// A hashtag of public videos.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Tag {
     key: String,
     /// Its most popular video.
@@ -75,9 +75,30 @@ impl Search {
     }
 
     /// Finds users by name and display name: exact matches first, then by followers and by age.
+    ///
+    /// `named` is the user whose name is the query. That one comes before all others, even if it is too old for the index.
     #[must_use]
-    pub fn users(&self, query: &Query, after: Option<u64>, limit: usize) -> Page<UserId> {
-        ids(self.users.table.find(query, after, limit), UserId)
+    pub fn users(
+        &self,
+        query: &Query,
+        named: Option<UserId>,
+        after: Option<u64>,
+        limit: usize,
+    ) -> Page<UserId> {
+        let mut hits = self
+            .users
+            .table
+            .find(query, after, limit + usize::from(named.is_some()));
+        if let Some(UserId(id)) = named {
+            hits.items.retain(|(key, _)| key & ID_MAX != id);
+            hits.items
+                .splice(..0, after.is_none().then_some((!ID_MAX | id, 0)));
+            if hits.len() > limit {
+                hits.items.truncate(limit);
+                hits.next = hits.last().map(|(key, _)| *key);
+            }
+        }
+        ids(hits, UserId)
     }
 
     /// Finds hashtags: an exact match first, then by their number of videos.
@@ -182,17 +203,15 @@ impl Index for Search {
             free_tags: Vec::new(),
         };
         let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
-        let first = |count: u64| count.saturating_sub(CAPACITY) << SLOT_BITS;
-        let from = key::UserById::prefix(first(totals.users));
-        for entry in view.list_from::<key::UserById>((), from) {
+        for entry in Ring::records(view, totals.users, |key: &key::UserById| key.user.0) {
             let (key::UserById { user }, record) = entry?;
             search.set_user(user, &record);
             let counts = view.read_once(&key::UserCount { user })?;
             let followers = counts.unwrap_or_default().follower_count;
             search.users.add(user.0, followers.cast_signed());
         }
-        for entry in video::records(view, VideoId(first(totals.videos))) {
-            let (video, record) = entry?;
+        for entry in Ring::records(view, totals.videos, |key: &key::VideoById| key.video.0) {
+            let (key::VideoById { video }, record) = entry?;
             search.set_video(view, video, &record)?;
             let counts = view.read_once(&key::VideoCount { video })?;
             let likes = counts.unwrap_or_default().favorite_count;
@@ -230,7 +249,7 @@ impl Index for Search {
                 .entries
                 .iter()
                 .filter(|it| authors.contains(&it.author));
-            for id in Vec::from_iter(own.map(|it| VideoId(it.id))) {
+            for id in Vec::from_iter(own.rev().map(|it| VideoId(it.id))) {
                 self.refresh_video(view, id)?;
             }
         }
@@ -257,6 +276,22 @@ impl Tag {
 }
 
 impl Ring {
+    /// Lists the newest of `count` records in the order of their slots, so that a build only appends to posting lists.
+    fn records<K: Key>(
+        view: &impl View,
+        count: u64,
+        id: fn(&K) -> u64,
+    ) -> impl Iterator<Item = Result<(K, K::Value), Fault>> {
+        let from = move |number: u64| view.list_from::<K>((), K::prefix(number << SLOT_BITS));
+        let wrap = count / CAPACITY * CAPACITY;
+        let older = from((count + 1).saturating_sub(CAPACITY));
+        from(wrap).chain(older.take_while(move |entry| {
+            !entry
+                .as_ref()
+                .is_ok_and(|(key, _)| id(key) >> SLOT_BITS >= wrap)
+        }))
+    }
+
     fn slot(id: u64) -> usize {
         usize::try_from((id >> SLOT_BITS) % CAPACITY).expect("the capacity is small")
     }

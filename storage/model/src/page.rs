@@ -1,10 +1,16 @@
 //! Pages of lists whose entries may be hidden from the viewer.
+pub(crate) mod filter;
+pub mod gap;
+
 use std::ops::Deref;
 
 use crate::error::Fault;
 
 /// A page ends early once this many entries were skipped, which bounds its cost.
 pub const SKIPPED_MAX: usize = 2_000;
+/// The same limit for an empty page, and for the entries that one scan adds to [gaps](gap). The next scan continues
+/// behind those.
+pub const SCANNED_MAX: usize = 100_000;
 
 /// One page of a list. It dereferences to its items.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,6 +22,17 @@ pub struct Page<T> {
 }
 
 impl<T> Page<T> {
+    /// Returns whether to read further entries for this page, after `skipped` hidden ones.
+    #[must_use]
+    pub fn may_skip(&self, skipped: usize) -> bool {
+        skipped
+            < if self.is_empty() {
+                SCANNED_MAX
+            } else {
+                SKIPPED_MAX
+            }
+    }
+
     /// Reads a page of at most `limit` items from `entries`, which come with their sort keys. `resolve` turns a
     /// batch of entries into the items that the viewer may see, in the same order.
     pub(crate) fn collect<E>(
@@ -24,7 +41,7 @@ impl<T> Page<T> {
         mut resolve: impl FnMut(Vec<E>) -> Result<Vec<T>, Fault>,
     ) -> Result<Self, Fault> {
         let (mut entries, mut page, mut scanned) = (entries.fuse(), Self::default(), 0);
-        while page.items.len() < limit && scanned - page.items.len() < SKIPPED_MAX {
+        while page.items.len() < limit && page.may_skip(scanned - page.items.len()) {
             let wanted = limit - page.items.len();
             let mut batch = Vec::with_capacity(wanted.min(128));
             for entry in entries.by_ref().take(wanted) {
@@ -82,22 +99,22 @@ mod tests {
 
     #[test]
     fn pages_have_every_visible_entry_once_and_skip_a_bounded_number() {
-        let is_visible = |number: &u64| number.is_multiple_of(3) && !(10..5_000).contains(number);
+        let is_visible = |number: &u64| number.is_multiple_of(3) && !(10..150_000).contains(number);
         let (mut seen, mut after, mut empty) = (Vec::new(), Some(0), 0);
         while let Some(last) = after {
             let mut scanned = 0;
-            let entries = (last + 1..=5_020).map(|number| Ok((number, number)));
+            let entries = (last + 1..=150_020).map(|number| Ok((number, number)));
             let page = Page::collect(entries, 4, |batch| {
                 scanned += batch.len();
                 Ok(batch.into_iter().filter(is_visible).collect())
             });
             let page = page.unwrap();
-            assert!(page.len() <= 4 && scanned < SKIPPED_MAX + 2 * 4);
+            assert!(page.len() <= 4 && scanned < SCANNED_MAX + 2 * 4);
             empty += usize::from(page.is_empty());
             after = page.next;
             seen.extend(page);
         }
-        assert_eq!(seen, (1..=5_020).filter(is_visible).collect::<Vec<_>>());
+        assert_eq!(seen, (1..=150_020).filter(is_visible).collect::<Vec<_>>());
         assert_eq!(empty, 1);
     }
 }

@@ -26,6 +26,7 @@ use crate::error::{Error, Fault, Rejection};
 use crate::id::{UserId, VideoId};
 use crate::moderation;
 use crate::page::Page;
+use crate::page::filter::{Filter, Rule, Subject};
 use crate::privacy::Sharing;
 use crate::privacy::visibility::{
     self, Access, Audience, Context, Labels, VideoRef, VideoState, Viewpoint,
@@ -135,7 +136,18 @@ pub fn published_by(
         video: Newest(video),
     });
     user::list_of(view, viewer, author, Viewpoint::lists_user, || {
-        let listed = view.list(author, after.as_ref());
+        let follows = |follower| {
+            view.has(&key::Follows {
+                follower,
+                followee: author,
+            })
+        };
+        let rule = Rule::Videos {
+            context: Context::List,
+            may_follow: viewer.map_or(Ok(false), follows)?,
+        };
+        let listed = Filter::new(viewer, rule, limit)
+            .scan(view, author, after, |key, ()| Subject::Video(key.video.0));
         let videos = listed.map(|entry| entry.map(|(key, ())| (key.video.0.0, key.video.0)));
         page(view, viewer, Context::List, videos, limit)
     })

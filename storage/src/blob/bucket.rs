@@ -71,7 +71,7 @@ impl S3Bucket {
         let store = store.map_err(|error| BucketConfigError::Client {
             reason: reason(&error),
         })?;
-        let breaker = CircuitBreaker::new("bucket", config.breaker);
+        let breaker = CircuitBreaker::new("bucket", config.breaker).with_outages();
         Ok(Self {
             inner: Arc::new(S3BucketInner {
                 store,
@@ -216,7 +216,12 @@ impl RequestObserver {
     async fn until<T>(&mut self, sending: Duration, response: impl Future<Output = T>) -> T {
         let more = self.bucket.config().longer_timeout() + sending;
         let late = self.bucket.breaker().slow_after() + more;
-        self.call.watch(tokio::time::sleep(late), response).await
+        let late = async {
+            tokio::time::sleep(late).await;
+            // The caller may give up before the request fails.
+            self.bucket.inner.failed.notify_one();
+        };
+        self.call.watch(late, response).await
     }
 
     /// Tells the breaker and the metrics how the request ended, and returns its result.
@@ -248,6 +253,10 @@ impl RequestObserver {
 
 #[async_trait]
 impl Blobs for S3Bucket {
+    fn silence(&self) -> Duration {
+        self.breaker().silence()
+    }
+
     async fn create(&self, key: &str, content_type: &str) -> Result<Box<dyn Writer>, Error> {
         Ok(Box::new(BucketUpload::new(
             self.clone(),

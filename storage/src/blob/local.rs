@@ -177,6 +177,10 @@ impl Blobs for LocalBlobs {
         stream::once(both).try_flatten().boxed()
     }
 
+    fn silence(&self) -> std::time::Duration {
+        self.bucket.get().map(|it| it.silence()).unwrap_or_default()
+    }
+
     fn on_disk(&self) -> Option<&Self> {
         Some(self).filter(|_| !self.is_moving())
     }

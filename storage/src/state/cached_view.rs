@@ -1,12 +1,16 @@
 //! A read view that consults the value cache before the memtables and the database.
 use std::sync::Arc;
 
+use model::engine::key::KeyBytes;
 use model::engine::view::{Pair, View};
 use model::error::Fault;
+use model::page::gap::{Gap, Gaps, Scope};
 use model::social::adjacency::Adjacency;
+use parking_lot::RwLock;
 
 use super::cache_shard::CacheLookup;
 use super::common::Version;
+use super::gap_cache::GapCache;
 use super::key;
 use super::lsm_tree::MergedView;
 use super::value_cache::{ValueCache, list_key};
@@ -15,6 +19,7 @@ use super::value_cache::{ValueCache, list_key};
 pub(super) struct CachedView {
     pub(super) base: MergedView,
     pub(super) cache: Arc<ValueCache>,
+    pub(super) gaps: Arc<RwLock<GapCache>>,
     /// `None` if the cache is switched off.
     pub(super) version: Option<Version>,
 }
@@ -42,7 +47,27 @@ impl CachedView {
     }
 }
 
+impl Gaps for CachedView {
+    fn any_in(&self, list: &[u8]) -> bool {
+        self.gaps.read().any_in(list)
+    }
+
+    fn end_of(&self, scope: Scope, key: &[u8], excluded: Option<&[u8]>) -> Option<KeyBytes> {
+        self.gaps
+            .read()
+            .end_of(self.base.version(), scope, key, excluded)
+    }
+
+    fn insert(&self, gap: Gap) {
+        self.gaps.write().insert(self.base.version(), gap);
+    }
+}
+
 impl View for CachedView {
+    fn gaps(&self) -> Option<&dyn Gaps> {
+        Some(self)
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         let Some(version) = self.version.filter(|_| key::is_models(key)) else {
             return self.base.get(key);

@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 use bytes::Bytes;
 use model::engine::overlay::Changes;
 use model::error::Fault;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 
 use super::MarkedView;
 use super::cached_view::CachedView;
@@ -14,9 +14,11 @@ use super::common::fault;
 use super::database::Database;
 use super::durable_file::{CommitRecord, DurableFile};
 use super::flush::Flusher;
+use super::gap_cache::GapCache;
 use super::options::Options;
 use super::rocks_view;
 use super::snapshot_store::SnapshotStore;
+use super::tombstones::Tombstones;
 use super::value_cache::ValueCache;
 use crate::directory_owner::DirectoryOwner;
 
@@ -40,6 +42,8 @@ pub(super) struct StateEngine {
     /// The last commit. Locked during each commit and installation.
     pub(super) committed: Mutex<CommitRecord>,
     pub(super) cache: Arc<ValueCache>,
+    pub(super) gaps: Arc<RwLock<GapCache>>,
+    pub(super) tombstones: Arc<Mutex<Tombstones>>,
     pub(super) flusher: Arc<Flusher>,
     latest_view: Arc<LatestView>,
     /// Each thread keeps the database open until it ends.
@@ -65,6 +69,8 @@ impl StateEngine {
             db,
             flusher: Arc::new(flusher),
             cache: Arc::new(ValueCache::new(options.value_cache_bytes)),
+            gaps: Arc::default(),
+            tombstones: Arc::default(),
             owner: owner.clone(),
             options,
             snapshots,
@@ -87,6 +93,7 @@ impl StateEngine {
         let view = CachedView {
             version: is_caching.then(|| base.version()),
             cache: Arc::clone(&self.cache),
+            gaps: Arc::clone(&self.gaps),
             base,
         };
         let shared = MarkedView {
@@ -100,6 +107,8 @@ impl StateEngine {
     /// Applies `changes`, so that new views see them.
     pub(super) fn apply(&self, changes: &Changes, marker: &Bytes) {
         let tree = &self.flusher.tree;
+        self.gaps.write().commit(changes, tree.version() + 1);
+        self.tombstones.lock().commit(changes);
         // While the lock is held, no view of the old version can begin, so its values need not be kept.
         // A large commit would block readers for too long: `pinned` keeps the old version instead.
         let mut latest = self.latest_view.lock();

@@ -29,7 +29,7 @@ use super::snapshot_receive::SnapshotReceiver;
 use super::snapshot_send::SnapshotChunks;
 use super::{
     MarkedView, SnapshotInfo, SnapshotSink, StateOpenError, StateStore, key, scrub, snapshot_build,
-    snapshot_install,
+    snapshot_install, tombstones,
 };
 use crate::directory_owner::DirectoryOwner;
 
@@ -157,6 +157,27 @@ impl RocksState {
             let _unheard = sender.send(scrub::run(&db, &owner));
         });
         Ok(receiver)
+    }
+
+    /// Starts to remove the tombstones of lists with many deletions, on a background thread. Returns `None` if there is
+    /// no such list. Otherwise it blocks for a flush; closing the state cancels the rest.
+    ///
+    /// # Errors
+    /// As [`RocksState::scrub`]. The next call tries again.
+    pub fn compact_lists(&self) -> Option<oneshot::Receiver<Result<(), Fault>>> {
+        let (db, counts) = (
+            Arc::clone(&self.engine.db),
+            Arc::clone(&self.engine.tombstones),
+        );
+        let lists = Some(counts.lock().take_due()).filter(|it| !it.is_empty())?;
+        let flushed = self.engine.make_durable();
+        let (sender, receiver) = oneshot::channel();
+        self.engine.start("state-lists", move || {
+            let result = flushed.and_then(|_| tombstones::compact(&db, &lists));
+            // The caller may have stopped waiting.
+            let _unheard = sender.send(result.inspect_err(|_| counts.lock().restore(lists)));
+        });
+        Some(receiver)
     }
 
     /// Changes the owner of the copy of a state in `dir`. The copy must not be open.

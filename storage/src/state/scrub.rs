@@ -23,19 +23,11 @@ const ALL: Option<&[u8]> = None;
 /// See [`super::rocks::RocksState::scrub`].
 pub(super) fn run(db: &Database, owner: &DirectoryOwner) -> Result<(), Fault> {
     let failed = |error: rocksdb::Error| db.fault("the state cannot be compacted", &error);
-    // A compaction keeps the values that a RocksDB snapshot can read.
-    let sequence = db.latest_sequence_number();
-    wait_until("a long read still uses deleted data", || {
-        let number = |name: &str| db.property_int_value(name).map_err(failed);
-        Ok(number(properties::NUM_SNAPSHOTS.as_str())? == Some(0)
-            || number("rocksdb.oldest-snapshot-sequence")? >= Some(sequence))
-    })?;
+    wait_for_old_readers(db)?;
 
     let mut old = db.live_files().map_err(failed)?;
     old.retain(|file| file.column_family_name == STATE);
-    let mut options = CompactOptions::default();
-    options.set_exclusive_manual_compaction(false);
-    options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+    let options = compact_options();
     db.compact_range_cf_opt(&rocks_view::state_of(db)?, ALL, ALL, &options);
     for file in old {
         let path = db.path().join(file.name.trim_start_matches('/'));
@@ -59,6 +51,25 @@ pub(super) fn run(db: &Database, owner: &DirectoryOwner) -> Result<(), Fault> {
     wait_until("RocksDB did not replace its MANIFEST", || {
         Ok(current()? != before)
     })
+}
+
+/// A compaction keeps the values that a RocksDB snapshot can read.
+pub(super) fn wait_for_old_readers(db: &Database) -> Result<(), Fault> {
+    let failed = |error: rocksdb::Error| db.fault("the state cannot be compacted", &error);
+    let sequence = db.latest_sequence_number();
+    wait_until("a long read still uses deleted data", || {
+        let number = |name: &str| db.property_int_value(name).map_err(failed);
+        Ok(number(properties::NUM_SNAPSHOTS.as_str())? == Some(0)
+            || number("rocksdb.oldest-snapshot-sequence")? >= Some(sequence))
+    })
+}
+
+/// An ingested file can enter the last level with its tombstones, so that level is rewritten too.
+pub(super) fn compact_options() -> CompactOptions {
+    let mut options = CompactOptions::default();
+    options.set_exclusive_manual_compaction(false);
+    options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+    options
 }
 
 fn wait_until(problem: &str, is_done: impl Fn() -> Result<bool, Fault>) -> Result<(), Fault> {

@@ -11,6 +11,7 @@ use super::common::fault;
 use super::durable_file::CommitRecord;
 use super::engine::StateEngine;
 use super::flush;
+use super::gap_cache::GapCache;
 use super::snapshot_build::checksum_of;
 use super::snapshot_format::file_name;
 use super::snapshot_store::StoredSnapshot;
@@ -34,6 +35,7 @@ pub(super) fn install(engine: &StateEngine, id: &str) -> Result<(), Fault> {
     durable.allow(record.commit_count()).map_err(failed)?;
     // From now on only views of the new state can use the cache.
     engine.cache.clear(engine.flusher.tree.version() + 1);
+    *engine.gaps.write() = GapCache::starting_at(engine.flusher.tree.version() + 1);
     engine
         .flusher
         .replace(record.clone(), || ingest(engine, &snapshot))?;

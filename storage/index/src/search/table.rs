@@ -61,7 +61,9 @@ impl Table {
         self.grow(slot);
         if *self.texts[slot] != *new {
             let number = u32::try_from(slot).expect("the capacity is small");
-            for gram in self.grams(&self.texts[slot]) {
+            let (old, grams) = (self.grams(&self.texts[slot]), self.grams(&new));
+            // The longest lists are of grams that both have, and each change moves half of a list.
+            for gram in old.into_iter().filter(|it| !grams.contains(it)) {
                 let list = self.postings.entry(gram).or_default();
                 if let Ok(at) = list.binary_search(&number) {
                     list.remove(at);
@@ -70,7 +72,7 @@ impl Table {
                     self.postings.remove(&gram);
                 }
             }
-            for gram in self.grams(&new) {
+            for gram in grams {
                 let list = self.postings.entry(gram).or_default();
                 // Doubling would waste a third of the index.
                 if list.len() == list.capacity() {

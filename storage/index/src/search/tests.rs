@@ -81,7 +81,7 @@ impl World {
         let tag = |it| format!("{} {}", spelling(&it), it.video_count);
         let [followed, built] = [&self.index, &Search::build(state).unwrap()].map(|it| {
             let videos = Vec::from_iter(it.videos(&query, None, 9).into_iter().map(title));
-            let users = Vec::from_iter(it.users(&query, None, 9).into_iter().map(name));
+            let users = Vec::from_iter(it.users(&query, None, None, 9).into_iter().map(name));
             let tags = Vec::from_iter(it.tags(&query, None, 9).into_iter().map(tag));
             [videos, users, tags].map(|it| it.join("|"))
         });
@@ -124,7 +124,7 @@ fn results_follow_likes_edits_and_deletions() {
     }
     world.run(Some(1), Unlike { video: videos[2] });
     check(&world, "猫", "#貓|#猫#貓|猫1|#猫粮;猫|猫王;貓 2|猫粮 1");
-    let user = world.index.users(&Query::new("猫王"), None, 1)[0];
+    let user = world.index.users(&Query::new("猫王"), None, None, 1)[0];
     world.run(Some(1), model::social::relation::Follow { user });
     check(&world, "mao", ";猫王|猫;");
 
@@ -146,6 +146,25 @@ fn the_oldest_videos_make_space() {
     let (video, title) = (videos[0], Some("#first again".to_owned()));
     world.run(Some(0), EditVideo::title(video, title));
     assert_eq!(world.find("first"), ["#first too", "", "first 1"]);
+}
+
+#[test]
+fn the_named_user_comes_first_and_once_even_if_the_index_lacks_it() {
+    let (world, _) = World::new(&["ann", "anna", "annie"], &[]);
+    let find = |named, after, limit| world.index.users(&Query::new("an"), named, after, limit);
+    let all = find(None, None, 9).items;
+    for (named, limit) in [(all[1], 1), (all[2], 2), (UserId(7), 1)] {
+        let pages = std::iter::successors(Some(find(Some(named), None, limit)), |page| {
+            Some(find(Some(named), Some(page.next?), limit))
+        });
+        let others = all.iter().copied().filter(|it| *it != named);
+        assert!(
+            pages
+                .take(9)
+                .flatten()
+                .eq([named].into_iter().chain(others))
+        );
+    }
 }
 
 #[test]

@@ -209,6 +209,15 @@ impl Operation {
         }
     }
 
+    /// Returns whether nodes propose the operation periodically, and would propose it again after a restore without it.
+    #[must_use]
+    pub fn is_periodic(&self) -> bool {
+        matches!(
+            self,
+            Self::Sweep(_) | Self::ReportBackup(_) | Self::AnnounceTranscoder(_)
+        )
+    }
+
     /// Returns whether the operation may use a single node's disk reserve: it frees space, or keeps the site safe
     /// and reachable. This does not affect how it is applied.
     #[must_use]

@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use crate::error::Fault;
+use crate::page::gap::Gaps;
 use crate::social::adjacency::Adjacency;
 
 /// One stored pair.
@@ -40,6 +41,11 @@ pub trait View {
     fn adjacency(&self, prefix: &[u8]) -> Result<Option<Adjacency>, Fault> {
         Adjacency::pack(self.scan(prefix, &[]), prefix.len())
     }
+
+    /// Returns the engine's cache of hidden list entries, if it has one.
+    fn gaps(&self) -> Option<&dyn Gaps> {
+        None
+    }
 }
 
 impl<V: View + ?Sized> View for Arc<V> {
@@ -61,5 +67,8 @@ impl<V: View + ?Sized> View for Arc<V> {
     }
     fn adjacency(&self, prefix: &[u8]) -> Result<Option<Adjacency>, Fault> {
         (**self).adjacency(prefix)
+    }
+    fn gaps(&self) -> Option<&dyn Gaps> {
+        (**self).gaps()
     }
 }

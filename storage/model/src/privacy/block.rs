@@ -16,6 +16,7 @@ use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::UserId;
 use crate::page::Page;
+use crate::page::filter::{Filter, Rule, Subject};
 use crate::privacy::visibility::UserState;
 use crate::social::relation;
 
@@ -60,7 +61,8 @@ impl Barrier {
     }
 }
 
-/// Returns the users with ids above `after` for whose barrier with `user` `is_wanted` holds, by id.
+/// Returns the users with ids above `after` for whose barrier with `user` `is_wanted` holds, by id. It selects
+/// either blocks or mutes.
 pub fn list(
     view: &impl View,
     user: UserId,
@@ -69,7 +71,16 @@ pub fn list(
     limit: usize,
 ) -> Result<Page<Profile>, Fault> {
     let after = after.map(|other| barrier_key(user, UserId(other)));
-    let entries = view.list(user, after.as_ref());
+    let blocks = is_wanted(Barrier {
+        blocks: true,
+        ..Barrier::default()
+    });
+    let entries = Filter::new(Some(user), Rule::Barriers { blocks }, limit).scan(
+        view,
+        user,
+        after,
+        |_, it| Subject::Listed(is_wanted(*it)),
+    );
     let entries = entries.map(|entry| entry.map(|(key, it)| (key.other.0, (key.other, it))));
     Page::collect(entries, limit, |batch| {
         let wanted = batch.iter().filter(|(_, barrier)| is_wanted(*barrier));

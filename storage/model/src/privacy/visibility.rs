@@ -184,16 +184,17 @@ impl ViewerStanding {
             .read(&key::UserById { user })?
             .map(|it| it.standing)
             .unwrap_or_default();
-        let found = match (standing.state, standing.role) {
-            (UserState::Active, Role::User) => return Ok(Self::Ordinary),
+        let found = Self::of(standing);
+        let is_ordinary = found == Self::Ordinary || level::of(view)? < level::V0_10;
+        Ok(if is_ordinary { Self::Ordinary } else { found })
+    }
+
+    pub(crate) fn of(standing: Standing) -> Self {
+        match (standing.state, standing.role) {
+            (UserState::Active, Role::User) => Self::Ordinary,
             (UserState::Active, _) => Self::Staff,
             _ => Self::Suspended,
-        };
-        Ok(if level::of(view)? < level::V0_10 {
-            Self::Ordinary
-        } else {
-            found
-        })
+        }
     }
 }
 

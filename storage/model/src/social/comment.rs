@@ -19,6 +19,7 @@ use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{CommentId, UserId, VideoId};
 use crate::page::Page;
+use crate::page::filter::{Filter, Rule, Subject};
 use crate::privacy::visibility::{self, Context, VideoRef, Viewpoint};
 use crate::social::notification;
 use crate::time::Timestamp;
@@ -94,7 +95,7 @@ pub fn of_video(
     after: Option<CommentId>,
     limit: usize,
 ) -> Result<Option<Page<CommentItem>>, Fault> {
-    newest_first(view, viewer, video.into(), after, limit, |_| true)
+    newest_first(view, viewer, video.into(), after, limit, true)
 }
 
 /// Like [`of_video`], without replies.
@@ -105,8 +106,7 @@ pub fn top_level(
     after: Option<CommentId>,
     limit: usize,
 ) -> Result<Option<Page<CommentItem>>, Fault> {
-    let is_top_level = |comment: &record::Comment| comment.reply_to.is_none();
-    newest_first(view, viewer, video.into(), after, limit, is_top_level)
+    newest_first(view, viewer, video.into(), after, limit, false)
 }
 
 /// Returns the replies to `parent` with ids above `after`, oldest first; `None` if the video or that comment is
@@ -165,18 +165,34 @@ fn newest_first(
     video: VideoRef,
     after: Option<CommentId>,
     limit: usize,
-    is_wanted: fn(&record::Comment) -> bool,
+    with_replies: bool,
 ) -> Result<Option<Page<CommentItem>>, Fault> {
     let Some(record) = visibility::video(view, viewer, video, Context::Direct)? else {
         return Ok(None);
     };
     let after = after.map(|id| comment_key(video.id, id));
-    let entries = view.list(video.id, after.as_ref());
+    let is_host = viewer == Some(record.author);
+    let is_wanted = |comment: &record::Comment| with_replies || comment.reply_to.is_none();
+    let filter = Filter::new(
+        viewer,
+        Rule::Comments {
+            is_host,
+            with_replies,
+        },
+        limit,
+    );
+    let entries = filter.scan(view, video.id, after, |_, it| {
+        if is_wanted(it) {
+            Subject::User(it.author)
+        } else {
+            Subject::Listed(false)
+        }
+    });
     let entries =
         entries.map(|entry| entry.map(|(key, it)| (key.comment.0.0, (key.comment.0, it))));
     let page = Page::collect(entries, limit, |mut batch| {
         batch.retain(|(_, comment)| is_wanted(comment));
-        items(view, viewer, viewer == Some(record.author), batch)
+        items(view, viewer, is_host, batch)
     });
     page.map(Some)
 }

@@ -14,6 +14,7 @@ use crate::engine::view::View;
 use crate::error::{Fault, Rejection};
 use crate::id::{MessageId, SLOT_BITS, UserId};
 use crate::page::Page;
+use crate::page::filter::{Filter, Rule, Subject};
 use crate::privacy::visibility::{self, Viewpoint};
 use crate::social::message::{self, ChatMessage, Part, UserPair};
 
@@ -55,7 +56,9 @@ pub fn of_user(
         user,
         last: Newest(last),
     });
-    let listed = view.list(user, after.as_ref());
+    let listed =
+        Filter::new(Some(user), Rule::Senders, limit)
+            .scan(view, user, after, |_, peer| Subject::User(*peer));
     let peers = listed.map(|entry| entry.map(|(key, peer)| (key.last.0.0, peer)));
     Page::collect(peers, limit, |peers| with_peers(view, user, &peers))
 }
@@ -63,7 +66,12 @@ pub fn of_user(
 /// Returns the number of unread messages in the conversations that [`of_user`] lists. It counts at most
 /// [`CONVERSATIONS_MAX`] of them.
 pub fn unread_total(view: &impl View, user: UserId) -> Result<u64, Fault> {
-    let listed = view.list::<key::UnreadFrom>(user, None);
+    let listed = Filter::new(Some(user), Rule::Senders, 0).scan::<key::UnreadFrom>(
+        view,
+        user,
+        None,
+        |key, _| Subject::User(key.peer),
+    );
     let entries = listed.map(|entry| entry.map(|(key, it)| (0, (key.peer, it.count))));
     let counts = Page::collect(entries, CONVERSATIONS_MAX, |batch| {
         let counts = batch.into_iter().filter_map(|(peer, count)| {

@@ -15,6 +15,7 @@ use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
 use crate::page::Page;
+use crate::page::filter::{Filter, Rule, Subject};
 use crate::privacy::visibility::{Context, Viewpoint};
 use crate::social::notification;
 use crate::video::{self, VideoItem};
@@ -47,7 +48,12 @@ pub fn liked_by(
         sequence: Newest(sequence),
     });
     user::list_of(view, viewer, user, Viewpoint::sees_likes, || {
-        let listed = view.list(user, after.as_ref());
+        let rule = Rule::Videos {
+            context: Context::List,
+            may_follow: true,
+        };
+        let listed = Filter::new(viewer, rule, limit)
+            .scan(view, user, after, |_, video| Subject::Video(*video));
         let videos = listed.map(|entry| entry.map(|(key, video)| (key.sequence.0, video)));
         video::page(view, viewer, Context::List, videos, limit)
     })

@@ -16,6 +16,7 @@ use crate::engine::view::View;
 use crate::error::{Fault, Rejection};
 use crate::id::UserId;
 use crate::page::Page;
+use crate::page::filter::{Filter, Rule, Subject};
 use crate::privacy::visibility::{self, Viewpoint};
 use crate::social::notification::{self, Kind};
 
@@ -58,7 +59,8 @@ pub fn following(
         sequence: Newest(sequence),
     });
     user::list_of(view, viewer, user, Viewpoint::sees_follows, || {
-        let listed = view.list(user, after.as_ref());
+        let listed = Filter::new(viewer, Rule::Users, limit)
+            .scan(view, user, after, |_, other| Subject::User(*other));
         let users = listed.map(|entry| entry.map(|(key, other)| (key.sequence.0, other)));
         Page::collect(users, limit, |it| user::listed_profiles(view, viewer, &it))
     })
@@ -79,7 +81,8 @@ pub fn followers(
         sequence: Newest(sequence),
     });
     user::list_of(view, viewer, user, Viewpoint::sees_follows, || {
-        let listed = view.list(user, after.as_ref());
+        let listed = Filter::new(viewer, Rule::Users, limit)
+            .scan(view, user, after, |_, other| Subject::User(*other));
         let users = listed.map(|entry| entry.map(|(key, other)| (key.sequence.0, other)));
         Page::collect(users, limit, |it| user::listed_profiles(view, viewer, &it))
     })
@@ -94,7 +97,9 @@ pub fn requests(
 ) -> Result<Page<Profile>, Fault> {
     let after = after.map(UserId);
     let after = after.map(|follower| key::FollowRequest { followee, follower });
-    let listed = view.list(followee, after.as_ref());
+    let listed =
+        Filter::new(Some(followee), Rule::Users, limit)
+            .scan(view, followee, after, |key, _| Subject::User(key.follower));
     let users = listed.map(|entry| entry.map(|(key, _)| (key.follower.0, key.follower)));
     Page::collect(users, limit, |users| {
         user::listed_profiles(view, Some(followee), &users)

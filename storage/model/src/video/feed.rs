@@ -1,5 +1,5 @@
 //! The global feed and the feed of followed users, newest first.
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BinaryHeap};
 
 use crate::engine::key::{self, Key as _, Newest};
 use crate::engine::read::Read;
@@ -7,12 +7,14 @@ use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{SLOT_BITS, UserId, VideoId};
 use crate::page::Page;
-use crate::privacy::visibility::{Context, Labels};
+use crate::page::filter::{Filter, Rule, Subject};
+use crate::privacy::block;
+use crate::privacy::visibility::{self, Context, Labels, Viewpoint};
 use crate::social::marks;
 use crate::time::Timestamp;
 use crate::video::{self, VideoItem};
 
-/// The feed of followed users covers this many of a user's latest follows. Each costs one seek per page.
+/// The feed of followed users covers this many of a user's latest follows.
 pub const FOLLOWS_MAX: usize = 2_000;
 
 /// Returns up to `limit` videos published strictly before `bound` (no bound: the newest).
@@ -26,7 +28,13 @@ pub fn before(
     limit: usize,
 ) -> Result<Page<VideoItem>, Fault> {
     let context = Context::Feed(hidden_labels(view, viewer)?);
-    video::page(view, viewer, context, scan(view, bound), limit)
+    video::page(
+        view,
+        viewer,
+        context,
+        scan(view, filter(viewer, context, limit), bound),
+        limit,
+    )
 }
 
 /// Returns a page of those `candidates`, each with its sort key, that a feed may show to `viewer`. They come from
@@ -56,25 +64,78 @@ pub fn is_like_guests(
         && (labels == Labels::default() || !labels.intersects(hidden_labels(view, Some(viewer))?)))
 }
 
-/// Returns the videos of the users that `viewer` follows, newest first. The sort key is the video's id.
+/// Returns the users that the following feed of `viewer` covers, each with the highest possible video id.
+pub fn followed(view: &impl View, viewer: UserId) -> Result<Vec<(VideoId, UserId)>, Fault> {
+    let filter = Filter::new(Some(viewer), Rule::Users, FOLLOWS_MAX);
+    let listed =
+        filter.scan::<key::Following>(view, viewer, None, |_, other| Subject::User(*other));
+    listed
+        .take(FOLLOWS_MAX)
+        .map(|it| Ok((VideoId(u64::MAX), it?.1)))
+        .collect()
+}
+
+/// Returns the videos of [`followed`] users, newest first. The sort key is the video's id.
+///
+/// No video of an author has a higher id than the one beside that author. The list of an author is read only once the
+/// page has reached that id, so callers should lower it as far as they know.
 pub fn following(
     view: &impl View,
     viewer: UserId,
+    authors: Vec<(VideoId, UserId)>,
     after: Option<VideoId>,
     limit: usize,
 ) -> Result<Page<VideoItem>, Fault> {
-    let next = |author, after| Ok(previous_by(view, author, after)?.map(|video| (video, author)));
-    let mut heads = BinaryHeap::new();
-    for entry in view.list::<key::Following>(viewer, None).take(FOLLOWS_MAX) {
-        heads.extend(next(entry?.1, after)?);
-    }
-    let merged = std::iter::from_fn(|| {
-        let (video, author) = heads.pop()?;
-        let refilled = next(author, Some(video)).map(|next| heads.extend(next));
-        Some(refilled.map(|()| (video.0, video)))
-    });
     let context = Context::Following(hidden_labels(view, Some(viewer))?);
+    let filter = Filter {
+        unchecked: 2,
+        ..filter(Some(viewer), context, limit)
+    };
+    let (mut heads, mut lists) = (BinaryHeap::from(authors), BTreeMap::new());
+    let mut next = || {
+        while let Some((video, author)) = heads.pop() {
+            let is_open = lists.contains_key(&author);
+            if !is_open && !shows_author(view, viewer, author)? {
+                continue;
+            }
+            let list = lists.entry(author).or_insert_with(|| {
+                let after = after
+                    .map(Newest)
+                    .map(|video| key::PublishedBy { author, video });
+                filter.scan(view, author, after, |key, ()| Subject::Video(key.video.0))
+            });
+            heads.extend(
+                list.next()
+                    .transpose()?
+                    .map(|(key, ())| (key.video.0, author)),
+            );
+            if is_open {
+                return Ok(Some((video.0, video)));
+            }
+        }
+        Ok(None)
+    };
+    let merged = std::iter::from_fn(|| next().transpose());
     video::page(view, Some(viewer), context, merged, limit)
+}
+
+fn shows_author(view: &impl View, viewer: UserId, author: UserId) -> Result<bool, Fault> {
+    Ok(
+        Viewpoint::default().lists_user(&visibility::standing(view, author)?)
+            && !block::between(view, viewer, author)?.mutes,
+    )
+}
+
+fn filter(viewer: Option<UserId>, context: Context, limit: usize) -> Filter {
+    let may_follow = true;
+    Filter::new(
+        viewer,
+        Rule::Videos {
+            context,
+            may_follow,
+        },
+        limit,
+    )
 }
 
 /// Returns the newest video of `author` that is older than `after`, whether or not it is hidden.
@@ -98,10 +159,11 @@ fn hidden_labels(view: &impl View, viewer: Option<UserId>) -> Result<Labels, Fau
 
 fn scan(
     view: &impl View,
+    filter: Filter,
     bound: Option<Timestamp>,
 ) -> impl Iterator<Item = Result<(u64, VideoId), Fault>> {
-    let before = bound.map(|bound| [key::Feed::prefix(Newest(bound)), vec![0]].concat());
-    let listed = view.list_from::<key::Feed>((), before.unwrap_or_default());
+    let after = bound.map(Newest).map(|published| key::Feed { published });
+    let listed = filter.scan(view, (), after, |_, video| Subject::Video(*video));
     listed.map(|entry| entry.map(|(key, video)| (key.published.0.0, video)))
 }
 
@@ -158,20 +220,30 @@ impl Head {
         Ok(head)
     }
 
-    /// Lists the feed before `bound`, including hidden videos, for a covered view whose latest publish time is
-    /// `newest`. It reads the view only beyond the end of this head.
+    /// Lists the feed of a covered view before `bound`, for a page of `limit` videos. Some of them may be hidden from
+    /// `viewer`. It scans the view only beyond this head, or if many are hidden.
     pub fn scan<'a>(
         &'a self,
         view: &'a impl View,
-        newest: Timestamp,
+        viewer: Option<UserId>,
         bound: Option<Timestamp>,
-    ) -> impl Iterator<Item = Result<(u64, VideoId), Fault>> + 'a {
+        limit: usize,
+    ) -> Result<impl Iterator<Item = Result<(u64, VideoId), Fault>> + 'a, Fault> {
+        let newest = newest(view)?.unwrap_or_default();
         let is_late = |time: Timestamp| time > newest || bound.is_some_and(|bound| time >= bound);
-        let cached = &self.entries[self.entries.partition_point(|(time, _)| is_late(*time))..];
+        let all = &self.entries[self.entries.partition_point(|(time, _)| is_late(*time))..];
+        let mut filter = filter(viewer, Context::Feed(hidden_labels(view, viewer)?), limit);
+        let has_gaps = view
+            .gaps()
+            .is_some_and(|gaps| gaps.any_in(&[key::Feed::TAG]));
+        let cached = &all[..all.len().min(if has_gaps { 0 } else { filter.unchecked })];
+        filter.unchecked -= cached.len();
         let end = cached.last().map(|(time, _)| *time).or(bound);
-        let rest = (!self.is_all).then_some(end).into_iter();
+        let rest = (!self.is_all || cached.len() < all.len())
+            .then_some(end)
+            .into_iter();
         let cached = cached.iter().map(|(time, video)| Ok((time.0, *video)));
-        cached.chain(rest.flat_map(|end| scan(view, end)))
+        Ok(cached.chain(rest.flat_map(move |end| scan(view, filter, end))))
     }
 }
 
@@ -183,7 +255,7 @@ pub fn before_by(
     bound: Option<Timestamp>,
     limit: usize,
 ) -> Result<Page<VideoItem>, Fault> {
-    let videos = head.scan(view, newest(view)?.unwrap_or_default(), bound);
+    let videos = head.scan(view, viewer, bound, limit)?;
     let context = Context::Feed(hidden_labels(view, viewer)?);
     video::page(view, viewer, context, videos, limit)
 }
@@ -226,7 +298,8 @@ mod tests {
         let newest = newest(view).unwrap().unwrap_or_default();
         let bounds = (0..=newest.0 + 15).map(|time| Some(Timestamp(time)));
         for bound in bounds.chain([None]) {
-            assert!(head.scan(view, newest, bound).eq(scan(view, bound)));
+            let stored = scan(view, filter(None, Context::List, 50), bound);
+            assert!(head.scan(view, None, bound, 50).unwrap().eq(stored));
         }
     }
 
@@ -238,8 +311,7 @@ mod tests {
             assert!(!head.covers(&feed_of(count)).unwrap());
             head = head.advance(&feed_of(count), 10).unwrap();
             (1..=count).for_each(|older| check(&head, &feed_of(older)));
-            let cached = head.scan(&Memory::default(), head.newest, None).count();
-            assert_eq!(cached as u64, count.min(10));
+            assert_eq!(head.entries.len() as u64, count.min(10));
         }
     }
 

@@ -31,7 +31,7 @@ fn login(world: &mut World, user: UserId, label: &str) -> Reply {
 }
 
 #[test]
-fn threads_are_limited_and_pages_skip_them_in_bounded_steps() {
+fn threads_are_limited_and_the_first_page_skips_them() {
     let mut world = World::default();
     world.run("", level::raise(level::LATEST));
     world.register("alice");
@@ -64,15 +64,10 @@ fn threads_are_limited_and_pages_skip_them_in_bounded_steps() {
         assert!((0..REPLIES_MAX).all(|_| matches!(reply(), Reply::Replied { .. })));
         assert_eq!(reply(), Reply::Rejected(Rejection::ThreadFull));
     }
-    let page = |after| {
-        comment::top_level(&world.memory, None, video, after, 9)
-            .unwrap()
-            .unwrap()
-    };
-    let first = page(None);
-    assert!(first.items.is_empty() && first.next.is_some());
-    let second = page(first.next.map(model::id::CommentId));
-    assert_eq!((second.items.len(), second.next), (3, None));
+    let first = comment::top_level(&world.memory, None, video, None, 9)
+        .unwrap()
+        .unwrap();
+    assert_eq!((first.items.len(), first.next), (3, None));
 
     world.run(
         "alice",

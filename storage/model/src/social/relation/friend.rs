@@ -8,7 +8,8 @@ use crate::engine::read::Read;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{MessageId, UserId};
-use crate::page::{Page, SKIPPED_MAX};
+use crate::page::Page;
+use crate::page::filter::{Filter, Rule, Subject};
 use crate::privacy::visibility::Viewpoint;
 use crate::social::message;
 
@@ -54,9 +55,13 @@ pub fn friends_after(
 ) -> Result<Option<Vec<FriendItem>>, Fault> {
     let page = user::list_of(view, Some(viewer), user, Viewpoint::sees_follows, || {
         let (mut page, mut after, mut skipped) = (Page::<FriendItem>::default(), after, 0);
-        while page.len() < limit && skipped < SKIPPED_MAX {
+        while page.len() < limit && page.may_skip(skipped) {
             let wanted = limit - page.len();
-            let mut friends = all_friends_after(view, viewer, user, after, wanted)?;
+            let mut filter = Filter::new(Some(viewer), Rule::Users, limit.max(FRIENDS_SORTED_MAX));
+            if skipped > 0 {
+                filter.unchecked = 0;
+            }
+            let mut friends = all_friends_after(view, filter, viewer, user, after, wanted)?;
             let read = friends.len();
             after = friends.last().map(|it| it.profile.id);
             friends.retain(|it| it.profile.is_listed(Some(viewer)));
@@ -71,9 +76,10 @@ pub fn friends_after(
     Ok(page.map(|page| page.items))
 }
 
-/// Like [`friends_after`], including hidden friends.
+/// Like [`friends_after`], including the hidden friends that `filter` passes.
 fn all_friends_after(
     view: &impl View,
+    filter: Filter,
     viewer: UserId,
     user: UserId,
     after: Option<UserId>,
@@ -94,14 +100,14 @@ fn all_friends_after(
     };
     let mut friends = Vec::new();
     if viewer == user && silent_after.is_none() {
-        friends = friends_with_messages(view, user, before, limit)?;
+        friends = friends_with_messages(view, filter, user, before, limit)?;
     }
     let talking: BTreeSet<_> = friends.iter().copied().collect();
     let silent_after = silent_after.map(|sequence| key::Friend {
         user,
         sequence: Newest(sequence),
     });
-    for entry in view.list(user, silent_after.as_ref()) {
+    for entry in filter.scan(view, user, silent_after, |_, friend| Subject::User(*friend)) {
         if friends.len() >= limit {
             break;
         }
@@ -164,11 +170,12 @@ pub(crate) fn are_friends(view: &impl View, one: UserId, other: UserId) -> Resul
 /// whose latest message is older than that one.
 fn friends_with_messages(
     view: &impl View,
+    filter: Filter,
     user: UserId,
     before: Option<MessageId>,
     limit: usize,
 ) -> Result<Vec<UserId>, Fault> {
-    let listed = view.list::<key::Friend>(user, None);
+    let listed = filter.scan::<key::Friend>(view, user, None, |_, friend| Subject::User(*friend));
     let few = listed
         .take(FRIENDS_SORTED_MAX + 1)
         .map(|entry| entry.map(|(_, friend)| friend));
@@ -210,7 +217,9 @@ fn friends_in_inbox(
         user,
         last: Newest(last),
     });
-    let mut inbox = view.list(user, after.as_ref());
+    let mut inbox =
+        Filter::new(Some(user), Rule::Senders, limit)
+            .scan(view, user, after, |_, peer| Subject::User(*peer));
     while friends.len() < limit {
         let some = inbox
             .by_ref()
@@ -298,7 +307,14 @@ mod tests {
                 );
                 assert_eq!(
                     sorted,
-                    friends_with_messages(&fixture, me, before, limit).unwrap()
+                    friends_with_messages(
+                        &fixture,
+                        Filter::new(Some(me), Rule::Users, limit),
+                        me,
+                        before,
+                        limit
+                    )
+                    .unwrap()
                 );
             }
         }
