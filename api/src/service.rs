@@ -27,6 +27,7 @@ pub(crate) mod profile;
 pub(crate) mod ranking;
 pub(crate) mod resumable;
 pub(crate) mod role;
+pub mod search;
 pub(crate) mod session;
 pub(crate) mod signing;
 pub(crate) mod text;

@@ -20,9 +20,10 @@ use model::privacy::visibility::{self, Context};
 use model::video::BlobRef;
 use raft::interface::Consistency;
 use storage::blob;
+use storage::breaker::OUTAGE_AFTER;
 use storage::state::SharedView;
 
-use crate::delivery::outage::RESTART_MAX;
+use crate::delivery::outage;
 use crate::delivery::player::{Player, Viewer};
 use crate::delivery::range::RequestedBytes;
 use crate::delivery::slice::MediaFile;
@@ -231,7 +232,7 @@ async fn serve(
         let stream = if player.is_cached() {
             player.play().await
         } else {
-            app.bucket.check(RESTART_MAX).await?;
+            outage::check(&app.parts.blobs, &app.parts.cluster, OUTAGE_AFTER).await?;
             permit.trace.time_bucket("bucket read", player.play()).await
         };
         if may_be_stale && matches!(stream, Err(blob::Error::NotFound { .. })) {

@@ -7,6 +7,7 @@ use crate::service::app::App;
 use crate::service::health::Health;
 use crate::service::import::Importer;
 use crate::service::processing::MediaProcessor;
+use crate::service::search::Searcher;
 use crate::service::views::ViewRecorder;
 
 impl Options {
@@ -84,9 +85,9 @@ impl Tuner {
         self.0.waits.measure()
     }
 
-    /// Probes the bucket every few seconds, until the API is gone. Without it, requests wait for the bucket
-    /// however long it has been down.
-    pub fn watch_bucket(&self) -> impl Future<Output = ()> + Send + use<> {
-        self.0.bucket.clone().run()
+    /// Returns the search index, for connecting it with those of other nodes.
+    #[must_use]
+    pub fn searcher(&self) -> &std::sync::Arc<Searcher> {
+        &self.0.search
     }
 }

@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use arc_swap::{ArcSwap, Guard};
 use axum::extract::Request;
 use http::HeaderValue;
-use index::search::Search;
 use media::worker::CoverWorker;
 use model::id::NodeId;
 use raft::clock::Clock;
@@ -18,7 +17,6 @@ use tokio::sync::watch;
 
 use crate::delivery::cache::MediaCache;
 use crate::delivery::fetch::Fetcher;
-use crate::delivery::outage::BucketWatch;
 use crate::edge::Edge;
 use crate::http::address::Origin;
 use crate::http::base_url::BaseUrl;
@@ -38,11 +36,11 @@ use crate::options::{InvalidSetting, Options, WordAction, WordOptions};
 use crate::runtime::{BlockingExecutor, Random};
 use crate::service::feed::NewestVideos;
 use crate::service::health::Health;
-use crate::service::indexes::Followed;
 use crate::service::listeners::Listeners;
 use crate::service::live_options::{LiveOptions, ParsedOptions};
 use crate::service::logins::Logins;
 use crate::service::password::Hasher;
+use crate::service::search::Searcher;
 use crate::service::views::Views;
 use crate::traces::Traces;
 use crate::upload::picture::Pictures;
@@ -162,11 +160,10 @@ pub(crate) struct AppState {
     pub(crate) drain: Drain,
     pub(crate) pictures: Arc<Pictures>,
     pub(crate) fetcher: Fetcher,
-    pub(crate) bucket: BucketWatch,
     pub(crate) uploads: Arc<Uploads>,
     pub(crate) newest_videos: NewestVideos,
     pub(crate) views: Views,
-    pub(crate) search: Followed<Search>,
+    pub(crate) search: Arc<Searcher>,
     pub(crate) meters: Meters,
     pub(crate) health: Health,
     pub(crate) listeners: Listeners,
@@ -219,16 +216,11 @@ impl App {
             poll_slots: Pool::new(options.chat_waiting_max as u64),
             drain: Drain::default(),
             pictures,
-            bucket: BucketWatch::new(Arc::clone(&parts.blobs), &parts.cluster),
             uploads: Arc::new(Uploads::new(&options.upload, &parts.spool, upload_parts)?),
             newest_videos: NewestVideos::new(fetcher.clone()),
             views: Views::new(&parts),
             fetcher,
-            search: Followed::start(
-                "search",
-                parts.replica.subscribe(),
-                [parts.hashing.clone(), parts.blocking.clone()],
-            ),
+            search: Searcher::start(&parts),
             meters: Meters::default(),
             health: Health::new(&options, &parts),
             listeners: Listeners::default(),

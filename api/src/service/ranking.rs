@@ -79,8 +79,9 @@ pub(crate) async fn page(
     let rank = |index: &FeedIndex| index.rank(viewer.as_ref(), &mut skip);
     let ranked = app.views.index.read(reader.position, rank).await;
     let head = app.newest_videos.covering(view)?;
-    let time = feed::newest(view)?.unwrap_or_default();
-    let newest = head.scan(view, time, None).map(|it| Ok(it?.1));
+    let newest = head
+        .scan(view, reader.viewer(), None, NEWEST)?
+        .map(|it| Ok(it?.1));
     let newest = newest.take(if is_for_you { NEWEST } else { 0 });
     let mut candidates = Candidates {
         reader,
@@ -89,7 +90,7 @@ pub(crate) async fn page(
         position: walk.shown.len() as u64,
         skip,
         ranked: ranked.unwrap_or_default().into_iter(),
-        latest: head.scan(view, time, walk.bound),
+        latest: head.scan(view, reader.viewer(), walk.bound, limit)?,
         bound: walk.bound,
         newest: newest.collect::<Result<_, Fault>>()?,
         followed,

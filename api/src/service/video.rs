@@ -15,9 +15,10 @@ use model::video::upload::PublishUpload;
 use model::video::{self, Publish};
 use raft::interface::Written;
 use sha2::{Digest as _, Sha256};
+use storage::breaker::OUTAGE_AFTER;
 use tokio::time;
 
-use crate::delivery::outage::RESTART_MAX;
+use crate::delivery::outage;
 use crate::http::address::ConnectionInfo;
 use crate::http::body::{compression, declared, describe_body, too_large};
 use crate::http::error::{ApiError, Code};
@@ -135,7 +136,12 @@ pub(crate) async fn publish<F: UploadForm>(
         .ok_or_else(|| not_a_form::<F>(&head.headers))?;
     upload.authenticate().await?;
     let bucket_wait = Duration::from_millis(options.bucket_wait_ms);
-    app.bucket.check(bucket_wait.max(RESTART_MAX)).await?;
+    outage::check(
+        &app.parts.blobs,
+        &app.parts.cluster,
+        bucket_wait.max(OUTAGE_AFTER),
+    )
+    .await?;
     let slot = app.uploads.enter(upload.form.call().origin.client).await?;
     let received = upload.receive(Multipart::new(body, &boundary));
     time::timeout(Duration::from_millis(options.timeout_ms), received)
@@ -210,7 +216,7 @@ async fn report_work(app: &App, connection: Option<&ConnectionInfo>) -> Infallib
     loop {
         time::sleep(REPORT_EVERY).await;
         if let Some(connection) = connection
-            && app.bucket.silence() < REPORT_EVERY
+            && app.parts.blobs.silence().is_zero()
         {
             connection.usage.note_work();
         }

@@ -13,7 +13,7 @@ mod marks;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::stream::BoxStream;
+use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
 use model::cluster::bucket;
 use model::engine::command::{Operation, Reply, RequestId};
@@ -50,6 +50,15 @@ pub struct Sweeper {
     pub age_min: Duration,
 }
 
+/// Which blobs of a bucket a sweep considers. A local disk is always swept in full.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SweepScope {
+    /// Those that the state records as deleted or replaced, and the pieces of uploads.
+    Replaced,
+    /// Also orphans. That takes one request per 1,000 blobs.
+    All,
+}
+
 /// The result of a sweep.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Swept {
@@ -77,11 +86,11 @@ pub enum Error {
 }
 
 impl Sweeper {
-    /// Goes through the bucket once.
+    /// Deletes the unused blobs in `scope`.
     ///
     /// # Errors
     /// [`Error`] when the bucket or the log does not respond, or another cluster's mark is found.
-    pub async fn sweep(&self) -> Result<Swept, Error> {
+    pub async fn sweep(&self, scope: SweepScope) -> Result<Swept, Error> {
         let mut swept = Swept::default();
         if let Some(disk) = self.blobs.on_disk() {
             swept = self.sweep_disk(disk).await?;
@@ -91,7 +100,10 @@ impl Sweeper {
         self.mark().await?;
         self.check_marks().await?;
         for folder in self.folders() {
-            let mut keys = self.blobs.list(&folder);
+            let mut keys = match scope {
+                SweepScope::Replaced => self.replaced_in(&folder),
+                SweepScope::All => self.blobs.list(&folder).map_err(Error::from).boxed(),
+            };
             while let Some(entry) = keys.next().await {
                 let (key, age_s) = entry?;
 
@@ -108,8 +120,29 @@ impl Sweeper {
             self.blobs.delete(&key).await?;
             swept.deleted += 1;
         }
-        self.report_erasure().await?;
+        // Only a listing finds a retired blob whose deletion has failed.
+        if scope == SweepScope::All {
+            self.report_erasure().await?;
+        }
         Ok(swept)
+    }
+
+    /// Lists the replaced blobs in `folder` from the state, like [`Blobs::list`] but with an age of zero.
+    fn replaced_in<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<(String, u64), Error>> {
+        let pages = stream::try_unfold(None, move |after: Option<key::ReplacedBlob>| async move {
+            let view = self.read(Consistency::Local).await?.view;
+            let page = view
+                .list((), after.as_ref())
+                .take(REPLACED_AT_ONCE)
+                .collect::<Result<Vec<_>, _>>()?;
+            let last = page.last().map(|(key, _)| key.clone());
+            let keys = page
+                .into_iter()
+                .filter(move |(it, _)| it.key.starts_with(folder));
+            let keys = stream::iter(Vec::from_iter(keys.map(|(it, _)| Ok((it.key, 0)))));
+            Ok::<_, Error>(last.is_some().then_some((keys, last)))
+        });
+        pages.try_flatten().boxed()
     }
 
     /// Lists the pieces of resumable uploads that have ended or expired. No command can refer to them again.

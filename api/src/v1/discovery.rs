@@ -185,8 +185,22 @@ pub(super) async fn following_feed(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
     let paging = Paging::of(&call)?;
     let reader = paging.catch_up(reader).await?;
-    let after = paging.after.map(VideoId);
-    let page = feed::following(&reader.view, caller.user, after, paging.limit)?;
+    let mut authors = feed::followed(&reader.view, caller.user)?;
+    // While the index is being built, every author costs a seek.
+    call.app
+        .views
+        .index
+        .read(reader.position, |index| index.bound_authors(&mut authors))
+        .await;
+    let page = video::fill(&paging, reader.viewer(), |after, limit| {
+        feed::following(
+            &reader.view,
+            caller.user,
+            authors.clone(),
+            after.map(VideoId),
+            limit,
+        )
+    })?;
     call.app.fetcher.warm(&page.items);
     video::respond(&call, &reader, &paging, page)
 }
@@ -213,13 +227,15 @@ pub(super) async fn list_history(call: V1Call) -> HandlerResult {
         let rest = new
             .chain(stored())
             .skip_while(|it| paging.after.is_some_and(|after| it.0 >= after));
-        rest.take(paging.fetch()).collect()
+        rest.collect()
     });
-    let mut listed = listed.await.ok_or(Code::Unavailable)?;
-    let next = paging.trim(&mut listed).map(|it| it.0);
-    let mut items = Vec::with_capacity(listed.len());
-    for (_, id) in listed {
+    let mut listed = listed.await.ok_or(Code::Unavailable)?.into_iter();
+    let (mut items, mut next) = (Vec::new(), None);
+    while items.len() < paging.limit
+        && let Some((key, id)) = listed.next()
+    {
         items.extend(model::video::item(&reader.view, reader.viewer(), id)?);
+        next = (listed.len() > 0).then_some(key);
     }
     video::respond(&call, &reader, &paging, Page { items, next })
 }

@@ -42,13 +42,13 @@ pub(super) struct FirstPage {
 pub(super) async fn latest_feed(call: V1Call) -> HandlerResult {
     let paging = Paging::of(&call)?;
     let reader = paging.read().await?;
-    let (view, bound) = (&reader.view, paging.after.map(Timestamp));
+    let (view, newest) = (&reader.view, &call.app.newest_videos);
     let read = |viewer| {
-        call.app
-            .newest_videos
-            .page(view, viewer, bound, paging.limit)
+        video::fill(&paging, viewer, |after, limit| {
+            newest.page(view, viewer, after.map(Timestamp), limit)
+        })
     };
-    if bound.is_none() {
+    if paging.after.is_none() {
         let key = (call.base().clone(), call.site().clone(), paging.limit);
         let page = call.api.first_pages.get(reader.position, &key, || {
             let Page { items, next } = read(None)?;

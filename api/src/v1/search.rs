@@ -1,13 +1,14 @@
 //! Search, and the videos of a hashtag.
-use index::search::{Query, Search};
 use model::account::user;
-use model::id::VideoId;
+use model::error::Fault;
+use model::id::UserId;
 use model::page::Page;
 use model::video::feed;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::service::search::{Candidates, SearchRequest, Target};
 use crate::service::session::Reader;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::paging::{Paging, page};
@@ -17,6 +18,8 @@ use crate::v1::{self, video};
 
 /// The length limit of titles.
 const QUERY_CHARACTERS_MAX: usize = 100;
+/// How often a page is refilled because the viewer has blocked or muted candidates.
+const ROUNDS_MAX: usize = 25;
 
 /// A hashtag.
 #[derive(Serialize, ToSchema)]
@@ -39,39 +42,70 @@ struct Words {
     q: String,
 }
 
-/// A method of [`Search`].
-type Finder<T> = fn(&Search, &Query, Option<u64>, usize) -> Page<T>;
-
-/// Returns a page of candidates for the text of the parameter `name`. They may be hidden from the viewer.
-async fn find<T>(
-    call: &V1Call,
+/// Returns the request for the text of the parameter `name`.
+fn request(
+    reader: &Reader,
     paging: &Paging<'_>,
     (name, text): (&str, Option<&str>),
-    finder: Finder<T>,
-) -> Result<(Reader, Page<T>), ApiError> {
-    let reader = paging.read().await?;
-    let text = text.ok_or_else(|| ApiError::missing(name))?;
+    target: Target,
+) -> Result<SearchRequest, ApiError> {
+    let text = text.ok_or_else(|| ApiError::missing(name))?.to_owned();
     if text.chars().count() > QUERY_CHARACTERS_MAX {
         let message = format!("{name} is longer than {QUERY_CHARACTERS_MAX} characters");
         return Err(ApiError::invalid(Code::TextInvalid, name, message));
     }
-    let (search, query) = (&call.app.search, Query::new(text));
-    search.built().await;
-    let find = |index: &Search| finder(index, &query, paging.after, paging.limit);
-    let page = search.read(reader.position, find).await;
-    Ok((reader, page.ok_or(Code::SearchUnavailable)?))
+    let position = (reader.position.epoch, reader.position.index);
+    Ok(SearchRequest {
+        target,
+        text,
+        after: paging.after,
+        limit: paging.limit,
+        position,
+    })
 }
 
-async fn videos(
+/// Returns a page of the candidates that `resolve` accepts, within [`ROUNDS_MAX`] queries.
+async fn find<T>(
     call: &V1Call,
-    parameter: (&str, Option<&str>),
-    finder: Finder<VideoId>,
-) -> HandlerResult {
+    mut request: SearchRequest,
+    resolve: impl Fn(Candidates) -> Result<Vec<T>, Fault>,
+) -> Result<Page<T>, ApiError> {
+    let mut page = Page::default();
+    for _ in 0..ROUNDS_MAX {
+        let found = call
+            .app
+            .search
+            .find(&request)
+            .await
+            .ok_or(Code::SearchUnavailable)?;
+        let count = found.videos.len() + found.users.len() + found.tags.len();
+        (page.next, request.after) = (found.next, found.next);
+        let items = resolve(found)?;
+        // Otherwise the index has ended the page, for its cost.
+        let has_hidden = items.len() < count;
+        request.limit -= items.len();
+        page.items.extend(items);
+        if !has_hidden || page.next.is_none() {
+            break;
+        }
+    }
+    Ok(page)
+}
+
+async fn videos(call: &V1Call, parameter: (&str, Option<&str>), target: Target) -> HandlerResult {
     let paging = Paging::of(call)?;
-    let (reader, Page { items, next }) = find(call, &paging, parameter, finder).await?;
-    let ids = items.into_iter().map(|id| (id.0, id));
-    let items = feed::among(&reader.view, reader.viewer(), ids, paging.limit)?.items;
-    video::respond(call, &reader, &paging, Page { items, next })
+    let reader = paging.read().await?;
+    let page = find(
+        call,
+        request(&reader, &paging, parameter, target)?,
+        |found| {
+            let ids = found.videos.into_iter().map(|id| (id.0, id));
+            let mut items = feed::among(&reader.view, reader.viewer(), ids, paging.limit)?.items;
+            items.retain(|item| video::is_listed(item, reader.viewer()));
+            Ok(items)
+        },
+    );
+    video::respond(call, &reader, &paging, page.await?)
 }
 
 /// Search for videos
@@ -82,7 +116,7 @@ async fn videos(
     responses((status = 200, description = "Popular and new videos first", body = VideoPage))
 )]
 pub(super) async fn search_videos(call: V1Call) -> HandlerResult {
-    videos(&call, ("q", call.query("q")?), Search::videos).await
+    videos(&call, ("q", call.query("q")?), Target::Videos).await
 }
 
 /// List the videos with a hashtag
@@ -93,7 +127,12 @@ pub(super) async fn search_videos(call: V1Call) -> HandlerResult {
     responses((status = 200, description = "Newest first", body = VideoPage))
 )]
 pub(super) async fn list_tag_videos(call: V1Call) -> HandlerResult {
-    videos(&call, ("tag", Some(call.path("tag")?)), Search::tagged).await
+    videos(
+        &call,
+        ("tag", Some(call.path("tag")?)),
+        Target::TaggedVideos,
+    )
+    .await
 }
 
 /// Search for users
@@ -105,13 +144,30 @@ pub(super) async fn list_tag_videos(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn search_users(call: V1Call) -> HandlerResult {
     let paging = Paging::of(&call)?;
-    let (reader, page) = find(&call, &paging, ("q", call.query("q")?), Search::users).await?;
-    let profiles = user::profiles(&reader.view, reader.viewer(), &page)?.into_iter();
-    let listed = profiles
-        .flatten()
-        .filter(|it| it.is_listed(reader.viewer()));
-    let next_cursor = paging.cursor(&reader, page.next);
-    v1::user::respond(&call, &reader, next_cursor, listed.collect())
+    let reader = paging.read().await?;
+    let listed = |users: &[UserId]| {
+        let profiles = user::profiles(&reader.view, reader.viewer(), users)?
+            .into_iter()
+            .flatten();
+        Ok::<_, Fault>(Vec::from_iter(
+            profiles.filter(|it| it.is_listed(reader.viewer())),
+        ))
+    };
+    let mut request = request(
+        &reader,
+        &paging,
+        ("q", call.query("q")?),
+        Target::Users(None),
+    )?;
+    let named = user::named(&reader.view, request.text.trim().trim_start_matches('@'))?;
+    request.target = Target::Users(listed(named.as_slice())?.pop().map(|it| it.id));
+    let page = find(&call, request, |found| listed(&found.users)).await?;
+    v1::user::respond(
+        &call,
+        &reader,
+        paging.cursor(&reader, page.next),
+        page.items,
+    )
 }
 
 /// Search for hashtags
@@ -123,7 +179,9 @@ pub(super) async fn search_users(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn search_tags(call: V1Call) -> HandlerResult {
     let paging = Paging::of(&call)?;
-    let (reader, page) = find(&call, &paging, ("q", call.query("q")?), Search::tags).await?;
+    let reader = paging.read().await?;
+    let request = request(&reader, &paging, ("q", call.query("q")?), Target::Tags)?;
+    let page = find(&call, request, |found| Ok(found.tags)).await?;
     let (next_cursor, mut items) = (paging.cursor(&reader, page.next), Vec::new());
     for tag in page {
         let (name, video_count) = (tag.name(&reader.view)?, tag.video_count);

@@ -236,6 +236,24 @@ pub(super) fn is_listed(item: &VideoItem, viewer: Option<UserId>) -> bool {
     *item.status() == Status::Ready || viewer == Some(item.author.id)
 }
 
+/// Reads pages with `read(after, limit)` until they have `paging.limit` videos that are listed for `viewer`. The result
+/// includes the others.
+pub(super) fn fill<E>(
+    paging: &Paging<'_>,
+    viewer: Option<UserId>,
+    mut read: impl FnMut(Option<u64>, usize) -> Result<Page<VideoItem>, E>,
+) -> Result<Page<VideoItem>, E> {
+    let unlisted = |page: &[VideoItem]| page.iter().filter(|it| !is_listed(it, viewer)).count();
+    let mut page = read(paging.after, paging.limit)?;
+    let mut missing = unlisted(&page);
+    while missing > 0 && page.next.is_some() && page.len() < model::page::SKIPPED_MAX {
+        let more = read(page.next, missing)?;
+        (missing, page.next) = (unlisted(&more), more.next);
+        page.items.extend(more);
+    }
+    Ok(page)
+}
+
 /// Responds with a page of videos that were read for the viewer of `reader`, without those that are not listed.
 pub(super) fn respond(
     call: &Call,
@@ -418,9 +436,12 @@ pub(super) async fn unlike_video(call: V1Call) -> HandlerResult {
 pub(super) async fn list_user_videos(call: V1Call) -> HandlerResult {
     let (id, paging) = (call.id("id", UserId)?, Paging::of(&call)?);
     let reader = paging.read().await?;
-    let after = paging.after.map(VideoId);
-    let page = video::published_by(&reader.view, reader.viewer(), id, after, paging.limit)?;
-    respond(&call, &reader, &paging, page.ok_or(Code::UserNotFound)?)
+    let page = fill(&paging, reader.viewer(), |after, limit| {
+        let page =
+            video::published_by(&reader.view, reader.viewer(), id, after.map(VideoId), limit)?;
+        page.ok_or_else(|| ApiError::from(Code::UserNotFound))
+    });
+    respond(&call, &reader, &paging, page?)
 }
 
 /// List the videos that a user likes
@@ -431,12 +452,9 @@ pub(super) async fn list_user_videos(call: V1Call) -> HandlerResult {
 pub(super) async fn list_user_likes(call: V1Call) -> HandlerResult {
     let (id, paging) = (call.id("id", UserId)?, Paging::of(&call)?);
     let reader = paging.read().await?;
-    let page = favorite::liked_by(
-        &reader.view,
-        reader.viewer(),
-        id,
-        paging.after,
-        paging.limit,
-    )?;
-    respond(&call, &reader, &paging, page.ok_or(Code::UserNotFound)?)
+    let page = fill(&paging, reader.viewer(), |after, limit| {
+        let page = favorite::liked_by(&reader.view, reader.viewer(), id, after, limit)?;
+        page.ok_or_else(|| ApiError::from(Code::UserNotFound))
+    });
+    respond(&call, &reader, &paging, page?)
 }

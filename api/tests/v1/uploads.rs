@@ -1,4 +1,5 @@
 //! Resumable uploads: the tus protocol, broken and concurrent requests, and cleanup.
+use api::sweeper::SweepScope;
 use futures_util::StreamExt as _;
 use model::time::{AdvanceClock, Timestamp};
 use reqwest::header::{HeaderMap, HeaderName};
@@ -163,11 +164,11 @@ async fn an_outage_pauses_an_upload_and_corruption_ends_it() {
 async fn pieces_are_swept_when_their_upload_expires() {
     let tus = Tus::begin(5, b"abc").await;
     let sweeper = sweeper(&tus.0, &tus.0.blobs).await;
-    assert_eq!(sweeper.sweep().await.unwrap().deleted, 0);
+    assert_eq!(sweeper.sweep(SweepScope::All).await.unwrap().deleted, 0);
     let (to, is_ordered) = (Timestamp(now_ms() + 24 * 3_600_000), false);
     tus.0.propose(AdvanceClock { to, is_ordered }.into()).await;
     tus.patch(0, 3, b"de").await.is(404);
     assert_eq!(sweeper.audit().await.unwrap().orphaned, 1);
-    sweeper.sweep().await.unwrap();
+    sweeper.sweep(SweepScope::All).await.unwrap();
     assert!(tus.pieces().is_empty());
 }

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use api::sweeper::{self, Sweeper};
+use api::sweeper::{self, SweepScope, Sweeper};
 use async_trait::async_trait;
 use model::engine::command::{Operation, Reply};
 use model::engine::sweep::Sweep;
@@ -56,6 +56,10 @@ pub enum BucketStatus {
 pub struct BlobSweep {
     pub sweeper: Sweeper,
     pub interval: Duration,
+    /// The interval of sweeps that list the whole bucket, unless the erasure deadline requires a shorter one.
+    pub listing_interval: Duration,
+    /// When this process began its latest complete listing. Initially `None`.
+    pub listed: Option<Instant>,
     /// A sweep waits until the bucket is usable.
     pub bucket: watch::Receiver<BucketStatus>,
     /// Whether the latest sweep found another cluster's mark.
@@ -77,7 +81,19 @@ impl Job for BlobSweep {
     async fn work(&mut self) -> Result<Progress> {
         let usable = self.bucket.wait_for(|it| *it == BucketStatus::Usable);
         usable.await.map(drop).context("waiting for the bucket")?;
-        let swept = self.sweeper.sweep().await;
+        let (began, interval) = (
+            Instant::now(),
+            self.sweeper
+                .interval_max()
+                .await?
+                .min(self.listing_interval),
+        );
+        let recent = self.listed.filter(|listed| began - *listed < interval);
+        let swept = self
+            .sweeper
+            .sweep(recent.map_or(SweepScope::All, |_| SweepScope::Replaced))
+            .await;
+        self.listed = recent.or(swept.is_ok().then_some(began));
         self.is_complete = swept.is_ok();
         let is_shared = matches!(swept, Err(sweeper::Error::Shared));
         self.is_shared.store(is_shared, Ordering::Relaxed);

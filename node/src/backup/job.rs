@@ -40,7 +40,9 @@ const RETRY_S: u64 = 10;
 /// With this many new log entries, archiving does not wait for its interval. A node keeps only 20,000 that are
 /// older than its latest snapshot (`raft.keep_entries`).
 const BACKLOG_MAX: u64 = 5_000;
-/// How often, and for how long, a round of archiving reads the contents of the location.
+/// An idle site archives to a bucket only after this many entries, or with the next mark of the blob sweep.
+const IDLE_BACKLOG_MAX: u64 = 100;
+/// How often, and for how long, a round of archiving reads the contents of the location. A bucket is read daily.
 const READ_EVERY: Duration = Duration::from_secs(3_600);
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a stopping node tries to archive the rest of the log, and to record that.
@@ -364,7 +366,7 @@ impl Backups {
             let backlog = survey
                 .as_ref()
                 .map_or(0, |it| applied.saturating_sub(it.applied));
-            let is_in_order = survey.is_some_and(|it| it.defect.is_none())
+            let is_in_order = survey.as_ref().is_some_and(|it| it.defect.is_none())
                 && job.source.integrity.record.lock().corrupt_copies.is_empty();
             let every_s = options
                 .log_every_s
@@ -375,7 +377,23 @@ impl Backups {
             if is_early && backlog < BACKLOG_MAX {
                 continue;
             }
-            let depth = if !is_in_order || read.is_none_or(|time| time.elapsed() >= READ_EVERY) {
+            // Requests to a bucket are billed. After an error, a full round reports what is wrong.
+            let is_billed = !matches!(location, BackupLocation::Directory(_));
+            if is_billed
+                && is_in_order
+                && backlog < IDLE_BACKLOG_MAX
+                && let Some((survey, (then, time))) = survey.zip(latest.as_mut())
+                && *then == options
+                && survey
+                    .confirm_if_idle(&job.source, applied)
+                    .await
+                    .is_ok_and(|is_idle| is_idle)
+            {
+                *time = Instant::now();
+                continue;
+            }
+            let read_every = READ_EVERY * if is_billed { 24 } else { 1 };
+            let depth = if !is_in_order || read.is_none_or(|time| time.elapsed() >= read_every) {
                 read = Some(Instant::now());
                 Depth::Contents(READ_TIMEOUT)
             } else if options.with_blobs {

@@ -220,14 +220,7 @@ pub(crate) async fn report_archiving(
     if let Ok(survey) = result {
         let incident = survey.incident.map(str::to_owned);
         events.push(outcome(source, location, BackupTask::Ownership, incident));
-        events.extend(survey.restorable.map(|moment| {
-            BackupEvent::Archived(RestorePoint {
-                location: location.to_string(),
-                node: source.me,
-                index: moment.index,
-                written: Timestamp(moment.written_ms),
-            })
-        }));
+        events.extend(survey.archived(source));
     }
     source.report(events).await?;
     match result {
@@ -285,6 +278,40 @@ pub(crate) async fn archive_rest(
 }
 
 impl Survey {
+    fn archived(&self, source: &BackupSource) -> Option<BackupEvent> {
+        self.restorable.map(|moment| {
+            BackupEvent::Archived(RestorePoint {
+                location: self.location.to_string(),
+                node: source.me,
+                index: moment.index,
+                written: Timestamp(moment.written_ms),
+            })
+        })
+    }
+
+    /// Confirms the restorable moment without a request to the location, if the log up to `applied` has had only
+    /// periodic commands since. Returns whether it did.
+    pub(crate) async fn confirm_if_idle(
+        &self,
+        source: &BackupSource,
+        applied: u64,
+    ) -> Result<bool> {
+        let (Some(moment), None, None) = (self.restorable, &self.video_failure, self.incident)
+        else {
+            return Ok(false);
+        };
+        for index in moment.index + 1..=applied {
+            if !source
+                .entry(index)?
+                .map_or(Ok(false), |entry| raft::rebootstrap::is_periodic(&entry))?
+            {
+                return Ok(false);
+            }
+        }
+        source.report(Vec::from_iter(self.archived(source))).await?;
+        Ok(true)
+    }
+
     /// Returns the backup that is due as of `view`, if any. The schedule follows the cluster's time.
     pub(crate) fn due(
         &self,

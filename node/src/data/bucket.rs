@@ -44,7 +44,7 @@ const ALL_ATTEMPTS_MAX: Duration = Duration::from_secs(600);
 /// How long a stopping node waits for a running check to delete its test object.
 const FINAL_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How often the leader looks for orphaned blobs.
+/// How often the leader marks the bucket, and deletes the blobs of deleted videos.
 pub(crate) const SWEEP_BLOBS_EVERY: Duration = Duration::from_secs(600);
 
 /// The settings and the client of a node's bucket. Empty while its videos are only on the local disk, or if the
@@ -221,6 +221,8 @@ impl MonitoredBucket {
         Box::new(BlobSweep {
             sweeper,
             interval: SWEEP_BLOBS_EVERY,
+            listing_interval: Duration::from_secs(24 * 3_600),
+            listed: None,
             bucket: self.status.subscribe(),
             is_shared: self.is_shared.clone(),
             is_complete: false,

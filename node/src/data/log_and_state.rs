@@ -1,10 +1,11 @@
 //! Opens and closes this node's log and state. They are created once; after that, a missing store is an
 //! error.
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use jobs::{Job, Spec};
+use raft::replica::Replica;
 use storage::log::segment::SegmentLog;
 use storage::log::{LogOpenError, LogStore as _};
 use storage::state::rocks::RocksState;
@@ -34,6 +35,25 @@ impl LogAndState {
             self.log.report();
             self.state.report();
             std::future::ready(Ok(()))
+        })
+    }
+
+    /// Returns the job that removes the tombstones of lists. It works for at most a tenth of the time.
+    pub(crate) fn compaction_job(self, replica: Replica) -> Box<dyn Job> {
+        let spec = Spec::every_node("compact-lists").every(Duration::from_secs(5));
+        spec.run(move || {
+            let (state, has_space) = (self.state.clone(), !replica.status().is_disk_low);
+            async move {
+                let began = Instant::now();
+                if has_space
+                    && let Some(done) =
+                        tokio::task::spawn_blocking(move || state.compact_lists()).await?
+                {
+                    done.await.context("compacting lists")??;
+                    tokio::time::sleep(began.elapsed() * 9).await;
+                }
+                Ok(())
+            }
         })
     }
 

@@ -38,6 +38,8 @@ struct Pass {
     begun: Instant,
     /// The log is purged up to this entry, which is in the new segment.
     cut: u64,
+    /// When followers and backups no longer needed the entries up to the cut.
+    released: Option<Instant>,
 }
 
 impl EraseFiles {
@@ -57,6 +59,7 @@ impl EraseFiles {
             clean_before: schedule.now,
             begun: Instant::now(),
             cut: log.status().last.unwrap_or(applied) + 1,
+            released: None,
         })
     }
 
@@ -139,7 +142,7 @@ impl Job for EraseFiles {
         {
             self.pass = None;
         }
-        let Some(pass) = self.pass else {
+        let Some(mut pass) = self.pass else {
             self.pass = Some(self.begin(&schedule).await?);
             return Ok(Progress::Done);
         };
@@ -149,7 +152,17 @@ impl Job for EraseFiles {
             && self.is_archived(&reading.view, &schedule, pass)?;
         // An open view would keep deleted data.
         drop(reading);
-        if is_ready && self.complete(&schedule, pass).await? {
+        pass.released = pass.released.or(is_ready.then(Instant::now));
+        self.pass = Some(pass);
+        // Rewriting the state slows a node down, so voters take turns, and a majority stays fast.
+        let earlier = status
+            .voters
+            .iter()
+            .filter(|voter| **voter < self.source.me)
+            .count();
+        let delay = grace * u32::try_from(earlier)?;
+        let is_turn = pass.released.is_some_and(|it| it.elapsed() >= delay);
+        if is_ready && is_turn && self.complete(&schedule, pass).await? {
             self.pass = None;
         }
         Ok(Progress::Done)

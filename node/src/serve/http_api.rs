@@ -123,9 +123,8 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
     let health = tuner.health();
     // Until it has read them, clients are not sent here.
     health.set_settings_revision(None);
-    // They end with the API.
+    // It ends with the API.
     tokio::spawn(tuner.measure_waits());
-    tokio::spawn(tuner.watch_bucket());
     Ok(HttpApi {
         router,
         load,

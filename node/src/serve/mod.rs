@@ -15,6 +15,7 @@ pub(crate) mod peers;
 pub(crate) mod prepare;
 mod push;
 pub(crate) mod run_count;
+pub(crate) mod search;
 pub(crate) mod services;
 pub(crate) mod signals;
 pub(crate) mod site;

@@ -17,6 +17,7 @@ use crate::membership::certificates::{RENEW, RenewalHandler};
 use crate::serve::acme::{HTTPS_KEY, KeyHandler};
 use crate::serve::edge::{ClusterEdge, ROUND_TRIPS};
 use crate::serve::logins::{ClusterLogins, LOGINS};
+use crate::serve::search::{SEARCH, SearchHandler};
 use crate::telemetry::logs::disk;
 use crate::telemetry::traces::cluster::ClusterTraces;
 
@@ -25,6 +26,7 @@ pub(crate) struct ClusterServices {
     pub(crate) admission: ClusterAdmission,
     pub(crate) logins: ClusterLogins,
     pub(crate) edge: ClusterEdge,
+    pub(crate) search: Arc<SearchHandler>,
     pub(crate) traces: ClusterTraces,
     pub(crate) settings: ClusterSettings,
 }
@@ -43,6 +45,7 @@ impl ClusterServices {
         let edge = ClusterEdge::new(network);
         let traces = ClusterTraces::add(handlers, &config.trace, replica, network)?;
         let settings = ClusterSettings::new(&config.api, bucket, replica, network);
+        let search = Arc::<SearchHandler>::default();
         let hello = HelloHandler {
             replica: replica.clone(),
             endpoint: Arc::clone(endpoint),
@@ -56,7 +59,7 @@ impl ClusterServices {
         let logs = LogHandler {
             folder: admission.directory.path().join(disk::FOLDER),
         };
-        let services: [(Service, Arc<dyn Handler>); 9] = [
+        let services: [(Service, Arc<dyn Handler>); 10] = [
             (ADMIT, Arc::new(admission.clone())),
             (HELLO, Arc::new(hello)),
             (SEAL, Arc::new(seal)),
@@ -64,6 +67,7 @@ impl ClusterServices {
             (HTTPS_KEY, Arc::new(KeyHandler(admission.clone()))),
             (LOGINS, Arc::new(logins.clone())),
             (ROUND_TRIPS, Arc::new(edge.clone())),
+            (SEARCH, search.clone()),
             (LOGS, Arc::new(logs)),
             settings.service(),
         ];
@@ -72,6 +76,7 @@ impl ClusterServices {
             admission,
             logins,
             edge,
+            search,
             traces,
             settings,
         })

@@ -157,6 +157,7 @@ impl RunningNode {
             report::track_hour(me, replica(), self.clock.clone(), feeds()),
             self.services.traces.job(self.gossip.members()),
             self.stores.clone().metrics_job(),
+            self.stores.clone().compaction_job(replica()),
             EraseFiles::job(self.backup_job().source, self.services.settings.clone()),
             erasure::metrics_job(replica(), self.services.settings.clone()),
             Box::new(UpdateReadiness {
@@ -235,7 +236,6 @@ impl RunningNode {
             replica: self.replica.clone(),
             reserve: self.reserve.clone(),
             load: http_api.load.clone(),
-            clock: self.clock.clone(),
             http_url,
             url_source,
             cluster_name: config.cluster.own_name(),

@@ -1,0 +1,100 @@
+//! Forwards searches to a peer while this node builds its index, and serves those of peers.
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+use api::search::{Candidates, SearchPeers, SearchRequest, Searcher};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use gossip::members::MemberList;
+use tokio::sync::watch;
+use transport::network::{
+    Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
+};
+
+/// Takes a [`SearchRequest`] and returns [`Candidates`]. Rejected while the index is not ready.
+pub(crate) const SEARCH: Service = Service {
+    number: 71,
+    class: TrafficClass::Forward,
+    name: "search",
+};
+
+/// The timeout for one peer.
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// How many peers one search tries. The next search begins with the last of them.
+const ATTEMPTS_MAX: usize = 4;
+
+#[derive(Default)]
+pub(crate) struct SearchHandler(OnceLock<Weak<Searcher>>);
+
+struct Peers {
+    network: Arc<dyn Network>,
+    members: watch::Receiver<Arc<MemberList>>,
+    last_tried: AtomicU64,
+}
+
+impl SearchHandler {
+    pub(crate) fn connect(
+        &self,
+        searcher: &Arc<Searcher>,
+        network: Arc<dyn Network>,
+        members: watch::Receiver<Arc<MemberList>>,
+    ) {
+        self.0.get_or_init(|| Arc::downgrade(searcher));
+        searcher.set_peers(Peers {
+            network,
+            members,
+            last_tried: AtomicU64::new(0),
+        });
+    }
+}
+
+impl Handler for SearchHandler {
+    fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
+        Box::pin(async move {
+            let malformed = |error: postcard::Error| HandlerError(error.to_string());
+            let unready = || HandlerError("the search index is not ready".to_owned());
+            let searcher = self.0.get().and_then(Weak::upgrade).ok_or_else(unready)?;
+            let request = postcard::from_bytes(&body).map_err(malformed)?;
+            let found = searcher.find_locally(&request).await.ok_or_else(unready)?;
+            postcard::to_stdvec(&found)
+                .map(Bytes::from)
+                .map_err(malformed)
+        })
+    }
+}
+
+impl Peers {
+    async fn find_at(&self, peer: PeerId, request: &SearchRequest) -> anyhow::Result<Candidates> {
+        let body = postcard::to_stdvec(request)?.into();
+        Ok(postcard::from_bytes(
+            &self.network.request(peer, SEARCH, body, TIMEOUT).await?,
+        )?)
+    }
+}
+
+impl SearchPeers for Peers {
+    fn find<'a>(&'a self, request: &'a SearchRequest) -> BoxFuture<'a, Option<Candidates>> {
+        Box::pin(async move {
+            let (members, first) = (
+                self.members.borrow().clone(),
+                self.last_tried.load(Ordering::Relaxed),
+            );
+            // Just after its start, this node has not yet seen any member alive.
+            let mut peers =
+                Vec::from_iter(members.values().filter(|it| it.peer != self.network.me()));
+            peers.sort_by_key(|it| (!it.is_alive, it.peer.0.wrapping_sub(first)));
+            peers.truncate(ATTEMPTS_MAX);
+            for member in peers {
+                self.last_tried.store(member.peer.0, Ordering::Relaxed);
+                match self.find_at(member.peer, request).await {
+                    Ok(found) => return Some(found),
+                    Err(error) => {
+                        tracing::debug!(%error, peer = %member.peer, "a peer did not serve a search");
+                    }
+                }
+            }
+            None
+        })
+    }
+}
