@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bench bench-before bench-delivery bench-discovery bench-feed bench-micro compare demo stop node-kill node-start release build check test test-long foreign-s3 stores clients sim model-runs chaos \
+.PHONY: help bench bench-before bench-delivery bench-discovery bench-feed bench-micro bench-scale compare demo stop node-kill node-start release build check test test-long foreign-s3 stores clients sim model-runs chaos \
 	chaos-profiles chaos-selftest distance mutants lint fmt docs book reference check-deps \
 	check-deploy check-web rocksdb release-rocksdb explore deps packages check-packages demo-deps test-deps long-deps clean-data
 
@@ -81,6 +81,12 @@ bench-before: release-rocksdb ## compares CPU time per request with an older bui
 		--yin "$$CARGO_TARGET_DIR/release/yin" --before "$$before" --dir $(DATA)/bench $(if $(PAIRS),--pairs $(PAIRS)) \
 		$(if $(ONLY),--only $(ONLY)) $(if $(AT_MOST),--at-most $(AT_MOST)) \
 		$(if $(filter command line,$(origin SECONDS)),--seconds $(SECONDS)) $(if $(CITIES),--city-data $(CITIES))
+
+bench-scale: release-rocksdb ## measures many nodes against 0.9.0, long lists and a million videos (ONLY=nodes,frozen,lists,videos,bucket NODES=)
+	@$(RELEASE_ENV); $(MEASURED) $(BENCH_PARTS)
+	@$(ENV); before=$$(tests/scripts/old-yin.sh 5368dd1); exec "$$CARGO_TARGET_DIR/release/bench" scale \
+		--yin "$$CARGO_TARGET_DIR/release/yin" --before "$$before" --dir $(DATA)/bench \
+		$(if $(ONLY),--only $(ONLY)) $(if $(filter command line,$(origin NODES)),--nodes $(NODES))
 
 bench-micro: release-rocksdb ## measures the word filter
 	@$(RELEASE_ENV); exec cargo bench --locked -p micro --bench micro

@@ -51,10 +51,10 @@ pub(crate) struct Cluster {
     yin: PathBuf,
     dir: PathBuf,
     s3: S3,
-    members: Vec<Node>,
+    pub(crate) members: Vec<Node>,
     join_token: String,
     /// More lines of the configuration in production.
-    more_settings: String,
+    pub(crate) more_settings: String,
     /// Whether data is being loaded; cheap settings are used then.
     is_loading: bool,
     /// Time from the start of the first node's process, on an empty directory, until it was ready.
@@ -88,7 +88,7 @@ impl Cluster {
         };
         cluster.start_s3()?;
         let mut init = command(yin);
-        init.args(["init", "--uses", "16", "--data"])
+        init.args(["init", "--uses", "100", "--data"])
             .arg(&cluster.members[0].data);
         run(init)?.trim().clone_into(&mut cluster.join_token);
         std::fs::write(cluster.config_file(), config(true)).context("writing the configuration")?;
@@ -110,6 +110,15 @@ impl Cluster {
             self.await_ready(n)?;
         }
         self.await_voters(self.members.len().min(3))?;
+        Ok(began.elapsed())
+    }
+
+    /// Lets one more node join, and returns the time until it is ready.
+    pub(crate) fn add(&mut self) -> Result<Duration> {
+        let (n, began) = (self.members.len(), Instant::now());
+        self.members.push(node(&self.dir, &self.dir, n + 1)?);
+        self.start_node(n)?;
+        self.await_ready(n)?;
         Ok(began.elapsed())
     }
 

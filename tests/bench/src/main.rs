@@ -20,6 +20,7 @@ mod quick;
 mod report;
 mod rounds;
 mod sample;
+mod scale;
 mod small;
 mod spread;
 mod stage;
@@ -50,6 +51,8 @@ enum Command {
     Delivery(delivery::Delivery),
     /// Measures the "for you" feed, search and views on one node with 100,000 videos.
     Discovery(discovery::Discovery),
+    /// Measures many nodes against an older build, long lists, and a site with a million videos.
+    Scale(scale::Scale),
     /// A server to compare with (started by `run`).
     #[command(subcommand, hide = true)]
     Serve(Serve),
@@ -119,6 +122,7 @@ fn main() -> ExitCode {
         Command::Compare(compare) => compare.run(),
         Command::Delivery(delivery) => delivery.run(),
         Command::Discovery(discovery) => discovery.run(),
+        Command::Scale(scale) => scale.run(),
         Command::Serve(serve) => match serve {
             Serve::Stack {
                 listen,

@@ -325,6 +325,8 @@ impl Boot {
                     age_min: Duration::ZERO,
                 },
                 interval: Duration::from_secs(1),
+                listing_interval: Duration::from_secs(2),
+                listed: None,
                 bucket: watch::channel(BucketStatus::Usable).1,
                 is_shared: Arc::default(),
                 is_complete: false,

@@ -54,6 +54,8 @@ pub struct Options {
     pub trace: Trace,
     /// Corrupts the history before the check. The checkers must find that.
     pub is_canary: bool,
+    /// Overrides the size of the cluster: three voters and this many learners.
+    pub learners: Option<u64>,
     /// A writable directory for this run only.
     pub spool: std::path::PathBuf,
 }
@@ -160,10 +162,13 @@ impl World {
     fn new(options: Options) -> std::io::Result<Self> {
         clock::set_ms(0);
         let seed = options.seed;
-        let run_config = match options.profile {
+        let mut run_config = match options.profile {
             Profile::Machines => RunConfig::of(seed).planned(),
             _ => RunConfig::of(seed),
         };
+        if let Some(learners) = options.learners {
+            (run_config.voters, run_config.nodes) = (3, 3 + learners);
+        }
         let run_config = Arc::new(run_config);
         let trace = options.trace.clone();
         note!(trace, "seed {seed} {:?} {run_config:?}", options.profile);

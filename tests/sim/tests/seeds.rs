@@ -78,6 +78,11 @@ fn a_seed_repeats_bit_for_bit() {
 }
 
 #[test]
+fn seeds_with_learners_pass() {
+    passed(&sim(&["--seed", "1", "--count", "6", "--learners", "3"]));
+}
+
+#[test]
 fn fixed_seeds_pass() {
     let (first, count) = FIXED;
     let reported = passed(&sim(&[

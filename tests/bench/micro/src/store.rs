@@ -7,11 +7,13 @@ use model::account::token::TokenHash;
 use model::engine::apply::apply_all;
 use model::engine::command::{Command, Operation, Reply, RequestId};
 use model::engine::key::{Key as _, Watermarks};
+use model::engine::level;
 use model::engine::overlay::Changes;
 use model::engine::read::Read as _;
 use model::engine::record::Record as _;
 use model::engine::sweep::Sweep;
 use model::time::Timestamp;
+use storage::directory_owner::DirectoryOwner;
 use storage::state::rocks::RocksState;
 use storage::state::{SharedView, StateStore as _};
 
@@ -40,6 +42,20 @@ pub struct Store {
 }
 
 impl Store {
+    /// Creates an empty state at the latest feature level, which no node will use.
+    pub fn create(dir: &std::path::Path) -> Result<Self> {
+        let owner = DirectoryOwner {
+            cluster_id: "bench".to_owned(),
+            node: 1,
+            incarnation: [1; 16],
+        };
+        let state = RocksState::create(dir, &owner, Default::default())?;
+        state.commit(Changes::new(), "unused".into())?;
+        let mut store = Self::adopt(state, Timestamp(1_795_000_000_000), 0)?;
+        store.apply_one(None, level::raise(level::LATEST))?;
+        Ok(store)
+    }
+
     /// Takes over the state of a stopped node, to fill it from outside.
     ///
     /// The node's position in the log is kept, so that the node continues from there. Its times are
@@ -98,10 +114,11 @@ impl Store {
     pub fn apply(&self, commands: Vec<Command>) -> Result<Vec<Reply>> {
         let batch = apply_all(&self.state.read()?.view, commands)?;
         self.state.commit(batch.changes, self.marker.clone())?;
+        // One purge can finish another.
         let rejected = batch
             .replies
             .iter()
-            .find(|reply| matches!(reply, Reply::Rejected(_)));
+            .find(|reply| matches!(reply, Reply::Rejected(it) if *it != model::error::Rejection::JobTaken));
         ensure!(rejected.is_none(), "a command was rejected: {rejected:?}");
         Ok(batch.replies)
     }
@@ -136,7 +153,6 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
-    use storage::directory_owner::DirectoryOwner;
     use storage::state::options::Options;
 
     use super::*;
@@ -159,7 +175,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let state = RocksState::create(dir.path(), &owner(), Options::default()).unwrap();
         let totals = model::engine::record::Totals {
-            level: model::engine::level::LATEST,
+            level: level::LATEST,
             clock: BEGIN,
             stamped: BEGIN,
             request_time: BEGIN,

@@ -57,6 +57,9 @@ pub struct Coverage {
     pub deletions: u64,
     /// Nodes that were started on an older copy of their disk.
     pub copies: u64,
+    /// Requests from or to a leader since the first fault, and the time over which they were counted.
+    pub leader_requests: u64,
+    pub leader_requests_ms: (u64, u64),
     pub applied: u64,
     pub ok_operations: u64,
     pub unknown_operations: u64,

@@ -224,6 +224,13 @@ impl Network for SimTransport {
         body: Bytes,
         time_limit: Duration,
     ) -> Result<Bytes, Error> {
+        if !["raft-peek", "raft-report", "raft-start"].contains(&service.name) {
+            let now = crate::clock::now_ms();
+            self.net.watch.count(|it| match it.faults {
+                0 => it.leader_requests_ms = (now, now),
+                _ => (it.leader_requests, it.leader_requests_ms.1) = (it.leader_requests + 1, now),
+            });
+        }
         let send = |call| Load::Request {
             call,
             service,

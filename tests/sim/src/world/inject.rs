@@ -272,7 +272,11 @@ impl World {
                 self.order(node, Order::Learner(next));
             }
             1 if !learners.is_empty() => {
-                let promoted = voters.iter().chain(&learners).copied().collect();
+                let promoted = voters
+                    .iter()
+                    .chain(learners.iter().take(2))
+                    .copied()
+                    .collect();
                 self.order(node, Order::Voters(promoted));
             }
             2 if voters.len() > 2 => {

@@ -263,6 +263,10 @@ async fn an_outage_fails_requests_at_once(cluster: &mut Cluster, author: &Login,
     let rejected = get().await;
     assert_eq!(rejected.status(), 503);
     assert!(rejected.headers().contains_key("retry-after"));
+    assert_eq!(
+        count(node, r#"yin_breaker_state{breaker="bucket"}"#).await,
+        "2"
+    );
     let published = node.client().publish(author, "nowhere", clip()).await;
     assert!(
         matches!(&published, Outcome::NotApplied(reason) if reason.contains("5005")),

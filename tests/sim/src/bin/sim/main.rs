@@ -43,6 +43,9 @@ pub(crate) struct Flags {
     /// mixed, calm, crashes, partitions, clocks, copies or machines.
     #[arg(long, default_value = "mixed", value_parser = profile)]
     profile: Profile,
+    /// Start with three voters and this many learners. By default, the seed chooses 3 to 7 voters.
+    #[arg(long)]
+    learners: Option<u64>,
     /// Corrupt the recorded history before checking it. The checkers must detect that.
     #[arg(long)]
     canary: bool,
@@ -108,6 +111,7 @@ fn one(flags: &Flags) -> Result<Outcome, String> {
         profile: flags.profile,
         trace: trace.clone(),
         is_canary: flags.canary,
+        learners: flags.learners,
         spool: spool.clone(),
     });
     trace.finish().map_err(in_words)?;
@@ -119,10 +123,14 @@ fn one(flags: &Flags) -> Result<Outcome, String> {
 
 fn again(flags: &Flags) -> String {
     format!(
-        "sim --seed {} --seconds {} --profile {}",
+        "sim --seed {} --seconds {} --profile {}{}",
         flags.seed,
         seconds(flags),
-        flags.profile.name()
+        flags.profile.name(),
+        flags
+            .learners
+            .map(|it| format!(" --learners {it}"))
+            .unwrap_or_default()
     )
 }
 

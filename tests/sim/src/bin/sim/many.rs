@@ -59,6 +59,7 @@ fn run_one(flags: &Flags, seed: u64) -> std::io::Result<Output> {
     let mut command = Command::new(std::env::current_exe()?);
     command.args(["--seed", &seed.to_string()]);
     command.args(["--profile", flags.profile.name()]);
+    command.args(flags.learners.map(|it| format!("--learners={it}")));
     if let Some(seconds) = flags.seconds {
         command.args(["--seconds", &seconds.to_string()]);
     }

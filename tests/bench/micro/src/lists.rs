@@ -1,0 +1,357 @@
+//! Measures the first page of every list that can grow without limit: clean, behind hidden entries, and behind deleted
+//! ones. The times are those of the query on RocksDB alone; HTTP and JSON add the same to each.
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use index::Index as _;
+use index::feed::FeedIndex;
+use model::engine::command::Operation;
+use model::engine::view::View;
+use model::id::{UserId, VideoId};
+use model::moderation::action::Measure;
+use model::moderation::{Decide, Subject};
+use model::privacy::block::{self, SetBlock};
+use model::privacy::deletion::{DeleteVideo, ForceDelete};
+use model::privacy::purge::{self, PURGE_MAX, Purge};
+use model::privacy::visibility::Audience;
+use model::social::comment::{self, AddComment};
+use model::social::conversation;
+use model::social::favorite::{self, Like};
+use model::social::message::SendMessage;
+use model::social::relation::{self, Follow};
+use model::video::{self, EditVideo, feed};
+
+use crate::fill::Filler;
+use crate::world::{World, publish, token};
+
+const LISTS: [&str; 11] = [
+    "feed",
+    "following feed",
+    "videos",
+    "likes",
+    "comments",
+    "top-level comments",
+    "followers",
+    "follows",
+    "friends",
+    "conversations",
+    "blocks",
+];
+const PAGE: usize = 30;
+/// User 0 owns the lists, and user 1 reads them. The users before this number stay visible.
+const FIRST_BOT: usize = PAGE + 2;
+
+/// Returns the ids on a first page of user 0, or of the first video.
+fn page(view: &impl View, world: &World, list: &str, me: UserId, limit: usize) -> Result<Vec<u64>> {
+    let (owner, video, viewer) = (world.users[0], world.videos[0], Some(me));
+    macro_rules! ids {
+        ($page:expr $(, $field:ident)?) => {
+            $page.into_iter().flatten().map(|it| it$(.$field)?.id.0).collect()
+        };
+    }
+    Ok(match list {
+        "feed" => ids!([feed::before(view, viewer, None, limit)?]),
+        "following feed" => ids!([feed::following(
+            view,
+            me,
+            feed::followed(view, me)?,
+            None,
+            limit
+        )?]),
+        "videos" => ids!(video::published_by(view, viewer, owner, None, limit)?),
+        "likes" => ids!(favorite::liked_by(view, viewer, owner, None, limit)?),
+        "comments" => ids!(comment::of_video(view, viewer, video, None, limit)?),
+        "top-level comments" => ids!(comment::top_level(view, viewer, video, None, limit)?),
+        "followers" => ids!(relation::followers(view, viewer, owner, None, limit)?),
+        "follows" => ids!(relation::following(view, viewer, owner, None, limit)?),
+        "friends" => ids!(relation::friends(view, owner, owner, limit)?, profile),
+        "conversations" => ids!([conversation::of_user(view, owner, None, limit)?], peer),
+        _ => ids!([block::list(
+            view,
+            world.users[2],
+            |it| it.blocks,
+            None,
+            limit
+        )?]),
+    })
+}
+
+/// Gives each of `users` an entry in the lists of user 0. Both publish one video for that.
+fn add_entries(filler: &mut Filler, users: impl Iterator<Item = usize> + Clone) -> Result<World> {
+    let first = filler.world(0, 0)?.videos.len();
+    for (number, author) in (first..).zip(users.clone().flat_map(|user| [0, user])) {
+        filler.push(Some(token(author)), publish(number))?;
+    }
+    let world = filler.world(0, 0)?;
+    let (owner, video, text) = (world.users[0], world.videos[0], || "hello".to_owned());
+    for (user, videos) in users.zip(world.videos[first..].chunks(2)) {
+        filler.push(Some(token(0)), Like { video: videos[1] }.into())?;
+        filler.push(
+            Some(token(0)),
+            Follow {
+                user: world.users[user],
+            }
+            .into(),
+        )?;
+        filler.push(Some(token(user)), Follow { user: owner }.into())?;
+        filler.push(
+            Some(token(user)),
+            AddComment {
+                video,
+                text: text(),
+            }
+            .into(),
+        )?;
+        filler.push(
+            Some(token(user)),
+            SendMessage {
+                to: owner,
+                text: text(),
+            }
+            .into(),
+        )?;
+    }
+    filler.flush()?;
+    Ok(world)
+}
+
+fn decide(user: UserId, measure: Measure) -> Operation {
+    Decide {
+        subject: Some(Subject::User(user)),
+        appeal: None,
+        measure,
+        reason: "spam".to_owned(),
+        is_operator: true,
+    }
+    .into()
+}
+
+fn share(video: VideoId, audience: Audience) -> Operation {
+    let mut edit = EditVideo::title(video, None);
+    edit.sharing.audience = Some(audience);
+    edit.into()
+}
+
+/// Returns the result of `read`, and the times of its first and its fastest run.
+fn timed<T>(mut read: impl FnMut() -> Result<T>) -> Result<(T, Duration, Duration)> {
+    let mut run = || {
+        let began = Instant::now();
+        read().map(|it| (it, began.elapsed()))
+    };
+    let (result, first) = run()?;
+    let fastest = (0..40).try_fold(first, |fastest, _| anyhow::Ok(run()?.1.min(fastest)))?;
+    Ok((result, first, fastest))
+}
+
+/// Prints the costs behind `count` entries, and those of the following feed.
+///
+/// # Errors
+/// When a page differs from the clean one.
+pub fn measure(filler: &mut Filler, count: usize) -> Result<()> {
+    let measure = |filler: &mut Filler, world: &World| -> Result<Vec<_>> {
+        filler.flush()?;
+        let state = filler.store.state();
+        state
+            .compact_lists()
+            .map(|done| done.blocking_recv())
+            .transpose()?
+            .transpose()?;
+        let view = filler.store.view()?;
+        LISTS
+            .iter()
+            .map(|list| timed(|| page(&view, world, list, world.users[1], PAGE)))
+            .collect()
+    };
+    let bots = FIRST_BOT..FIRST_BOT + count;
+    filler.world(bots.end + PAGE, 0)?;
+    let world = add_entries(filler, 1..FIRST_BOT)?;
+    for &user in &world.users[bots.end..] {
+        filler.push(Some(token(2)), SetBlock { user, is_on: true }.into())?;
+    }
+    let (clean, first) = (measure(filler, &world)?, world.videos.len());
+    let world = add_entries(filler, bots.clone())?;
+    measure_following(filler, &world, bots.end)?;
+    let added = || bots.clone().zip(world.videos[first..].iter().step_by(2));
+    for (bot, &video) in added() {
+        filler.push(Some(token(0)), share(video, Audience::Private))?;
+        filler.push(
+            Some(token(bot)),
+            SetBlock {
+                user: world.users[2],
+                is_on: true,
+            }
+            .into(),
+        )?;
+        filler.push(None, decide(world.users[bot], Measure::Suspend(None)))?;
+    }
+    let hidden = measure(filler, &world)?;
+    for (bot, &video) in added() {
+        filler.push(Some(token(0)), DeleteVideo { video }.into())?;
+        filler.push(None, ForceDelete::Account(world.users[bot]).into())?;
+    }
+    finish_purges(filler)?;
+    let deleted = measure(filler, &world)?;
+    println!("A first page behind {count} entries (goal: at most 3 × clean):");
+    for (n, list) in LISTS.iter().enumerate() {
+        let (ids, _, usual) = &clean[n];
+        ensure!(
+            ids.len() == PAGE && hidden[n].0 == *ids && deleted[n].0 == *ids,
+            "{list}: the pages differ"
+        );
+        let (cold, [hidden, deleted]) = (
+            hidden[n].1,
+            [&hidden, &deleted].map(|it| it[n].2.div_duration_f64(*usual)),
+        );
+        println!(
+            "  {list:18} clean {usual:6.0?}, hidden {hidden:4.1} × (first read {cold:.0?}), deleted {deleted:4.1} ×"
+        );
+    }
+    Ok(())
+}
+
+fn finish_purges(filler: &mut Filler) -> Result<()> {
+    for _ in 0..10 {
+        filler.flush()?;
+        let pending = Vec::from_iter(purge::pending(&filler.store.view()?));
+        for entry in pending {
+            filler.push(
+                None,
+                Purge {
+                    id: entry?.0,
+                    limit: PURGE_MAX,
+                }
+                .into(),
+            )?;
+        }
+    }
+    ensure!(
+        purge::oldest(&filler.store.view()?)?.is_none(),
+        "the purge is unfinished"
+    );
+    Ok(())
+}
+
+/// Lets the user `reader` follow more and more authors.
+fn measure_following(filler: &mut Filler, world: &World, reader: usize) -> Result<()> {
+    let mut costs = Vec::new();
+    for follows in [20, 2_000] {
+        for &user in world.users[FIRST_BOT..reader].iter().take(follows) {
+            filler.push(Some(token(reader)), Follow { user }.into())?;
+        }
+        filler.flush()?;
+        storage::state::StateStore::make_durable(filler.store.state())?;
+        let (view, me) = (filler.store.view()?, world.users[reader]);
+        let index = FeedIndex::build(&view)?;
+        let (page, _, cost) = timed(|| {
+            let mut authors = feed::followed(&view, me)?;
+            index.bound_authors(&mut authors);
+            Ok(feed::following(&view, me, authors, None, 20)?)
+        })?;
+        ensure!(
+            page.len() == 20
+                && page == feed::following(&view, me, feed::followed(&view, me)?, None, 20)?
+        );
+        costs.push(cost);
+    }
+    let ratio = costs[1].div_duration_f64(costs[0]);
+    println!("Following feed, 20 and 2,000 follows: {costs:.0?} = {ratio:.1} × (goal: at most 5)");
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use harness::rng::Rng;
+    use model::engine::overlay::Overlay;
+    use model::privacy::SetPrivacy;
+    use model::privacy::block::SetMute;
+    use model::privacy::visibility::Role;
+    use model::social::relation::Unfollow;
+
+    use super::*;
+    use crate::store::Store;
+
+    #[test]
+    fn first_pages_stay_full_behind_hidden_and_deleted_entries() {
+        let dir = tempfile::tempdir().unwrap();
+        measure(
+            &mut Filler::new(Store::create(dir.path()).unwrap(), 0).unwrap(),
+            600,
+        )
+        .unwrap();
+    }
+
+    /// An overlay has no gaps, and a page longer than its list is not filtered.
+    #[test]
+    fn gaps_hide_nothing_from_any_viewer_in_current_or_old_views() {
+        let (dir, mut rng) = (
+            tempfile::tempdir().unwrap(),
+            Rng::new(harness::tier::seed()),
+        );
+        let mut filler = Filler::new(Store::create(dir.path()).unwrap(), 0).unwrap();
+        filler.world(4, 0).unwrap();
+        let world = add_entries(&mut filler, (0..150).map(|n| 1 + n / 50)).unwrap();
+        let (mut views, mut with_gaps) = (Vec::new(), 0);
+        for step in 0..300 {
+            let (actor, user, is_on) = (
+                rng.index(4),
+                world.users[rng.index(4)],
+                rng.in_thousand(400),
+            );
+            let audience = [Audience::Public, Audience::Followers, Audience::Private][rng.index(3)];
+            let operations = match rng.below(9) {
+                0 | 1 => vec![decide(
+                    user,
+                    if is_on {
+                        Measure::Suspend(None)
+                    } else {
+                        Measure::Unsuspend
+                    },
+                )],
+                2 => vec![decide(user, Measure::SetRole(Role::ALL[rng.index(2)]))],
+                3 => vec![SetBlock { user, is_on }.into()],
+                4 => vec![SetMute { user, is_on }.into()],
+                5 => vec![
+                    SetPrivacy {
+                        is_private: Some(is_on),
+                        ..SetPrivacy::default()
+                    }
+                    .into(),
+                ],
+                6 => vec![if is_on {
+                    Unfollow { user }.into()
+                } else {
+                    Follow { user }.into()
+                }],
+                _ => world.videos[1 + rng.index(299)..]
+                    .iter()
+                    .map(|it| share(*it, audience))
+                    .collect(),
+            };
+            let commands = operations
+                .into_iter()
+                .map(|it| filler.store.command(Some(token(actor)), it))
+                .collect();
+            if let Err(error) = filler.store.apply(commands) {
+                assert!(error.to_string().contains("rejected"), "{error}");
+            }
+            views.push(filler.store.view().unwrap());
+            for list in &LISTS[..5] {
+                let (view, me) = (
+                    &views[views.len().saturating_sub(1 + rng.index(3))],
+                    world.users[rng.index(4)],
+                );
+                let mut expected = page(&Overlay::new(view), &world, list, me, 999).unwrap();
+                let limit = [5, 999][rng.index(2)];
+                expected.truncate(limit);
+                assert_eq!(
+                    page(view, &world, list, me, limit).unwrap(),
+                    expected,
+                    "step {step}: {list} for {me}"
+                );
+            }
+            let feed = [<model::engine::key::Feed as model::engine::key::Key>::TAG];
+            with_gaps += usize::from(views[step].gaps().unwrap().any_in(&feed));
+        }
+        assert!(with_gaps > 30, "{with_gaps}");
+    }
+}
