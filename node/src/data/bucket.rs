@@ -27,7 +27,7 @@ use storage::blob::config::BucketConfig;
 use storage::blob::credentials::KeySource;
 use storage::blob::problem::Problem;
 use storage::blob::unusable::UnusableBucket;
-use storage::breaker::CircuitBreaker;
+use storage::breaker::{BreakerStatus, CircuitBreaker};
 use tokio::sync::watch;
 
 use self::integrity::Integrity;
@@ -334,7 +334,12 @@ impl Job for CheckBucket {
 
 async fn check(bucket: &S3Bucket) -> Result<(), Problem> {
     let name = u64::from_le_bytes(random::bytes());
-    bucket.check(&format!("{name:016x}")).await
+    bucket.check(&format!("{name:016x}")).await?;
+    if bucket.breaker().status() == BreakerStatus::HalfOpen {
+        // A quiet node would have no trial request for a long time. The breaker records the result.
+        drop(bucket.size("probe").await);
+    }
+    Ok(())
 }
 
 /// Makes the client of a bucket, without a request.
