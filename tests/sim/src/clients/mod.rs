@@ -167,8 +167,24 @@ impl Client {
                 22 => self.listen(node).await,
                 23 => self.restrict(node).await,
                 24 => self.read_subject(node).await,
+                _ if self.is_app => self.write_elsewhere(node).await,
                 _ => self.glance(node).await,
             }
+        }
+    }
+
+    /// Lets `home` hold the session, which takes a lease period without requests at other nodes. Then writes at another
+    /// node, and reads at `home` again.
+    async fn write_elsewhere(&mut self, home: u64) {
+        self.read_likes(home).await;
+        sleep(self.context.run_config.limits.lease).await;
+        self.read_likes(home).await;
+        if let Some(&other) = self.rng.pick(&self.context.endpoints.nodes()) {
+            self.like(other).await;
+        }
+        // Each read checks one video.
+        for _ in 0..self.stage.videos.len() {
+            self.read_likes(home).await;
         }
     }
 
