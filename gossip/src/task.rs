@@ -163,6 +163,7 @@ impl GossipTask {
     ) -> EndReason {
         let mut rounds = interval(self.options.interval);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let mut updated = Instant::now();
         let ended = chitchat.termination_watcher();
         tokio::pin!(ended);
         let mut news = chitchat
@@ -186,7 +187,12 @@ impl GossipTask {
                 Ok(()) = news.changed() => {}
                 _ = rounds.tick() => self.contact_seed(chitchat, observations),
             }
-            self.update_members(chitchat, observations).await;
+            // An update parses every report, so a large cluster has about two for each round that it runs.
+            let pause = self.options.interval * (slowdown(self.publish.borrow().len()) - 1) / 2;
+            if updated.elapsed() >= pause {
+                updated = Instant::now();
+                self.update_members(chitchat, observations).await;
+            }
         }
     }
 
