@@ -10,7 +10,9 @@ const STEPS: u64 = 300;
 
 #[test]
 fn fixed_seeds_violate_no_invariant() {
-    let stats = run_seeds(1, 300, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
+    let mut stats = run_seeds(1, 300, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
+    // Some bugs need long histories, and so do operations that depend on a rare earlier one.
+    stats += run_seeds(1_000_000, 8, 4_000).unwrap_or_else(|violation| panic!("{violation}"));
     assert!(stats.gaps().is_empty(), "{stats}");
     // Only golden scripts cover these. Add every new command to `steps.rs` and to the oracle.
     let operational = "MarkBucket ClaimBucket ReportTraffic StartTimeline ReportBackup";
@@ -23,13 +25,6 @@ fn new_seeds_violate_no_invariant() {
     let from = tier::seed() << 16;
     let seeds = if tier::is_long() { 20_000 } else { 500 };
     let played = run_seeds(from, seeds, STEPS);
-    played.unwrap_or_else(|violation| panic!("{violation}"));
-}
-
-/// Most histories are short, but some bugs need long ones.
-#[test]
-fn long_histories_violate_no_invariant() {
-    let played = run_seeds(1_000_000, 8, 4_000);
     played.unwrap_or_else(|violation| panic!("{violation}"));
 }
 
