@@ -1,4 +1,4 @@
-//! Rewrites an upload into the file that is stored: one video track, at most one audio track, no metadata, and the
+//! Rewrites an upload into the file that is stored: one video track, the audio that its author heard, no metadata, and the
 //! index in front. Nothing is re-encoded.
 //!
 //! The new file is built from allowlists, so a box or element that this crate does not know is never copied.
@@ -66,11 +66,14 @@ pub fn compare_samples(old: &Path, new: &Path) -> Result<(), InvalidVideo> {
         let (mut file, limits) = (File::open(path)?, VideoLimits::default());
         let clip = inspect_file(&mut file, &limits)?;
         let digests = if clip.kind.is_matroska() {
-            webm::digests(&mut file, &limits)?
+            webm::digests(&mut file, &limits)?.into()
         } else {
             mp4::digests(&mut file, &limits)?
         };
-        let digests = digests.map(|digest| digest.0.finalize());
+        let digests: Vec<_> = digests
+            .into_iter()
+            .map(|digest| digest.0.finalize())
+            .collect();
         Ok::<_, InvalidVideo>((clip.kind, clip.codec, clip.width, clip.height, digests))
     };
     if summary(old)? != summary(new)? {

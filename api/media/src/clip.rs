@@ -10,6 +10,9 @@ use crate::movie::Movie;
 use crate::sniff::{Container, SNIFF_BYTES, sniff};
 use crate::{InvalidVideo, mp4, webm};
 
+/// Higher frame rates are divided. This is 60, with room for jitter.
+pub(crate) const FRAME_RATE_MAX: u32 = 65;
+
 /// What players and feeds need to know about a video.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Clip {
@@ -24,9 +27,23 @@ pub struct Clip {
     pub duration_ms: u64,
     /// Whether players can start before they have the end of the file.
     pub is_faststart: bool,
-    /// Whether every client can play the format: MP4 or MOV, not mirrored, with 8-bit 4:2:0 SDR H.264, and AAC or no
-    /// audio. [`Clip::needs_transcoding`] also considers resolution and bit rate.
+    /// Whether every client plays it alike: MP4 or MOV, not mirrored, with progressive 8-bit 4:2:0 SDR H.264 of one size
+    /// and at most 65 frames per second, and at most one AAC track. [`Clip::needs_transcoding`] also considers
+    /// resolution and bit rate.
     pub plays_everywhere: bool,
+    /// Whether the file has frames or sound that its edit list omits, or pixels behind an alpha channel.
+    pub has_hidden_content: bool,
+}
+
+/// What an adaptive player needs to know about a rendition. Offsets are in bytes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Layout {
+    /// As in RFC 6381, for example `avc1.64001f,mp4a.40.2`.
+    pub codecs: String,
+    /// The initialization segment reaches from here to the index.
+    pub init_start: u64,
+    /// The `sidx` box. The fragments follow it.
+    pub index: std::ops::Range<u64>,
 }
 
 /// Limits for the numbers in a file. A file beyond them is rejected.
@@ -77,12 +94,46 @@ pub(crate) fn read(file: &mut File, limits: &VideoLimits) -> Result<Movie, Inval
 
 /// Detects the kind of an open file.
 pub(crate) fn container_of(file: &mut File) -> Result<Container, InvalidVideo> {
+    sniff(&first_bytes(file)?)
+}
+
+/// A file that can become a video.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Input {
+    Parsed(Clip),
+    /// Only ffmpeg may be able to read it, so it cannot be cleaned and must not be served.
+    Unparsed {
+        kind: Container,
+        reason: InvalidVideo,
+    },
+}
+
+impl Input {
+    /// Like [`inspect`], but also accepts what is [`Container::convertible`].
+    pub fn inspect(path: &Path) -> Result<Self, InvalidVideo> {
+        inspect(path).map(Self::Parsed).or_else(|reason| {
+            match Container::convertible(&first_bytes(&mut File::open(path)?)?, &reason) {
+                Some(kind) => Ok(Self::Unparsed { kind, reason }),
+                None => Err(reason),
+            }
+        })
+    }
+
+    #[must_use]
+    pub fn kind(&self) -> Container {
+        match self {
+            Self::Parsed(Clip { kind, .. }) | Self::Unparsed { kind, .. } => *kind,
+        }
+    }
+}
+
+fn first_bytes(file: &mut File) -> std::io::Result<Vec<u8>> {
     let mut first = Vec::with_capacity(SNIFF_BYTES);
     file.seek(SeekFrom::Start(0))?;
     file.by_ref()
         .take(SNIFF_BYTES as u64)
         .read_to_end(&mut first)?;
-    sniff(&first)
+    Ok(first)
 }
 
 /// Checks the limits that hold for every container.

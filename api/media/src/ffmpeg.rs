@@ -6,7 +6,11 @@
 mod cover;
 mod filters;
 mod frames;
+mod ladder;
+mod probe;
 mod rendition;
+mod sound;
+mod timeline;
 mod tone_map;
 
 use std::collections::VecDeque;
@@ -20,11 +24,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::rendition::{DEFAULT_HEIGHT_MAX, Rendition};
+pub use self::ladder::{Codec, DEFAULT_HEIGHT_MAX, smaller_heights};
+pub use self::probe::Dimensions;
+pub use self::rendition::{Rendition, Target};
 use crate::process::{self, ChildOutput};
 use crate::sandbox::{ResourceLimits, limit_process, sandbox_program};
 use crate::worker::{CoverWorker, EXIT_CHILD_FAILED, print_missing};
-use crate::{Clip, InvalidVideo, inspect};
+use crate::{Clip, Container, InvalidVideo, inspect};
 
 /// Precedes the [`Invocation`] in the child's arguments.
 pub(crate) const FLAG: &str = "--ffmpeg";
@@ -62,6 +68,13 @@ impl TranscodeError {
         Self::Unsupported {
             reason: reason.to_owned(),
         }
+    }
+
+    fn mismatch(what: impl std::fmt::Display) -> Self {
+        let reason = format!(
+            "the converted video differs from the upload, because {what}: export it again as MP4"
+        );
+        Self::Unsupported { reason }
     }
 
     /// Classifies a run by its status and its last lines of output. ffmpeg 5.1 may exit with 0 after a write error.
@@ -111,17 +124,14 @@ struct Invocation {
     args: Vec<String>,
     limits: ResourceLimits,
     output: OutputAccess,
-    /// The tone mapping table, which ffmpeg may read.
-    table: Option<PathBuf>,
+    /// The files that ffmpeg may read besides the input.
+    readable: Vec<PathBuf>,
 }
 
 /// Returns the arguments that open the input, with `options` applied to it.
-fn input_args(clip: &Clip, options: &str) -> String {
+fn input_args(kind: Container, options: &str) -> String {
     // With a fixed container format and protocol, ffmpeg cannot follow a playlist that is disguised as a video.
-    let format = match clip.kind.is_matroska() {
-        true => "matroska",
-        false => "mov",
-    };
+    let format = kind.demuxer();
     format!(
         "-nostdin -hide_banner -nostats -filter_threads 1 -protocol_whitelist file -threads 1 {options} \
          -f {format} -i {INPUT}"
@@ -135,14 +145,45 @@ fn words(text: &str) -> Vec<String> {
 
 async fn inspect_in_background(path: &Path) -> Result<Clip, TranscodeError> {
     let path = path.to_owned();
-    let inspected = tokio::task::spawn_blocking(move || inspect(&path)).await;
-    let inspected = inspected.map_err(TranscodeError::retry)?;
-    inspected.map_err(|invalid| match invalid {
-        InvalidVideo::Unreadable { reason: cause } => TranscodeError::retry(cause),
-        invalid => TranscodeError::Unsupported {
-            reason: invalid.to_string(),
-        },
-    })
+    in_background(move || inspect(&path)).await
+}
+
+/// A file beside an output, which is deleted when this is dropped.
+struct ScratchFile(PathBuf);
+
+impl ScratchFile {
+    fn beside(output: &Path, extension: &str) -> Self {
+        Self(output.with_added_extension(extension))
+    }
+}
+
+impl Drop for ScratchFile {
+    fn drop(&mut self) {
+        if let Err(error) = std::fs::remove_file(&self.0)
+            && error.kind() != std::io::ErrorKind::NotFound
+        {
+            tracing::warn!(%error, path = %self.0.display(), "a temporary file could not be deleted");
+        }
+    }
+}
+
+async fn in_background<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, InvalidVideo> + Send + 'static,
+) -> Result<T, TranscodeError> {
+    Ok(tokio::task::spawn_blocking(work)
+        .await
+        .map_err(TranscodeError::retry)??)
+}
+
+impl From<InvalidVideo> for TranscodeError {
+    fn from(invalid: InvalidVideo) -> Self {
+        match invalid {
+            InvalidVideo::Unreadable { reason } => Self::retry(reason),
+            invalid => Self::Unsupported {
+                reason: invalid.to_string(),
+            },
+        }
+    }
 }
 
 impl Transcoder {
@@ -154,7 +195,25 @@ impl Transcoder {
         }
     }
 
-    /// Runs ffmpeg, and fails unless it succeeds. `on_line` receives each line of its standard error.
+    /// Like [`Self::run`], for work that no request awaits. Four times its CPU time may pass, or more at a low priority.
+    async fn run_job(
+        &self,
+        invocation: &Invocation,
+        files: [&Path; 2],
+        on_line: impl FnMut(&str),
+    ) -> Result<(), TranscodeError> {
+        let factor = if invocation.limits.niceness > 10 {
+            16
+        } else {
+            4
+        };
+        let timeout = Duration::from_secs(invocation.limits.cpu_s * factor);
+        self.run(invocation, files, timeout, on_line)
+            .await
+            .map(drop)
+    }
+
+    /// Runs ffmpeg, and fails unless it succeeds. `on_line` receives each line that it prints.
     async fn run(
         &self,
         invocation: &Invocation,
@@ -162,7 +221,7 @@ impl Transcoder {
         timeout: Duration,
         mut on_line: impl FnMut(&str),
     ) -> Result<ChildOutput, TranscodeError> {
-        const LAST_LINES: usize = 8;
+        const LAST_LINES: usize = 48;
         let message = (std::process::id(), &self.ffmpeg, invocation);
         let message = serde_json::to_string(&message).map_err(TranscodeError::retry)?;
         let args = [&self.args[..], &[FLAG.into(), message.into()]].concat();
@@ -173,7 +232,10 @@ impl Transcoder {
             let is_progress = line
                 .split_once('=')
                 .is_some_and(|(key, _)| !key.contains(' '));
-            if !is_progress {
+            // Lists of packets and frames would displace the errors.
+            let is_listing = line.starts_with(|it: char| it.is_ascii_digit())
+                || line.starts_with("[Parsed_showinfo");
+            if !is_progress && !is_listing {
                 last.push_back(line.to_owned());
                 last.drain(..last.len().saturating_sub(LAST_LINES));
             }
@@ -209,8 +271,11 @@ impl CoverWorker {
         (self.ffmpeg, self.ffmpeg_problem) = match found {
             Err(problem) => (None, Some(problem.to_owned())),
             Ok(path) => match self.check_ffmpeg(&path, configured.is_some()).await {
-                Ok(true) => (Some(path), None),
-                Ok(false) => {
+                Ok(encoders) if encoders.contains(&Codec::H264) => {
+                    self.encodes_av1 = encoders.contains(&Codec::Av1);
+                    (Some(path), None)
+                }
+                Ok(_) => {
                     let problem = format!(
                         "{} lacks the libx264 encoder: install a build that has it, and restart the node",
                         path.display()
@@ -222,11 +287,11 @@ impl CoverWorker {
         };
     }
 
-    /// Returns whether ffmpeg has libx264, or why it must not be used at all.
-    async fn check_ffmpeg(&self, path: &Path, is_configured: bool) -> Result<bool, String> {
+    /// Returns which codecs ffmpeg encodes, or why it must not be used at all.
+    async fn check_ffmpeg(&self, path: &Path, is_configured: bool) -> Result<Vec<Codec>, String> {
         const TIMEOUT: Duration = Duration::from_secs(60);
         let invocation = Invocation {
-            args: words("-hide_banner -h encoder=libx264"),
+            args: words("-hide_banner -encoders"),
             limits: ResourceLimits {
                 memory_bytes: 2 << 30,
                 // The node waits for this check before it starts.
@@ -234,11 +299,20 @@ impl CoverWorker {
                 ..ResourceLimits::default()
             },
             output: OutputAccess::None,
-            table: None,
+            readable: Vec::new(),
         };
         let (ffmpeg, mut last) = (Transcoder::new(self, path), String::new());
         let files = [Path::new("/dev/null"); 2];
-        let on_line = |line: &str| line.clone_into(&mut last);
+        let mut encoders = Vec::new();
+        let on_line = |line: &str| {
+            let name = line.split_whitespace().nth(1);
+            encoders.extend(
+                [Codec::H264, Codec::Av1]
+                    .into_iter()
+                    .find(|it| Some(it.encoder()) == name),
+            );
+            line.clone_into(&mut last);
+        };
         let child = ffmpeg.run(&invocation, files, TIMEOUT, on_line).await;
         let child = child.map_err(|error| match error {
             TranscodeError::Retry { cause } => cause,
@@ -255,7 +329,7 @@ impl CoverWorker {
             ));
         }
         child.warn_once();
-        Ok(child.stdout.starts_with(b"Encoder libx264"))
+        Ok(encoders)
     }
 }
 
@@ -300,7 +374,7 @@ pub(crate) fn exec(message: &OsStr, input: &Path, output: &Path) -> std::io::Res
     }
     let readable: Vec<&Path> = [input]
         .into_iter()
-        .chain(invocation.table.as_deref())
+        .chain(invocation.readable.iter().map(PathBuf::as_path))
         .collect();
     print_missing(&sandbox_program(&ffmpeg, &readable, writable));
     Err(command.exec())

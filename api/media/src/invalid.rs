@@ -159,7 +159,7 @@ const CODECS: &[(&str, &[&str])] = &[
 ];
 
 /// Encrypted pictures, as MP4 and QuickTime name them. Their codec is hidden.
-const ENCRYPTED: [&str; 2] = ["encv", "drmi"];
+pub(crate) const ENCRYPTED: [&str; 2] = ["encv", "drmi"];
 
 fn unplayable(codec: &str) -> String {
     if ENCRYPTED.contains(&codec) {

@@ -29,9 +29,12 @@ mod yuv_frame;
 
 pub use avatar::InvalidImage;
 pub use clean::{Cleaned, clean_file, compare_samples};
-pub use clip::{Clip, VideoLimits, inspect, inspect_file};
+pub use clip::{Clip, Input, Layout, VideoLimits, inspect, inspect_file};
 pub use cover::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX, CoverError, cover};
-pub use ffmpeg::{DEFAULT_HEIGHT_MAX, Rendition, TranscodeError, Transcoder};
+pub use ffmpeg::{
+    Codec, DEFAULT_HEIGHT_MAX, Dimensions, Rendition, Target, TranscodeError, Transcoder,
+    smaller_heights,
+};
 pub use invalid::InvalidVideo;
 pub use picture::{Picture, avatar, background, poster};
 pub use sandbox::{ResourceLimits, limit_process};

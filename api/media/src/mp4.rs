@@ -6,7 +6,8 @@
 //!
 //! `boxes` is the syntax, and `outline` the top level of a file. `track` and `sample_table` read the index of a
 //! plain file, and `fragment` that of a fragmented one. `presentation` covers rotation and edit lists, `opening`
-//! selects the frames for a cover, and `avc` has the H.264 specifics. Tables are read in place, and no allocation
+//! selects the frames for a cover, `avc` has the H.264 specifics, and `package` writes renditions.
+//! Tables are read in place, and no allocation
 //! is sized by a number from the file.
 
 mod audio;
@@ -18,17 +19,20 @@ mod opening;
 #[cfg(test)]
 mod oracle;
 mod outline;
+mod package;
 mod presentation;
 mod remux;
 mod sample_table;
 mod track;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 
 pub(crate) use avc::{Avc, units_between_start_codes};
 pub(crate) use digest::digests;
+pub(crate) use package::{frame_times_us, package};
 pub(crate) use remux::remux;
+pub(crate) use track::stretched;
 
 use self::boxes::children;
 use self::fragment::Fragments;
@@ -37,7 +41,7 @@ use self::outline::{Outline, body};
 use self::presentation::MovieHeader;
 use self::sample_table::Sample;
 use self::track::Track;
-use crate::clip::check;
+use crate::clip::{FRAME_RATE_MAX, check};
 use crate::movie::{CodedPicture, Movie};
 use crate::sps::Sps;
 use crate::{Clip, Container, InvalidVideo, VideoLimits};
@@ -64,6 +68,8 @@ pub(crate) fn read(
         return Err(InvalidVideo::corrupt("its video track is empty"));
     }
     let duration_ms = scan.duration_ms(&tracks);
+    let has_hidden_content = tracks.iter().any(|track| scan.has_hidden_samples(track));
+    let is_fast = scan.frames_per_second_max > FRAME_RATE_MAX;
     let opening = scan.opening.pictures();
     let Some(first) = opening.first() else {
         return Err(InvalidVideo::corrupt("its video track has no keyframe"));
@@ -85,7 +91,11 @@ pub(crate) fn read(
         duration_ms,
         is_faststart: outline.is_faststart,
         plays_everywhere: tracks.iter().all(Track::plays_everywhere)
+            && tracks.len() <= 2
+            && !is_fast
+            && !has_hidden_content
             && sps.is_some_and(Sps::plays_everywhere),
+        has_hidden_content,
     };
     check(&clip, limits)?;
     Ok(Movie {
@@ -135,15 +145,16 @@ fn tracks(moov: &[u8]) -> Result<Vec<Track<'_>>, InvalidVideo> {
     Ok(tracks)
 }
 
-/// Returns the tracks of the cleaned file: the video track, then the audio track if there is one.
+/// Returns the tracks of the cleaned file: the video track, then the audio tracks.
 fn kept_tracks<'t, 'a>(tracks: &'t [Track<'a>]) -> Result<Vec<&'t Track<'a>>, InvalidVideo> {
-    let (video, audio) = (video(tracks)?, audio::select(tracks)?);
-    if audio.is_some_and(|audio| audio.id == video.id) {
+    let video = video(tracks)?;
+    let kept = [vec![video], audio::select(tracks, video)?].concat();
+    if kept.iter().map(|it| it.id).collect::<BTreeSet<_>>().len() < kept.len() {
         return Err(InvalidVideo::corrupt(
             "two of its tracks have the same number",
         ));
     }
-    Ok(std::iter::once(video).chain(audio).collect())
+    Ok(kept)
 }
 
 /// Returns the first playable video track, preferring those that are enabled and are not a single frame. Phones
@@ -177,6 +188,10 @@ struct SampleScan<'b> {
     limits: &'b VideoLimits,
     samples: u64,
     pictures: u64,
+    timescale: u32,
+    /// The second of the latest frame, and the number of frames in it.
+    second: (u64, u32),
+    frames_per_second_max: u32,
     /// Times of picture and sound tracks, by track number.
     times: BTreeMap<u32, TrackTimes>,
     opening: Opening,
@@ -190,12 +205,36 @@ impl<'b> SampleScan<'b> {
             limits,
             samples: 0,
             pictures: 0,
+            timescale: video.timescale,
+            second: (0, 0),
+            frames_per_second_max: 0,
             times: tracks
                 .iter()
                 .map(|track| (track.id, TrackTimes::new()))
                 .collect(),
             opening: Opening::new(video.edits.begins, video.timescale),
         }
+    }
+
+    /// Returns whether the edit list omits a whole frame, or more sound than an encoder's priming and padding.
+    fn has_hidden_samples(&self, track: &Track<'_>) -> bool {
+        let times = self.times.get(&track.id).filter(|it| it.first < i64::MAX);
+        times.is_some_and(|times| {
+            let second = i64::from(track.timescale);
+            // Apple's AAC encoder adds 2,112 samples at any rate, and HE-AAC adds 118 ms.
+            let padding = 2_112.clamp(second / 8, second * 3 / 10);
+            let (first, last) = match track.is_video {
+                true => (
+                    times.first_end.saturating_sub(1).max(times.first),
+                    times.last,
+                ),
+                false => (
+                    times.first.saturating_add(padding),
+                    times.end.saturating_sub(padding),
+                ),
+            };
+            track.edits.omits(first, last, track.timescale)
+        })
     }
 
     /// Returns the time from the start of the first track to the end of the last one, as players count it.
@@ -223,6 +262,7 @@ struct TrackTimes {
     /// Decoding time of the next sample.
     next: u64,
     first: i64,
+    first_end: i64,
     last: i64,
     /// When the last sample ends.
     end: i64,
@@ -233,6 +273,7 @@ impl TrackTimes {
         Self {
             next: 0,
             first: i64::MAX,
+            first_end: i64::MAX,
             last: i64::MIN,
             end: 0,
         }
@@ -244,6 +285,9 @@ impl TrackTimes {
         self.next = self.next.saturating_add(sample.duration);
         let shown = decoded.saturating_add(sample.shift.into());
         self.first = self.first.min(shown);
+        self.first_end = self
+            .first_end
+            .min(shown.saturating_add_unsigned(sample.duration));
         if shown >= self.last {
             self.last = shown;
             self.end = shown.saturating_add_unsigned(sample.duration);
@@ -276,9 +320,17 @@ impl SampleVisitor for SampleScan<'_> {
         let Some(times) = self.times.get_mut(&track) else {
             return Ok(());
         };
+        let second = times.next / u64::from(self.timescale.max(1));
         let shown = times.add(&sample);
         if track == self.video {
             self.pictures += 1;
+            let earlier = if self.second.0 == second {
+                self.second.1
+            } else {
+                0
+            };
+            self.second = (second, earlier + 1);
+            self.frames_per_second_max = self.frames_per_second_max.max(earlier + 1);
             self.opening.add(sample, shown);
         }
         Ok(())

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
-use std::sync::Once;
+use std::sync::{Mutex, Once};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -50,7 +50,7 @@ impl ChildOutput {
 }
 
 /// Runs `<program> <args> <input> <output>` with an empty environment, and passes each line of its standard
-/// error to `on_line`. The child is killed after `timeout`, or when the future is dropped.
+/// output and error to `on_line`. The child is killed after `timeout`, or when the future is dropped.
 pub(crate) async fn run(
     program: &Path,
     args: &[OsString],
@@ -75,8 +75,10 @@ pub(crate) async fn run(
         .spawn()
         .map_err(start)?;
     let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+    let on_line = Mutex::new(on_line);
+    let on_line = |line: &str| on_line.lock().expect("a panic ends both readers")(line);
     let all = async {
-        let (stdout, stderr) = tokio::join!(drain(stdout, |_| {}), drain(stderr, on_line));
+        let (stdout, stderr) = tokio::join!(drain(stdout, on_line), drain(stderr, on_line));
         (child.wait().await, stdout, stderr)
     };
     let Ok((status, stdout, stderr)) = tokio::time::timeout(timeout, all).await else {

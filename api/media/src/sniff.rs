@@ -2,12 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::invalid::ENCRYPTED;
 use crate::{InvalidVideo, webm};
 
 /// How many first bytes [`sniff`] needs. With fewer it may not recognise a video.
 pub const SNIFF_BYTES: usize = 8 * 1024;
 
-/// A container that browsers and phones play.
+/// A container format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Container {
     /// For `Content-Type`.
@@ -34,7 +35,19 @@ impl Container {
         content_type: "video/x-matroska",
         extension: "mkv",
     };
-    /// All kinds.
+    const AVI: Container = Container {
+        content_type: "video/x-msvideo",
+        extension: "avi",
+    };
+    const GIF: Container = Container {
+        content_type: "image/gif",
+        extension: "gif",
+    };
+    const TRANSPORT_STREAM: Container = Container {
+        content_type: "video/mp2t",
+        extension: "mts",
+    };
+    /// Those that browsers and phones play.
     pub const ALL: [Container; 4] = [
         Container::MP4,
         Container::MOV,
@@ -42,8 +55,42 @@ impl Container {
         Container::MATROSKA,
     ];
 
+    /// Returns the container of a file that was rejected for `reason`, if ffmpeg may convert it: AVI, GIF, a transport
+    /// stream, an old or professional codec, or a recording without its end. `first` are its first [`SNIFF_BYTES`].
+    #[must_use]
+    pub fn convertible(first: &[u8], reason: &InvalidVideo) -> Option<Self> {
+        // An unfragmented MP4 gets its index last, so a truncated one is an incomplete copy, and no recording.
+        let is_recording =
+            |kind: &Self| kind.is_matroska() || first.windows(4).any(|it| it == b"mvex");
+        match reason {
+            InvalidVideo::Container { what } if what == AVI => Some(Self::AVI),
+            InvalidVideo::Container { what } if what == GIF => Some(Self::GIF),
+            InvalidVideo::Container { what } if what == TRANSPORT_STREAM => {
+                Some(Self::TRANSPORT_STREAM)
+            }
+            InvalidVideo::Codec { codec } if !ENCRYPTED.contains(&codec.as_str()) => {
+                sniff(first).ok()
+            }
+            InvalidVideo::Truncated { .. } | InvalidVideo::SampleOutside { .. } => {
+                sniff(first).ok().filter(is_recording)
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns ffmpeg's name for it. ffmpeg never chooses a demuxer by itself.
+    pub(crate) fn demuxer(self) -> &'static str {
+        match self {
+            Self::AVI => "avi",
+            Self::GIF => "gif",
+            Self::TRANSPORT_STREAM => "mpegts",
+            Self::WEBM | Self::MATROSKA => "matroska",
+            _ => "mov",
+        }
+    }
+
     /// Whether it has the syntax of Matroska. WebM has it, too.
-    pub(crate) fn is_matroska(self) -> bool {
+    pub fn is_matroska(self) -> bool {
         self == Container::WEBM || self == Container::MATROSKA
     }
 }
@@ -98,10 +145,13 @@ const BEGINNINGS: [(&[u8; 4], Container); 13] = [
 /// Letters, and the offset at which they must be.
 type MagicBytes = &'static [(usize, &'static [u8])];
 
+const AVI: &str = "an AVI file";
+const GIF: &str = "a GIF";
+const TRANSPORT_STREAM: &str = "an MPEG transport stream";
 /// Videos in containers that phones and browsers do not open.
 const UNPLAYABLE: &[(&str, MagicBytes)] = &[
-    ("an AVI file", &[(0, b"RIFF"), (8, b"AVI ")]),
-    ("a GIF", &[(0, b"GIF8")]),
+    (AVI, &[(0, b"RIFF"), (8, b"AVI ")]),
+    (GIF, &[(0, b"GIF8")]),
     ("a Flash video", &[(0, b"FLV\x01")]),
     (
         "a Windows Media file",
@@ -112,15 +162,9 @@ const UNPLAYABLE: &[(&str, MagicBytes)] = &[
     ("an MXF file", &[(0, b"\x06\x0E\x2B\x34")]),
     ("an MPEG-2 file", &[(0, b"\x00\x00\x01\xBA")]),
     ("an MPEG-2 file", &[(0, b"\x00\x00\x01\xB3")]),
-    (
-        "an MPEG transport stream",
-        &[(0, b"G"), (188, b"G"), (376, b"G")],
-    ),
+    (TRANSPORT_STREAM, &[(0, b"G"), (188, b"G"), (376, b"G")]),
     // Cameras put a time before each packet.
-    (
-        "an MPEG transport stream",
-        &[(4, b"G"), (196, b"G"), (388, b"G")],
-    ),
+    (TRANSPORT_STREAM, &[(4, b"G"), (196, b"G"), (388, b"G")]),
 ];
 const OTHERS: &[(&str, MagicBytes)] = &[
     ("a picture", &[(0, b"\xFF\xD8\xFF")]),

@@ -19,6 +19,7 @@ pub(crate) struct Sps {
     pub(crate) signal: Option<VideoSignal>,
     /// `profile_idc`.
     profile: u32,
+    is_interlaced: bool,
 }
 
 /// What the numbers of a picture mean.
@@ -69,6 +70,7 @@ impl Sps {
             pixel: vui.pixel,
             signal: vui.signal,
             profile,
+            is_interlaced: coded.fields > 1,
         })
     }
 
@@ -77,9 +79,9 @@ impl Sps {
         matches!(self.signal.and_then(|it| it.codes), Some([_, 16 | 18, _]))
     }
 
-    /// Returns whether this is SDR in the Baseline, Main or High profile, which all hardware decoders support.
+    /// Returns whether this is progressive SDR in the Baseline, Main or High profile, which all hardware decoders support.
     pub(crate) fn plays_everywhere(&self) -> bool {
-        matches!(self.profile, 66 | 77 | 100) && !self.is_hdr()
+        matches!(self.profile, 66 | 77 | 100) && !self.is_hdr() && !self.is_interlaced
     }
 }
 

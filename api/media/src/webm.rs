@@ -88,6 +88,7 @@ pub(crate) fn read(
         duration_ms,
         is_faststart: true,
         plays_everywhere: false,
+        has_hidden_content: track.has_alpha,
     };
     check(&clip, limits)?;
     Ok(Movie {

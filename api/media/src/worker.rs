@@ -78,6 +78,8 @@ pub struct CoverWorker {
     pub ffmpeg: Option<PathBuf>,
     /// Why this worker cannot transcode, and what the operator can do. See [`CoverWorker::find_ffmpeg`].
     pub ffmpeg_problem: Option<String>,
+    /// Whether ffmpeg has SVT-AV1.
+    pub encodes_av1: bool,
     /// Time limit for one child, and for all runs of ffmpeg together.
     pub timeout: Duration,
 }
@@ -94,6 +96,7 @@ impl CoverWorker {
             args,
             ffmpeg: None,
             ffmpeg_problem: None,
+            encodes_av1: false,
             timeout: Duration::from_secs(10),
         }
     }

@@ -8,7 +8,8 @@ use tokio::io::AsyncReadExt;
 use super::filters::{ColorCorrection, CoverFilters, video_stream};
 use super::tone_map::{TableFile, Transfer};
 use super::{
-    Invocation, OutputAccess, TranscodeError, Transcoder, input_args, inspect_in_background, words,
+    INPUT, Invocation, OutputAccess, TranscodeError, Transcoder, input_args, inspect_in_background,
+    words,
 };
 use crate::Clip;
 use crate::sandbox::ResourceLimits;
@@ -43,6 +44,35 @@ impl Transcoder {
                 "the colour correction did not finish",
             )),
         }
+    }
+
+    /// Writes the JPEG or PNG `cover` as a JPEG of at most 270x480, or 480 pixels
+    /// wide in landscape. Both paths must be absolute.
+    pub async fn thumbnail(&self, cover: &Path, output: &Path) -> Result<(), TranscodeError> {
+        let format = if is_jpeg(cover).await {
+            "jpeg_pipe"
+        } else {
+            "png_pipe"
+        };
+        let invocation = Invocation {
+            args: words(&format!(
+                "-nostdin -v error -filter_threads 1 -threads 1 -f {format} -i {INPUT} \
+                 -vf scale='min(if(gt(a,1),480,270),iw)':'min(480,ih)':force_original_aspect_ratio=decrease \
+                 -pix_fmt yuvj420p -frames:v 1 -threads 1 -q:v 8 -f image2pipe -c:v mjpeg pipe:1"
+            )),
+            limits: ResourceLimits {
+                memory_bytes: 2 << 30,
+                ..ResourceLimits::default()
+            },
+            output: OutputAccess::Stdout,
+            readable: Vec::new(),
+        };
+        self.run(&invocation, [cover, output], JOB_TIMEOUT, |_| {})
+            .await?;
+        is_jpeg(output)
+            .await
+            .then_some(())
+            .ok_or_else(TranscodeError::undecodable)
     }
 
     /// Returns `Made` or `Uncorrected`. ffmpeg runs a second time if the first run fails (then with the simplest
@@ -102,7 +132,7 @@ impl Transcoder {
             None => "-ss 0".to_owned(),
         };
         // Without `-map`, ffmpeg takes the track that players show.
-        let mut args = words(&input_args(request.clip, &seek));
+        let mut args = words(&input_args(request.clip.kind, &seek));
         args.extend(["-vf".to_owned(), filters.text(request.at_ms.is_some())]);
         args.extend(words(
             "-frames:v 1 -threads 1 -q:v 4 -f image2pipe -c:v mjpeg pipe:1",
@@ -116,9 +146,9 @@ impl Transcoder {
                 ..ResourceLimits::default()
             },
             output: OutputAccess::Stdout,
-            table: match filters {
-                CoverFilters::ToneMapped(table) => Some(table.path.clone()),
-                _ => None,
+            readable: match filters {
+                CoverFilters::ToneMapped(table) => vec![table.file.0.clone()],
+                _ => Vec::new(),
             },
         };
         let mut video = None;

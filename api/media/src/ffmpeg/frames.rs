@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use tokio::io::AsyncReadExt;
 
-use super::{
-    Invocation, OutputAccess, TranscodeError, Transcoder, input_args, inspect_in_background, words,
-};
+use super::probe::open_args;
+use super::{Invocation, OutputAccess, TranscodeError, Transcoder, in_background, words};
+use crate::Input;
 use crate::sandbox::ResourceLimits;
 
 const SIDE: usize = 64;
@@ -37,7 +37,11 @@ impl Transcoder {
         rate: u32,
         scratch: &Path,
     ) -> Result<Vec<[u8; 32]>, TranscodeError> {
-        let source = input_args(&inspect_in_background(input).await?, "-ss 0");
+        let path = input.to_owned();
+        let source = open_args(
+            &in_background(move || Input::inspect(&path)).await?,
+            "-ss 0",
+        );
         let filters = format!("fps={rate}:round=up,scale={SIDE}:{SIDE}:flags=bilinear,format=gray");
         let frames = rate * SECONDS_MAX;
         let args =
@@ -51,7 +55,7 @@ impl Transcoder {
                 niceness: 19,
             },
             output: OutputAccess::Stdout,
-            table: None,
+            readable: Vec::new(),
         };
         self.run(&invocation, [input, scratch], TIMEOUT, |_| ())
             .await?;

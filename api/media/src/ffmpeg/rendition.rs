@@ -1,250 +1,483 @@
-//! Decides which renditions a video needs, and encodes them.
+//! Encodes renditions, and compares each with its source.
 //!
-//! The *height* of a rendition is its shorter side, as in "720p", for portrait videos too.
+//! The largest rendition is made from the upload, and the smaller ones from the largest.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::Path;
-use std::time::Duration;
 
-use super::filters::{ROUNDED, source_colors, video_stream};
+use super::filters::{ROUNDED, source_colors};
+use super::ladder::{self, AUDIO_KBPS, Codec, DEFAULT_HEIGHT_MAX, Encoder};
+use super::probe::{self, Dimensions, FRAMES_MAX, Frame, Packets, SHOW_FRAMES, Source, TIME_MAX};
+use super::sound::{self, Loudness};
+use super::timeline::{RateLimit, SECOND, Timeline, VARIABLE_RATE};
 use super::tone_map::{TableFile, Transfer};
 use super::{
-    Invocation, OUTPUT, OutputAccess, TranscodeError, Transcoder, input_args,
-    inspect_in_background, words,
+    Invocation, OUTPUT, OutputAccess, ScratchFile, TranscodeError, Transcoder, in_background,
+    input_args, inspect_in_background, words,
 };
-use crate::Clip;
 use crate::sandbox::ResourceLimits;
+use crate::{Container, Input, Layout, mp4};
 
-/// The default height of the largest rendition.
-pub const DEFAULT_HEIGHT_MAX: u32 = 720;
-/// The height of the rendition for slow connections.
-const SMALL_HEIGHT: u32 = 360;
-/// Up to this height, the small rendition would save too little.
-const SMALL_ENOUGH_HEIGHT: u32 = 480;
-const AUDIO_KBPS: u64 = 128;
+/// ffmpeg's default AAC coder takes several times as long.
+const AAC: &str = "-c:a aac -aac_coder fast";
+const MUXER: &str = "-map_metadata -1 -map_chapters -1 -max_muxing_queue_size 4096 -video_track_timescale 90000 -f mp4";
 
-/// An H.264/AAC MP4 file: upright, SDR, with the index first and without the source's metadata.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// An MP4 file with AAC or no sound: upright, SDR, with the index first and without the source's metadata.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rendition {
     /// In pixels, as displayed.
     pub width: u32,
     /// In pixels, as displayed.
     pub height: u32,
-    pub duration_ms: u64,
-    pub size_bytes: u64,
+    pub layout: Layout,
+    /// Of the part of the source that it shows. If the size changes, this is the one that lasts longest.
+    pub source: Dimensions,
 }
 
-impl Clip {
-    /// Returns whether a file of `size_bytes` is unsuitable for playback as it is: some clients cannot play it, or
-    /// its resolution or bit rate is too high for a phone.
-    pub fn needs_transcoding(&self, size_bytes: u64, height_max: u32) -> bool {
-        let (short, long) = (self.width.min(self.height), self.width.max(self.height));
-        !self.plays_everywhere
-            || short > height_max
-            || long > height_max.saturating_mul(3)
-            || size_bytes > self.size_bytes_at(height_max).saturating_mul(3) / 2
-    }
-
-    /// Returns the heights to pass to [`Transcoder::transcode`], largest first. It may be none.
-    pub fn renditions(&self, size_bytes: u64, height_max: u32) -> Vec<u32> {
-        let main = self.needs_transcoding(size_bytes, height_max);
-        let small = self.width.min(self.height).min(height_max) > SMALL_ENOUGH_HEIGHT;
-        let heights = [main.then_some(height_max), small.then_some(SMALL_HEIGHT)];
-        heights.into_iter().flatten().collect()
-    }
-
-    /// Returns the size of a rendition at its highest bit rate, including the encoder's buffer of two seconds.
-    fn size_bytes_at(&self, height: u32) -> u64 {
-        let kbps = video_kbps(height) + AUDIO_KBPS;
-        kbps.saturating_mul(self.duration_ms.saturating_add(2000)) / 8
-    }
+/// What [`Transcoder::transcode`] makes.
+#[derive(Clone, Debug)]
+pub struct Target {
+    /// The shorter side is at most this, and the longer one at most 16/9 of it.
+    pub height_max: u32,
+    pub codec: Codec,
+    /// The rendition has the frames that begin in this part of the source.
+    pub span_ms: Range<u64>,
+    /// The source is played as well, so the rendition keeps its loudness, and is not much larger.
+    pub is_alternative: bool,
+    /// Nobody waits for it, so it runs at the lowest priority.
+    pub is_background: bool,
 }
 
-/// Returns the highest bit rate: 3 Mbit/s at 720p, and otherwise in proportion to the pixels.
-fn video_kbps(height: u32) -> u64 {
-    3000 * u64::from(height.clamp(240, 4320)).pow(2) / (720 * 720)
-}
-
-/// What a first pass of ffmpeg, which decodes only the audio, reports about the source.
-#[derive(Debug, Default)]
-struct Probe {
-    video: Option<String>,
-    /// Integrated loudness; `None` without audio.
-    lufs: Option<f64>,
-}
-
-impl Probe {
-    fn read_line(&mut self, line: &str) {
-        self.video = self.video.take().or_else(|| video_stream(line));
-        if let ["I:", lufs, "LUFS"] = line.split_whitespace().collect::<Vec<_>>()[..] {
-            self.lufs = lufs.parse().ok();
+impl Default for Target {
+    fn default() -> Self {
+        Self {
+            height_max: DEFAULT_HEIGHT_MAX,
+            codec: Codec::H264,
+            span_ms: 0..u64::MAX,
+            is_alternative: false,
+            is_background: false,
         }
     }
+}
 
-    /// Returns the gain towards -16 LUFS. Quiet recordings get at most 10 dB, and near silence gets none, because
-    /// more would only amplify noise. ffmpeg's `loudnorm` does that, and fails on silence.
+/// One encode of an upload.
+struct Plan<'a> {
+    source: Source<'a>,
+    target: &'a Target,
+    timeline: Timeline,
+    /// Where decoding begins.
+    seek: i64,
+    /// How much later the decoder's times are than the timeline's.
+    shift: i64,
+    /// The source's size, and whether it is interlaced.
+    picture: ((u32, u32), bool),
+    table: Option<TableFile>,
+    sound: ScratchFile,
+    /// The tracks of `sound` that have samples.
+    tracks: Vec<usize>,
+    loudness: Loudness,
+    kbps: u64,
+}
+
+impl Plan<'_> {
+    fn size(&self) -> (u32, u32) {
+        ladder::fit(self.picture.0, self.target.height_max)
+    }
+
     fn gain_db(&self) -> f64 {
-        match self.lufs {
-            Some(lufs) if lufs >= -50.0 => (-16.0 - lufs).clamp(-30.0, 10.0),
-            _ => 0.0,
+        if self.target.is_alternative {
+            0.0
+        } else {
+            self.loudness.gain_db()
         }
     }
 
-    /// Returns the `-vf` argument.
-    fn video_filters(&self, clip: &Clip, height: u32, table: Option<&TableFile>) -> String {
+    fn picture_filters(&self) -> String {
         const BT709: &str = "out_color_matrix=bt709:out_range=tv";
-        let video = self.video.as_deref().unwrap_or_default();
-        let source_rate = video
-            .split(", ")
-            .find_map(|it| it.strip_suffix(" fps")?.parse::<f64>().ok());
-        let is_fast = height > SMALL_ENOUGH_HEIGHT && source_rate.is_some_and(|rate| rate > 45.0);
-        let rate = if is_fast { 60 } else { 30 };
-        let long = u64::from(height) * 16 / 9;
-        let factor = format!("min(1,min({height}/min(iw*sar,ih),{long}/max(iw*sar,ih)))");
-        let colors = match table {
-            Some(table) => format!("{},scale={BT709}", table.filters()),
-            None => format!("{}:{BT709}", source_colors(video, clip.height)),
+        let ((width, height), (source, is_interlaced)) = (self.size(), self.picture);
+        let deinterlace = if is_interlaced {
+            "bwdif=mode=0:deint=interlaced,"
+        } else {
+            ""
         };
-        // `setparams` replaces output options that newer versions ignore. `sidedata` drops HDR metadata.
+        let flatten = if self.source.has_alpha {
+            "format=gbrap,premultiply=inplace=1,"
+        } else {
+            ""
+        };
+        let colors = match &self.table {
+            Some(table) => format!("{},scale={BT709}", table.filters()),
+            None => format!("{}:{BT709}", source_colors(&self.source.video, source.1)),
+        };
+        // A frame of another shape gets bars. `setparams` replaces output options that newer versions ignore, and
+        // `sidedata` drops HDR metadata.
+        let wider = format!("(if(between(sar,0.25,4),dar,a)*{}/{})", source.1, source.0);
+        let side = |side, share: &str| {
+            format!("'if(gt({share},0.99),{side},2*max(1,round({side}*{share}/2)))'")
+        };
         format!(
-            "fps={rate}:start_time=0,\
-             scale=w='2*max(1,round(iw*sar*{factor}/2))':h='2*max(1,round(ih*{factor}/2))':{ROUNDED}:{colors},\
-             format=yuv420p,setsar=1,\
-             setparams=range=tv:colorspace=bt709:color_primaries=bt709:color_trc=bt709,sidedata=delete"
+            "{deinterlace}{},{flatten}scale=w={}:h={}:{ROUNDED}:{colors},format=yuv420p,\
+             setparams=range=tv:colorspace=bt709:color_primaries=bt709:color_trc=bt709:field_mode=prog,\
+             pad={width}:{height}:-1:-1,setsar=1,sidedata=delete",
+            self.timeline.rate_filter("0"),
+            side(width, &wider),
+            side(height, &format!("1/{wider}")),
+        )
+    }
+
+    fn invocation(&self) -> Invocation {
+        let Self {
+            timeline, target, ..
+        } = self;
+        let seek = (self.seek > 0).then(|| format!("-noaccurate_seek -ss {}us", self.seek));
+        let mut args = words(&self.source.args(&seek.unwrap_or_default()));
+        let mut audio = String::new();
+        if !self.tracks.is_empty() {
+            // With this option, ffmpeg does not subtract the file's start time.
+            args.extend(words("-threads 1 -seek_timestamp 1 -f matroska -i"));
+            args.push(format!("file:{}", self.sound.0.display()));
+            audio = format!(
+                "{} {AAC} -b:a {AUDIO_KBPS}k",
+                sound::mix_args(&self.tracks, &timeline.span, self.gain_db())
+            );
+        }
+        let (trim, (moved, timing)) = (
+            timeline.trim_filter(self.shift),
+            timeline.output(self.shift),
+        );
+        args.extend([
+            "-vf".to_owned(),
+            format!("{SHOW_FRAMES},{trim},{},{moved}", self.picture_filters()),
+        ]);
+        let encoder = encoder(timeline, target.codec, self.kbps, true).args();
+        args.extend(words(&format!(
+            "-map 0:V:0 {audio} {timing} {encoder} {MUXER} -y {OUTPUT}"
+        )));
+        let files = self.table.iter().map(|it| &it.file).chain([&self.sound]);
+        Invocation {
+            args,
+            limits: limits(self.picture.0, timeline, self.seek, target),
+            output: OutputAccess::ByPath,
+            readable: files.map(|it| it.0.clone()).collect(),
+        }
+    }
+
+    /// Returns the size that lasts longest in the sorted `frames`, and whether any is interlaced. The planned size
+    /// wins a close result, because a change costs a second encode.
+    fn prevailing_picture(&self, frames: &[Frame]) -> ((u32, u32), bool) {
+        let Range { start, end } = self.timeline.span;
+        let ends = frames.iter().skip(1).map(|it| it.time).chain([end]);
+        let mut durations = BTreeMap::new();
+        for (frame, next) in frames.iter().zip(ends) {
+            let weight = if frame.size == self.picture.0 { 11 } else { 10 };
+            *durations.entry(frame.size).or_insert(0) +=
+                weight * (next.min(end) - frame.time.max(start)).max(0);
+        }
+        let size = durations
+            .into_iter()
+            .max_by_key(|it| it.1)
+            .map_or(self.picture.0, |it| it.0);
+        (
+            size,
+            self.picture.1 || frames.iter().any(|it| it.is_interlaced),
         )
     }
 }
 
-/// Returns the limits for encoding `clip`. The CPU time is about four times what HDR HEVC needs on a slow core.
-fn limits(clip: &Clip, height: u32) -> ResourceLimits {
+fn encoder(timeline: &Timeline, codec: Codec, kbps: u64, is_largest: bool) -> Encoder {
+    Encoder {
+        codec,
+        kbps,
+        frame_rate: timeline.frame_rate(),
+        may_reorder: timeline.is_even(),
+        is_largest,
+    }
+}
+
+/// The CPU time is about four times what HDR HEVC needs on a slow core.
+fn limits(source: (u32, u32), timeline: &Timeline, seek: i64, target: &Target) -> ResourceLimits {
     const CPU_S_MAX: u64 = 6 * 3600;
-    let full_hd_frames = (u64::from(clip.width) * u64::from(clip.height)).div_ceil(1920 * 1080);
+    let full_hd_frames = (u64::from(source.0) * u64::from(source.1))
+        .div_ceil(1920 * 1080)
+        .min(64);
+    let seconds = ((timeline.span.end - seek) / SECOND)
+        .unsigned_abs()
+        .max(timeline.frames.len() as u64 / 60);
+    // AV1 is slower, and has no limit on its bit rate.
+    let factor = if target.codec == Codec::Av1 { 4 } else { 1 };
     ResourceLimits {
         // Address space, which is much more than ffmpeg uses. 8K with 10 bits needs it.
-        memory_bytes: 4 << 30,
-        cpu_s: (60 + 15 * full_hd_frames * clip.duration_ms / 1000).min(CPU_S_MAX),
-        file_bytes: clip.size_bytes_at(height).saturating_mul(2),
-        // A tenth of a core that requests also want.
-        niceness: 10,
+        memory_bytes: factor * (4 << 30),
+        cpu_s: (60 + 15 * factor * full_hd_frames * seconds).min(CPU_S_MAX),
+        file_bytes: 2
+            * factor
+            * ladder::bytes_max(
+                target.height_max,
+                timeline.duration().unsigned_abs() / 1_000,
+            ),
+        // 10 is a tenth of a core that requests also want.
+        niceness: if target.is_background { 19 } else { 10 },
     }
 }
 
 impl Transcoder {
     /// Encodes `input` as a [`Rendition`] at `output`, on one core. Both paths must be absolute.
     ///
-    /// The shorter side is at most `height`, and the longer one at most 16/9 of that; a video is never enlarged.
     /// `progress` receives increasing percentages. ffmpeg is killed when the future is dropped or this process
-    /// dies. After an error, the caller deletes `output`.
+    /// dies. Temporary files have the name of `output` with another extension added.
+    ///
+    /// # Errors
+    /// [`TranscodeError::Unsupported`] also if the result's duration, shape or sound differs from the source's. After
+    /// an error, the caller deletes `output`.
     pub async fn transcode(
         &self,
         input: &Path,
-        height: u32,
+        target: &Target,
         output: &Path,
         progress: &(dyn Fn(u8) + Sync),
     ) -> Result<Rendition, TranscodeError> {
-        const STEREO: &str = "aresample=48000:async=1:first_pts=0,aformat=channel_layouts=stereo";
-        let clip = inspect_in_background(input).await?;
-        let limits = limits(&clip, height);
-        let timeout = Duration::from_secs(limits.cpu_s * 4);
-        // Without `-t`, the last frame may outlast the edit list. Without `-map`, ffmpeg prefers the largest track.
-        let duration_ms = clip.duration_ms.max(40);
-        let source = input_args(&clip, "");
-        let source = format!("{source} -t {duration_ms}ms -map 0:V:0 -map 0:a:0?");
-
-        let mut probe = Probe::default();
-        let mut invocation = Invocation {
-            args: words(&format!(
-                "{source} -c:v copy -af {STEREO},ebur128=framelog=verbose -f null -"
-            )),
-            limits,
-            output: OutputAccess::None,
-            table: None,
-        };
-        let on_line = |line: &str| probe.read_line(line);
-        self.run(&invocation, [input, output], timeout, on_line)
-            .await?;
-
-        let table = match probe.video.as_deref().and_then(Transfer::of) {
-            Some(transfer) => Some(TableFile::beside(output, transfer).await?),
-            None => None,
-        };
-        let (kbps, gain) = (video_kbps(height), probe.gain_db());
-        let filters = probe.video_filters(&clip, height, table.as_ref());
-        invocation.args = words(&format!("{source} -v error -progress pipe:2 -vf"));
-        invocation.args.push(filters);
-        invocation.args.extend(words(&format!(
-            "-c:v libx264 -threads 1 -preset veryfast -crf 23 -maxrate {kbps}k -bufsize {}k \
-             -force_key_frames expr:gte(t,n_forced*2) \
-             -af {STEREO},volume={gain:.1}dB,alimiter=limit=0.84:level=0:latency=1 -c:a aac -b:a {AUDIO_KBPS}k \
-             -map_metadata -1 -map_chapters -1 -max_muxing_queue_size 4096 -movflags +faststart -f mp4 -y {OUTPUT}",
-            2 * kbps
-        )));
-        invocation.output = OutputAccess::ByPath;
-        invocation.table = table.as_ref().map(|table| table.path.clone());
-        let mut reported = 0;
-        let on_line = |line: &str| {
-            if let Some(percent) = percent(line, duration_ms).filter(|it| *it > reported) {
-                reported = percent;
-                progress(percent);
+        let mut plan = self.plan(input, target, output).await?;
+        let (encoded, mut reported) = (ScratchFile::beside(output, "mp4"), 0);
+        // Only decoding all frames shows whether the first one is typical.
+        for is_repeat in [false, true] {
+            let mut frames = Vec::new();
+            let on_line = |line: &str| {
+                let Some(frame) = Frame::parse(line).filter(|_| frames.len() < FRAMES_MAX) else {
+                    return;
+                };
+                let time = frame.time - plan.shift;
+                frames.push(Frame { time, ..frame });
+                let percent =
+                    ((time - plan.timeline.span.start) * 100 / plan.timeline.duration()).min(99);
+                if let Some(percent) = u8::try_from(percent).ok().filter(|it| *it > reported) {
+                    reported = percent;
+                    progress(percent);
+                }
+            };
+            self.run_job(&plan.invocation(), [input, &encoded.0], on_line)
+                .await?;
+            frames.sort_by_key(|it| it.time);
+            if !plan
+                .timeline
+                .is_covered_by(&frames.iter().map(|it| it.time).collect::<Vec<_>>())
+            {
+                return Err(TranscodeError::mismatch(
+                    "some of its frames cannot be decoded",
+                ));
             }
-        };
-        self.run(&invocation, [input, output], timeout, on_line)
-            .await?;
-        let rendition = verify(output).await?;
+            let picture = plan.prevailing_picture(&frames);
+            if is_repeat || std::mem::replace(&mut plan.picture, picture) == picture {
+                break;
+            }
+        }
+        let rendition = finish(
+            encoded,
+            &plan.timeline,
+            [plan.picture.0, plan.size()],
+            !plan.tracks.is_empty(),
+            output,
+        )
+        .await?;
+        self.compare_sound(&plan, output).await?;
         progress(100);
         Ok(rendition)
     }
-}
 
-/// Parses a line of ffmpeg's progress report. The result is at most 99.
-fn percent(line: &str, duration_ms: u64) -> Option<u8> {
-    let done_us: u64 = line.strip_prefix("out_time_us=")?.parse().ok()?;
-    u8::try_from((done_us / 10 / duration_ms).min(99)).ok()
-}
+    /// Encodes `input`, a result of [`Self::transcode`], at one of [`ladder::smaller_heights`] with the same key
+    /// frames, at the lowest priority. Otherwise like [`Self::transcode`].
+    pub async fn downscale(
+        &self,
+        input: &Path,
+        has_sound: bool,
+        height_max: u32,
+        output: &Path,
+    ) -> Result<Rendition, TranscodeError> {
+        let (clip, path) = (inspect_in_background(input).await?, input.to_owned());
+        let frames = in_background(move || mp4::frame_times_us(&path)).await?;
+        let limit = if height_max < DEFAULT_HEIGHT_MAX {
+            RateLimit::HALF
+        } else {
+            RateLimit::FULL
+        };
+        let timeline = Timeline::new(&frames, 0..clip.duration_ms.cast_signed() * 1_000, limit);
+        let timeline = timeline.ok_or_else(TranscodeError::undecodable)?;
+        let (source, (kbps, audio_kbps)) =
+            ((clip.width, clip.height), ladder::smaller_kbps(height_max));
+        let (width, height) = ladder::fit(source, height_max);
+        let audio = match audio_kbps {
+            AUDIO_KBPS => "-c:a copy".to_owned(),
+            _ => format!("{AAC} -b:a {audio_kbps}k"),
+        };
+        let target = Target {
+            height_max,
+            is_background: true,
+            ..Target::default()
+        };
+        let invocation = Invocation {
+            args: words(&format!(
+                "{} -v error -vf {},scale={width}:{height},setsar=1 {VARIABLE_RATE} {} {audio} {MUXER} -y {OUTPUT}",
+                input_args(clip.kind, ""),
+                timeline.rate_filter("key"),
+                encoder(&timeline, Codec::H264, kbps, false).args(),
+            )),
+            limits: limits(source, &timeline, 0, &target),
+            output: OutputAccess::ByPath,
+            readable: Vec::new(),
+        };
+        let encoded = ScratchFile::beside(output, "mp4");
+        self.run_job(&invocation, [input, &encoded.0], |_| {})
+            .await?;
+        finish(
+            encoded,
+            &timeline,
+            [source, (width, height)],
+            has_sound,
+            output,
+        )
+        .await
+    }
 
-/// Inspects ffmpeg's output, which is untrusted. ffmpeg also succeeds if it could not decode a single frame.
-async fn verify(output: &Path) -> Result<Rendition, TranscodeError> {
-    let clip = match inspect_in_background(output).await {
-        Ok(clip) if clip.plays_everywhere && clip.is_faststart => clip,
-        Err(transient @ TranscodeError::Retry { .. }) => return Err(transient),
-        _ => return Err(TranscodeError::undecodable()),
-    };
-    let metadata = tokio::fs::metadata(output).await;
-    Ok(Rendition {
-        width: clip.width,
-        height: clip.height,
-        duration_ms: clip.duration_ms,
-        size_bytes: metadata.map_err(TranscodeError::retry)?.len(),
-    })
-}
+    async fn plan<'a>(
+        &self,
+        input: &'a Path,
+        target: &'a Target,
+        output: &Path,
+    ) -> Result<Plan<'a>, TranscodeError> {
+        let (source, sound) = (self.open(input).await?, ScratchFile::beside(output, "mka"));
+        let micros = |ms: u64| {
+            i64::try_from(ms.saturating_mul(1_000)).map_or(TIME_MAX, |it| it.min(TIME_MAX))
+        };
+        let span = micros(target.span_ms.start)..micros(target.span_ms.end);
+        // ffmpeg makes mono 3 dB quieter when it converts it to stereo, and players do not.
+        let is_mono =
+            target.is_alternative && source.audio.iter().all(|it| it.1.contains(", mono,"));
+        let layout = if is_mono { "mono" } else { "stereo" };
+        let packets = self
+            .packets(&source, Some((&span, layout, &sound.0)))
+            .await?;
+        let span = span.start..span.end.min(source.end(&packets)?);
+        let timeline = Timeline::new(&packets.frames, span, RateLimit::FULL);
+        let reason =
+            "the chosen part of the video has no frames: upload it again, and choose another part"
+                .to_owned();
+        let timeline = timeline.ok_or(TranscodeError::Unsupported { reason })?;
+        // Only these containers have an index for seeking.
+        let can_seek = matches!(source.input, Input::Parsed(_)) && timeline.frames[0] > 10 * SECOND;
+        let seek = if can_seek {
+            (timeline.frames[0] / SECOND - 1) * SECOND
+        } else {
+            0
+        };
+        let mut kbps = ladder::largest_kbps(target.height_max);
+        if target.is_alternative {
+            let bytes = tokio::fs::metadata(input)
+                .await
+                .map_err(TranscodeError::retry)?
+                .len();
+            kbps = kbps.min((bytes * 10_000 / timeline.duration().unsigned_abs()).max(500));
+        }
+        let table = match Transfer::of(&source.video) {
+            Some(transfer) => Some(TableFile::beside(output, transfer).await?),
+            None => None,
+        };
+        Ok(Plan {
+            shift: source.decoder_shift(&packets) - seek,
+            picture: (source.first.size, source.first.is_interlaced),
+            tracks: audible_tracks(&packets, &timeline.span),
+            loudness: packets.loudness,
+            source,
+            target,
+            timeline,
+            seek,
+            table,
+            sound,
+            kbps,
+        })
+    }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::Container;
-
-    #[test]
-    fn only_unplayable_heavy_or_large_videos_get_renditions() {
-        for (plays_everywhere, (width, height), megabytes, height_max, expected) in [
-            (true, (464, 848), 2, 720, &[][..]),
-            (false, (464, 848), 2, 720, &[720]),
-            (true, (464, 848), 20, 720, &[720]),
-            (true, (720, 1280), 4, 720, &[360]),
-            (true, (1920, 1080), 4, 720, &[720, 360]),
-            (true, (1920, 1080), 4, 1080, &[360]),
-            (true, (1920, 1080), 4, 480, &[480]),
-            (true, (4000, 200), 1, 720, &[720]),
-        ] {
-            let clip = Clip {
-                kind: Container::MP4,
-                codec: String::new(),
-                width,
-                height,
-                duration_ms: 10_000,
-                is_faststart: true,
-                plays_everywhere,
-            };
-            let found = clip.renditions(megabytes * 1_000_000, height_max);
-            assert_eq!(found, expected, "{clip:?}, {megabytes} MB, {height_max}p");
+    async fn compare_sound(&self, plan: &Plan<'_>, output: &Path) -> Result<(), TranscodeError> {
+        let mut found = Loudness::SILENT;
+        let is_missing = |found| plan.loudness.is_missing_in(found, plan.gain_db());
+        // Loudness is measured in blocks of 0.4 s.
+        if plan.tracks.is_empty() || plan.timeline.duration() < SECOND || !is_missing(found) {
+            return Ok(());
+        }
+        let args = format!(
+            "{} -vn -af {} -f null -",
+            input_args(Container::MP4, ""),
+            sound::METER
+        );
+        self.run_job(
+            &probe::invocation(&args, OutputAccess::None),
+            [output; 2],
+            |line| found.read_line(line),
+        )
+        .await?;
+        match is_missing(found) {
+            true => Err(TranscodeError::mismatch("its sound is missing")),
+            false => Ok(()),
         }
     }
+}
+
+fn audible_tracks(packets: &Packets, span: &Range<i64>) -> Vec<usize> {
+    let audible = packets
+        .spans
+        .range(1..)
+        .filter(|(_, it)| it.end.min(span.end) - it.start.max(span.start) > SECOND / 20);
+    audible
+        .map(|(stream, _)| usize::from(*stream) - 1)
+        .collect()
+}
+
+/// Checks ffmpeg's output, which is untrusted, against `timeline` and `size`, and writes it as a rendition.
+async fn finish(
+    encoded: ScratchFile,
+    timeline: &Timeline,
+    [source, size]: [(u32, u32); 2],
+    has_sound: bool,
+    output: &Path,
+) -> Result<Rendition, TranscodeError> {
+    let clip = match inspect_in_background(&encoded.0).await {
+        Err(TranscodeError::Unsupported { .. }) => return Err(TranscodeError::undecodable()),
+        other => other?,
+    };
+    let output = output.to_owned();
+    let packaged = in_background(move || {
+        Ok((
+            mp4::frame_times_us(&encoded.0)?,
+            mp4::package(&encoded.0, clip.duration_ms, &output)?,
+        ))
+    });
+    let (frames, layout) = packaged.await?;
+    let duration_ms = timeline.duration().unsigned_abs() / 1_000;
+    let tolerance_ms = 300 + (timeline.interval().unsigned_abs() / 1_000).min(500);
+    for found_ms in [
+        clip.duration_ms,
+        frames.last().map_or(0, |it| it.unsigned_abs() / 1_000),
+    ] {
+        if found_ms.abs_diff(duration_ms) > tolerance_ms {
+            return Err(TranscodeError::mismatch(format!(
+                "it lasts {found_ms} ms instead of {duration_ms} ms"
+            )));
+        }
+    }
+    if (clip.width, clip.height) != size {
+        return Err(TranscodeError::mismatch("it has another shape"));
+    }
+    if has_sound && !layout.codecs.contains("mp4a") {
+        return Err(TranscodeError::mismatch("its sound is missing"));
+    }
+    let source = Dimensions {
+        width: source.0,
+        height: source.1,
+        duration_ms,
+    };
+    Ok(Rendition {
+        width: size.0,
+        height: size.1,
+        layout,
+        source,
+    })
 }

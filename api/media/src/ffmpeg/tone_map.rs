@@ -3,9 +3,9 @@
 //! ffmpeg's own tone mapping needs `zscale` or `libplacebo`, which many builds lack, and its results differ between
 //! versions. A table gives the same colours everywhere, and takes less CPU time.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use super::TranscodeError;
+use super::{ScratchFile, TranscodeError};
 
 /// Entries along each axis of the table.
 const SIZE: u16 = 33;
@@ -91,16 +91,16 @@ fn mobius(light: f64) -> f64 {
 
 /// A table on disk, which is deleted when this is dropped.
 pub(super) struct TableFile {
-    pub(super) path: PathBuf,
+    pub(super) file: ScratchFile,
 }
 
 impl TableFile {
     /// Writes the table to `<output>.cube`. ffmpeg recognizes the format by the extension.
     pub(super) async fn beside(output: &Path, transfer: Transfer) -> Result<Self, TranscodeError> {
-        let path = output.with_added_extension("cube");
+        let file = ScratchFile::beside(output, "cube");
         let written = tokio::task::spawn_blocking(move || {
-            let table = Self { path };
-            std::fs::write(&table.path, transfer.cube()).map(|()| table)
+            let table = Self { file };
+            std::fs::write(&table.file.0, transfer.cube()).map(|()| table)
         });
         let written = written.await.map_err(TranscodeError::retry)?;
         written.map_err(TranscodeError::retry)
@@ -113,15 +113,7 @@ impl TableFile {
             text.chars().flat_map(escaped).collect()
         };
         // ffmpeg unescapes twice: the filter graph, and then the option.
-        let path = escape(&escape(&self.path.to_string_lossy(), r"\':"), r"\'[],;");
+        let path = escape(&escape(&self.file.0.to_string_lossy(), r"\':"), r"\'[],;");
         format!("in_color_matrix=bt2020,format=gbrp10le,lut3d=file={path}")
-    }
-}
-
-impl Drop for TableFile {
-    fn drop(&mut self) {
-        if let Err(error) = std::fs::remove_file(&self.path) {
-            tracing::warn!(%error, path = %self.path.display(), "a temporary file could not be deleted");
-        }
     }
 }

@@ -1,10 +1,11 @@
-//! Selects the audio track that is stored.
+//! Selects the audio tracks that are stored.
 
 use super::boxes::{ByteReader, FourCc, children, word};
 use super::track::Track;
 use crate::InvalidVideo;
 use crate::clean::unknown_audio;
 
+const MIXED_MAX: u64 = 8;
 /// Codecs that browsers decode.
 const COMMON: [&FourCc; 4] = [b"mp4a", b"Opus", b".mp3", b"fLaC"];
 /// Codecs that only some players decode, and that ffmpeg can transcode.
@@ -26,23 +27,58 @@ const PCM: [(&FourCc, u32); 13] = [
     (b"fl64", 8),
 ];
 
-/// Returns the first track with a known codec, preferring enabled tracks and common codecs. An iPhone 16 adds a
-/// spatial audio track (`apac`) that only Apple's players decode.
+/// Returns the tracks that the author heard: one of each alternate group, and all enabled ones without a group. Screen
+/// recorders store system sound and microphone that way.
+///
+/// Only known codecs count, and common ones are preferred. An iPhone 16 adds a spatial audio track (`apac`) that only
+/// Apple's players decode.
 pub(super) fn select<'t, 'a>(
     tracks: &'t [Track<'a>],
-) -> Result<Option<&'t Track<'a>>, InvalidVideo> {
+    video: &Track<'_>,
+) -> Result<Vec<&'t Track<'a>>, InvalidVideo> {
     let audio = tracks.iter().filter(|track| !track.is_video);
+    // An editor mutes a video by disabling its sound. Some writers enable no track at all.
+    if video.is_enabled && audio.clone().all(|track| !track.is_enabled) {
+        return Ok(Vec::new());
+    }
     let mut audio = audio.filter_map(|track| Some((track, first_entry(track.stsd)?.0)));
     let known = audio.clone().filter(|(_, codec)| {
         let pcm = PCM.map(|(name, _)| name);
         COMMON.contains(&codec) || OTHER.contains(&codec) || pcm.contains(&codec)
     });
-    let best = known.min_by_key(|(track, codec)| (!track.is_enabled, !COMMON.contains(&codec)));
-    match (best, audio.next()) {
-        (Some((track, _)), _) => Ok(Some(track)),
-        (None, Some((_, codec))) => Err(unknown_audio(&codec)),
-        (None, None) => Ok(None),
+    let mut known: Vec<_> = known.collect();
+    known.sort_by_key(|(track, codec)| (!track.is_enabled, !COMMON.contains(&codec)));
+    let mut heard: Vec<&Track<'_>> = Vec::new();
+    for (track, _) in known {
+        let group = track.alternate_group;
+        let is_alternative = group != 0 && heard.iter().any(|it| it.alternate_group == group);
+        if heard.is_empty() || (track.is_enabled && !is_alternative) {
+            heard.push(track);
+        }
     }
+    InvalidVideo::at_most("the number of audio tracks", heard.len() as u64, MIXED_MAX)?;
+    match audio.next() {
+        Some((_, codec)) if heard.is_empty() => Err(unknown_audio(&codec)),
+        _ => Ok(heard),
+    }
+}
+
+/// Returns whether a track has AAC. The tag `mp4a` also stands for MP3, Vorbis and others (ISO/IEC 14496-1, 7.2.6).
+pub(super) fn is_aac(stsd: &[u8]) -> bool {
+    /// Skips the tag and the variable-length size of a descriptor.
+    fn body(descriptor: &[u8]) -> Option<&[u8]> {
+        let size = descriptor.get(1..)?;
+        size.get(size.iter().position(|byte| byte & 0x80 == 0)? + 1..)
+    }
+    let object_type = || {
+        let (_, entry) = first_entry(stsd).filter(|(codec, _)| codec == b"mp4a")?;
+        // QuickTime nests the box, at an offset that depends on the description's version.
+        let esds = entry.windows(4).position(|name| name == b"esds")?;
+        let stream = body(entry.get(esds + 8..)?)?;
+        let optional_fields = (stream.get(2)? & 0xa0).count_ones() as usize;
+        body(stream.get(3 + 2 * optional_fields..)?)?.first()
+    };
+    matches!(object_type(), Some(0x40 | 0x67))
 }
 
 /// Returns the bytes of one sample of all channels; `None` for compressed audio.

@@ -10,11 +10,11 @@ use super::{SampleVisitor, kept_tracks, tracks};
 use crate::clean::{SampleCopier, TrackDigest};
 use crate::{InvalidVideo, VideoLimits};
 
-/// Returns the digests of the video and the audio track of a file that [`super::read`] has accepted.
+/// Returns the digests of the video and the audio tracks of a file that [`super::read`] has accepted.
 pub(crate) fn digests(
     file: &mut File,
     limits: &VideoLimits,
-) -> Result<[TrackDigest; 2], InvalidVideo> {
+) -> Result<Vec<TrackDigest>, InvalidVideo> {
     let outline = Outline::read(file, limits)?;
     let moov = outline.moov(file, limits)?;
     let all = tracks(&moov)?;
@@ -23,7 +23,7 @@ pub(crate) fn digests(
         tracks: &kept,
         copier: SampleCopier::new(file)?,
         bytes_left: outline.bytes,
-        states: Default::default(),
+        states: kept.iter().map(|_| TrackState::default()).collect(),
     };
     for track in &kept {
         for sample in track.samples() {
@@ -31,10 +31,16 @@ pub(crate) fn digests(
         }
     }
     Fragments::new(&moov)?.walk(file, &outline, &mut hasher)?;
-    Ok(hasher.states.map(|mut state| {
-        state.digest.add_numbers(&[state.duration]);
-        state.digest
-    }))
+    // Cleaning drops a track without samples.
+    Ok(hasher
+        .states
+        .into_iter()
+        .filter(|it| it.first.is_some())
+        .map(|mut state| {
+            state.digest.add_numbers(&[state.duration]);
+            state.digest
+        })
+        .collect())
 }
 
 struct SampleHasher<'a> {
@@ -42,7 +48,7 @@ struct SampleHasher<'a> {
     copier: SampleCopier,
     /// Bounds the work for a file that lists the same bytes many times.
     bytes_left: u64,
-    states: [TrackState; 2],
+    states: Vec<TrackState>,
 }
 
 #[derive(Default)]

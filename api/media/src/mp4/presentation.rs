@@ -107,6 +107,8 @@ pub(super) struct EditList {
     pub(super) delay_ms: u64,
     /// How long they show it, without that wait; 0 if the file does not say.
     shown_ms: u64,
+    /// The number of edits that show something.
+    parts: u32,
 }
 
 impl EditList {
@@ -119,6 +121,7 @@ impl EditList {
         let (version, _) = reader.version_and_flags()?;
         let mut edits = ByteReader::new(list(&mut reader, if version == 0 { 12 } else { 20 })?);
         let (mut begins, mut delay, mut shown) = (None, 0_u64, 0_u64);
+        let mut parts = 0;
         while !edits.rest().is_empty() {
             let duration = edits.u32_or_u64(version)?;
             let from = if version == 0 {
@@ -132,6 +135,7 @@ impl EditList {
             if from >= 0 {
                 shown = shown.saturating_add(duration);
                 begins = begins.or(Some(from));
+                parts += 1;
             } else if begins.is_none() {
                 delay = delay.saturating_add(duration);
             }
@@ -148,6 +152,7 @@ impl EditList {
             begins,
             delay_ms: known_ms(delay),
             shown_ms: known_ms(shown),
+            parts,
         })
     }
 
@@ -156,8 +161,23 @@ impl EditList {
         match self.shown_ms {
             // Live recorders don't know the duration and write 0.
             0 => left_ms,
+            // Later parts may return to an earlier time.
+            shown if self.parts > 1 => shown,
             shown => shown.min(left_ms),
         }
+    }
+
+    /// Returns whether players omit the time `first` or `last`, in ticks of `timescale`. A list of several parts is
+    /// assumed to omit something.
+    pub(super) fn omits(self, first: i64, last: i64, timescale: u32) -> bool {
+        let Some(begins) = self.begins else {
+            return false;
+        };
+        let last_ms = ms(
+            last.saturating_sub(begins).try_into().unwrap_or(0),
+            timescale,
+        );
+        self.parts > 1 || first < begins || (1..=last_ms).contains(&self.shown_ms)
     }
 }
 
@@ -245,7 +265,12 @@ mod tests {
         assert_eq!(found.begins, Some(11264));
         assert_eq!(found.delay_ms, 500);
         assert_eq!(found.duration_ms(10_000), 2800);
-        assert_eq!(found.duration_ms(2000), 2000, "not longer than it is");
+        assert_eq!(found.duration_ms(2000), 2800, "a part is repeated");
+        assert_eq!(
+            edits(0, 2, &three).duration_ms(900),
+            900,
+            "not longer than it is"
+        );
 
         let long = words(&[0, 0, 1, 7, 1 << 16]);
         let found = edits(1, 1, &long);

@@ -21,7 +21,7 @@
 mod descriptions;
 mod edits;
 mod joined;
-mod moov_writer;
+pub(super) mod moov_writer;
 mod sample_table_builder;
 #[cfg(test)]
 mod tests;

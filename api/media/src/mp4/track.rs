@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use super::audio::pcm_frame_bytes;
+use super::audio::{is_aac, pcm_frame_bytes};
 use super::avc::Avc;
-use super::boxes::{ByteReader, FourCc, child, children, needed};
+use super::boxes::{ByteReader, FourCc, child, children, needed, word};
 use super::presentation::{EditList, Matrix, MovieHeader, ms};
 use super::sample_table::{SampleTable, Samples};
 use crate::InvalidVideo;
@@ -20,6 +20,8 @@ pub(super) struct Track<'a> {
     pub(super) is_video: bool,
     /// Players prefer enabled tracks.
     pub(super) is_enabled: bool,
+    /// Of the tracks with the same number, players choose one. 0: it has no alternatives.
+    pub(super) alternate_group: u16,
     pub(super) table: SampleTable<'a>,
     /// Ticks per second of its samples.
     pub(super) timescale: u32,
@@ -48,6 +50,7 @@ struct SampleDescription<'a> {
 struct TrackHeader {
     id: u32,
     is_enabled: bool,
+    alternate_group: u16,
     matrix: Matrix,
     shown: (u32, u32),
 }
@@ -97,6 +100,7 @@ impl<'a> Track<'a> {
             id: header.id,
             is_video,
             is_enabled: header.is_enabled,
+            alternate_group: header.alternate_group,
             table,
             timescale,
             edits,
@@ -129,9 +133,24 @@ impl<'a> Track<'a> {
         }
     }
 
+    /// Like [`Self::codec`], with the profile and level of 8-bit AV1 in the main tier.
+    pub(super) fn rendition_codec(&self) -> Result<String, InvalidVideo> {
+        let av1 = self
+            .description
+            .as_ref()
+            .and_then(|it| it.parts(b"av1C").next()?.get(1));
+        av1.map_or_else(
+            || self.codec(),
+            |byte| Ok(format!("av01.{}.{:02}M.08", byte >> 5, byte & 31)),
+        )
+    }
+
     /// Returns whether all players support its format and its matrix. Some cannot mirror.
     pub(super) fn plays_everywhere(&self) -> bool {
-        matches!(self.format.as_ref(), Some(b"avc1" | b"mp4a")) && !self.orientation().is_mirrored()
+        let has_one_description = word(self.stsd, 1) <= Some(1);
+        (self.format == Some(*b"avc1") || is_aac(self.stsd))
+            && has_one_description
+            && !self.orientation().is_mirrored()
     }
 
     /// Returns what an H.264 decoder needs first; `None` for other codecs.
@@ -244,7 +263,7 @@ impl SampleDescription<'_> {
 
 /// Returns the size of pictures with square pixels. As in browsers, one side grows and none shrinks. `None`
 /// for a false ratio that would make the picture huge or flat.
-fn stretched(size: (u32, u32), pixel: (u64, u64)) -> Option<(u32, u32)> {
+pub(crate) fn stretched(size: (u32, u32), pixel: (u64, u64)) -> Option<(u32, u32)> {
     const LONGER_MAX: u128 = 4;
     let (width, height) = (u128::from(pixel.0), u128::from(pixel.1));
     let is_sane =
@@ -268,14 +287,18 @@ fn tkhd(body: &[u8]) -> Result<TrackHeader, InvalidVideo> {
     let (version, flags) = reader.version_and_flags()?;
     reader.take(if version == 0 { 8 } else { 16 })?;
     let id = reader.u32()?;
-    // Reserved, duration, reserved, layer, group, volume, reserved.
-    reader.take(4 + if version == 0 { 4 } else { 8 } + 8 + 2 + 2 + 2 + 2)?;
+    // Reserved, duration, reserved, layer.
+    reader.take(4 + if version == 0 { 4 } else { 8 } + 8 + 2)?;
+    let alternate_group = reader.u16()?;
+    // Volume, reserved.
+    reader.take(4)?;
     let matrix = Matrix::parse(&mut reader)?;
     // 16.16 fixed point.
     let shown = (reader.u32()? >> 16, reader.u32()? >> 16);
     Ok(TrackHeader {
         id,
         is_enabled: flags & ENABLED != 0,
+        alternate_group,
         matrix,
         shown,
     })

@@ -12,6 +12,8 @@ use crate::clean::{flac_without_tags, unknown_audio};
 use crate::sei::NalFormat;
 
 const UID: u32 = 0x73C5;
+const ENABLED: u32 = 0xB9;
+const DEFAULT: u32 = 0x88;
 const LANGUAGE: u32 = 0x22_B59C;
 const MASTERING: u32 = 0x55D0;
 const ADDITION_MAPPING: u32 = 0x41E4;
@@ -99,11 +101,15 @@ pub(super) fn kept_tracks(
     };
     let mut kept = vec![kept_track(video, 1)?];
     let audio = || entries().filter(|entry| number(field(entry, TYPE)) == AUDIO_TYPE);
-    let with_codec = |codec| audio().find(|entry| field(entry, CODEC).starts_with(codec));
-    match (
-        AUDIO_CODECS.into_iter().find_map(with_codec),
-        audio().next(),
-    ) {
+    let known = audio().filter_map(|entry| {
+        let rank = AUDIO_CODECS
+            .iter()
+            .position(|it| field(entry, CODEC).starts_with(it))?;
+        // Both flags are set by default.
+        let unset = [ENABLED, DEFAULT].map(|id| field(entry, id) == [0]);
+        Some(((unset, rank), entry))
+    });
+    match (known.min_by_key(|it| it.0).map(|it| it.1), audio().next()) {
         (Some(entry), _) => kept.push(kept_track(entry, 2)?),
         (None, Some(entry)) => return Err(unknown_audio(letters(field(entry, CODEC)))),
         (None, None) => {}

@@ -17,6 +17,7 @@ pub(super) mod id {
     pub(super) const ENCODING_TYPE: u32 = 0x5033;
     pub(crate) const AUDIO: u32 = 0xE1;
     pub(crate) const VIDEO: u32 = 0xE0;
+    pub(super) const ALPHA_MODE: u32 = 0x53C0;
     pub(super) const WIDTH: u32 = 0xB0;
     pub(super) const HEIGHT: u32 = 0xBA;
     pub(super) const CROP_BOTTOM: u32 = 0x54AA;
@@ -51,6 +52,7 @@ pub(super) struct VideoTrack {
     pub(super) private: Vec<u8>,
     /// Its blocks are compressed, or lack the first bytes of their pictures.
     pub(super) is_packed: bool,
+    pub(super) has_alpha: bool,
     pub(super) display: DisplaySettings,
 }
 
@@ -99,6 +101,8 @@ impl VideoTrack {
             codec,
             private: private.to_vec(),
             is_packed,
+            has_alpha: whole_parts(video)
+                .any(|(id, value)| id == id::ALPHA_MODE && number(value) != 0),
             display: DisplaySettings::parse(video),
         }))
     }

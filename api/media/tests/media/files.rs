@@ -19,6 +19,7 @@ fn clip(kind: Container, codec: &str, duration_ms: u64, is_faststart: bool) -> C
         duration_ms,
         is_faststart,
         plays_everywhere: kind != Container::MATROSKA && codec.starts_with("avc1"),
+        has_hidden_content: false,
     }
 }
 

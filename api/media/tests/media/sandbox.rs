@@ -216,9 +216,16 @@ async fn an_ffmpeg_that_is_compromised_reads_its_upload_and_changes_nothing() {
     let is_less = !has_landlock() && could == "read the upload\nread another file\nended\n";
     assert!(could == "read the upload\nended\n" || is_less, "{could}");
     if has_landlock() {
-        // Now it may open files for writing, and only Landlock decides which.
+        // Now it may open files for writing, and only Landlock decides which. A second name outlasts the temporary file.
+        fs::write(file("rendition"), "").unwrap();
+        fs::hard_link(file("rendition"), file("rendition.mka")).unwrap();
         let made = transcoder
-            .transcode(&upload, 720, &file("rendition"), &|_| {})
+            .transcode(
+                &upload,
+                &media::Target::default(),
+                &file("rendition"),
+                &|_| {},
+            )
             .await;
         assert!(made.is_err());
         assert_eq!(fs::read_to_string(file("rendition")).unwrap(), "written\n");

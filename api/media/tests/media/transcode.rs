@@ -8,7 +8,7 @@ use std::process::Command;
 use std::sync::Mutex;
 
 use media::worker::{CoverOutcome, CoverReport, CoverWorker};
-use media::{TranscodeError, Transcoder};
+use media::{Target, TranscodeError, Transcoder};
 
 use crate::fixture;
 use crate::recipes::ffmpeg;
@@ -26,7 +26,7 @@ pub(crate) fn transcoder(ffmpeg: &Path) -> Transcoder {
 }
 
 /// Runs the ffmpeg on `PATH` in `folder`, and returns its standard output.
-fn run(folder: &Path, args: &str) -> Vec<u8> {
+pub(crate) fn run(folder: &Path, args: &str) -> Vec<u8> {
     let mut command = Command::new("ffmpeg");
     command.args(["-v", "error", "-nostdin", "-y"]);
     let command = command.args(args.split_whitespace()).current_dir(folder);
@@ -36,7 +36,7 @@ fn run(folder: &Path, args: &str) -> Vec<u8> {
 }
 
 /// Writes a shell script that stands in for ffmpeg.
-fn script(folder: &Path, body: &str) -> PathBuf {
+pub(crate) fn script(folder: &Path, body: &str) -> PathBuf {
     let path = folder.join("ffmpeg");
     // Another thread's child could inherit a descriptor that is open for writing, and prevent execution.
     let mut write = Command::new("/bin/sh");
@@ -104,7 +104,8 @@ async fn check_charts(ffmpeg: &Path) {
         run(folder.path(), &encode);
         let (source, rendition, cover) = (file("chart.mp4"), file("rendition"), file("cover"));
         let transcoder = transcoder(ffmpeg);
-        let made = transcoder.transcode(&source, 720, &rendition, &|_| {});
+        let target = Target::default();
+        let made = transcoder.transcode(&source, &target, &rendition, &|_| {});
         made.await.unwrap();
         let mut pictures = vec![("rendition", media::cover(&rendition).unwrap().bytes)];
         worker(ffmpeg).make_cover(&source, &cover).await.unwrap();
@@ -147,6 +148,7 @@ async fn a_current_ffmpeg_gives_the_same_results() {
     let ffmpeg = Path::new(&ffmpeg);
     check_charts(ffmpeg).await;
     check_loudness(ffmpeg).await;
+    crate::fidelity::check_all(ffmpeg).await;
     check_chosen_covers(ffmpeg).await;
     crate::recipes::renditions::check_phone_videos(ffmpeg).await;
 }
@@ -162,7 +164,8 @@ async fn check_loudness(ffmpeg: &Path) {
         );
         run(folder.path(), &encode);
         let (transcoder, source, output) = (transcoder(ffmpeg), file("tone.mov"), file("out"));
-        let made = transcoder.transcode(&source, 720, &output, &|_| {});
+        let target = Target::default();
+        let made = transcoder.transcode(&source, &target, &output, &|_| {});
         made.await.unwrap();
         let samples = run(folder.path(), "-i out -ss 0.3 -t 0.4 -f f32le -");
         let (samples, _) = samples.as_chunks();
@@ -216,10 +219,17 @@ async fn a_rendition_is_scaled_down_and_has_no_metadata() {
     run(folder.path(), encode);
     let (transcoder, reports) = (transcoder(&ffmpeg), Mutex::new(Vec::new()));
     let progress = |percent| reports.lock().unwrap().push(percent);
-    let made = transcoder.transcode(&source, 360, &output, &progress);
+    let target = Target {
+        height_max: 360,
+        ..Target::default()
+    };
+    let made = transcoder.transcode(&source, &target, &output, &progress);
     let (made, bytes) = (made.await.unwrap(), std::fs::read(&output).unwrap());
-    assert_eq!((made.width, made.height, made.duration_ms), (360, 640, 200));
-    assert_eq!(made.size_bytes, bytes.len() as u64);
+    assert_eq!(
+        (made.width, made.height, made.source.duration_ms),
+        (360, 640, 200)
+    );
+
     let has_place = |bytes: &[u8]| bytes.windows(4).any(|it| it == b"loci");
     assert!(has_place(&std::fs::read(&source).unwrap()) && !has_place(&bytes));
     let reports = reports.into_inner().unwrap();
@@ -239,7 +249,8 @@ async fn faults_of_the_file_are_final_and_others_are_retried() {
     bytes[samples..].fill(0);
     let (corrupt, output) = (folder.path().join("corrupt"), folder.path().join("out"));
     std::fs::write(&corrupt, bytes).unwrap();
-    let (nowhere, full) = (Path::new("/nowhere/file"), Path::new("/dev/full"));
+    let (nowhere, full) = (Path::new("/nowhere/file"), &folder.path().join("full"));
+    std::os::unix::fs::symlink("/dev/full", full.with_extension("mp4")).unwrap();
     for (ffmpeg, input, output, is_retried) in [
         (&*ffmpeg, &*corrupt, &*output, false),
         (nowhere, &good, &output, true),
@@ -247,7 +258,9 @@ async fn faults_of_the_file_are_final_and_others_are_retried() {
         (&ffmpeg, &good, full, true),
     ] {
         let transcoder = transcoder(ffmpeg);
-        let error = transcoder.transcode(input, 16, output, &|_| {}).await;
+        let error = transcoder
+            .transcode(input, &Target::default(), output, &|_| {})
+            .await;
         let found = matches!(error.as_ref().unwrap_err(), TranscodeError::Retry { .. });
         assert_eq!(found, is_retried, "{input:?} to {output:?}: {error:?}");
     }

@@ -13,7 +13,7 @@ use crate::mp4::sample_table::SampleTable;
 use crate::mp4::track::Track;
 
 /// `iso4` allows a frame to be shown before its decoding time (`ctts` of version 1).
-const MP4_TYPE: &[u8] = b"\0\0\0\x20ftypisom\0\0\x02\0isomiso2iso4mp41";
+pub(in crate::mp4) const MP4_TYPE: &[u8] = b"\0\0\0\x20ftypisom\0\0\x02\0isomiso2iso4mp41";
 const QUICKTIME_TYPE: &[u8] = b"\0\0\0\x14ftypqt  \0\0\x02\0qt  ";
 /// The language `und` and an empty field.
 const NO_LANGUAGE: [u8; 4] = [0x55, 0xc4, 0, 0];
@@ -116,7 +116,7 @@ impl MoovWriter {
         rest[..6].copy_from_slice(&old[..6]);
         rest[16..52].copy_from_slice(&old[16..]);
         // The next free track number.
-        rest[79] = 3;
+        rest[76..].copy_from_slice(&size(tracks.len().max(2) + 1));
         let whole = self.open(b"moov");
         header.write(&mut self.out, b"mvhd", &rest);
         for (id, kept) in (1..).zip(tracks) {
@@ -301,7 +301,7 @@ impl<'a> Header<'a> {
 }
 
 /// Writes a box with some numbers and a list.
-pub(super) fn part(out: &mut Vec<u8>, name: &FourCc, numbers: &[u32], list: &[u8]) {
+pub(in crate::mp4) fn part(out: &mut Vec<u8>, name: &FourCc, numbers: &[u32], list: &[u8]) {
     out.extend(size(8 + numbers.len() * 4 + list.len()));
     out.extend(name);
     out.extend(numbers.iter().flat_map(|number| number.to_be_bytes()));

@@ -31,10 +31,16 @@ pub(crate) async fn check_phone_videos(transcoding: &Path) {
             recipe.name
         );
         let output = renditions.path().join(&recipe.name);
-        let made = transcoder.transcode(&source, 720, &output, &|_| {}).await;
+        let made = transcoder
+            .transcode(&source, &media::Target::default(), &output, &|_| {})
+            .await;
         let made = made.unwrap_or_else(|error| panic!("{}: {error}", recipe.name));
         assert!(
-            made.duration_ms.abs_diff(clip.duration_ms) < 80,
+            media::inspect(&output)
+                .unwrap()
+                .duration_ms
+                .abs_diff(clip.duration_ms)
+                < 80,
             "{clip:?}: {made:?}"
         );
     }

@@ -1,0 +1,332 @@
+//! Examines a source with ffmpeg: its streams and first frame, and then the times of all its packets.
+//!
+//! All that ffmpeg prints is untrusted. Times are in microseconds.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::Path;
+
+use super::sound::{Loudness, extraction_args};
+use super::timeline::SECOND;
+use super::{
+    Invocation, OutputAccess, TranscodeError, Transcoder, in_background, input_args, words,
+};
+use crate::sandbox::ResourceLimits;
+use crate::{Input, InvalidVideo, VideoLimits};
+
+/// The filters that print what [`Frame::parse`] reads.
+pub(super) const SHOW_FRAMES: &str = "settb=AVTB,showinfo=checksum=0";
+/// No time in a video is further from zero: a week.
+pub(super) const TIME_MAX: i64 = 7 * 86_400 * SECOND;
+/// Bounds the memory for lists of frames.
+pub(super) const FRAMES_MAX: usize = 4_000_000;
+/// The decoders that may read a file which our parsers have not checked. An AVI file could name hundreds of others.
+const DECODERS: &str = "h264,hevc,vp8,vp9,libvpx,libvpx-vp9,libdav1d,libaom-av1,mpeg1video,mpeg2video,mpeg4,msmpeg4,\
+    msmpeg4v2,h263,mjpeg,gif,prores,dnxhd,dvvideo,rawvideo,qtrle,aac,aac_latm,ac3,eac3,mp2,mp2float,mp3,mp3float,\
+    opus,libopus,vorbis,flac,alac,amrnb,amrwb,adpcm_ima_wav,adpcm_ima_qt,adpcm_ms,pcm_u8,pcm_s8,pcm_s16le,pcm_s16be,\
+    pcm_s24le,pcm_s24be,pcm_s32le,pcm_s32be,pcm_f32le,pcm_f32be,pcm_alaw,pcm_mulaw,pcm_bluray";
+
+/// The size, in pixels as displayed, and the duration of a video.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Dimensions {
+    pub width: u32,
+    pub height: u32,
+    pub duration_ms: u64,
+}
+
+/// A decoded, upright frame.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Frame {
+    pub(super) time: i64,
+    /// With square pixels.
+    pub(super) size: (u32, u32),
+    pub(super) is_interlaced: bool,
+    pub(super) has_alpha: bool,
+}
+
+/// A source, and what ffmpeg's description says about it.
+pub(super) struct Source<'a> {
+    pub(super) path: &'a Path,
+    pub(super) input: Input,
+    /// The description of the video stream.
+    pub(super) video: String,
+    /// The index and the description of each audio stream that is heard.
+    pub(super) audio: Vec<(u32, String)>,
+    pub(super) first: Frame,
+    pub(super) has_alpha: bool,
+}
+
+#[derive(Default)]
+struct Description {
+    video: Option<String>,
+    audio: Vec<(u32, String)>,
+    has_alpha: bool,
+    /// What follows describes the output.
+    is_complete: bool,
+    first: Option<Frame>,
+}
+
+/// The packets of the video stream, which has the number 0, and of [`Source::audio`].
+pub(super) struct Packets {
+    time_bases: BTreeMap<u8, (i64, i64)>,
+    /// The time of the first key frame. Earlier frames cannot be decoded.
+    first_key: Option<i64>,
+    /// The times of the frames that are shown, in ascending order.
+    pub(super) frames: Vec<i64>,
+    pub(super) spans: BTreeMap<u8, Range<i64>>,
+    pub(super) loudness: Loudness,
+}
+
+impl Frame {
+    pub(super) fn parse(line: &str) -> Option<Self> {
+        let field = |name| line.split_once(name)?.1.split_whitespace().next();
+        let pair = |name, separator| {
+            let (first, second) = field(name)?.split_once(separator)?;
+            Some((first.parse::<u32>().ok()?, second.parse::<u32>().ok()?))
+        };
+        let (coded, pixel) = (pair(" s:", 'x')?, pair(" sar:", '/')?);
+        let format = field(" fmt:")?;
+        Some(Self {
+            time: field(" pts:")?
+                .parse::<i64>()
+                .ok()?
+                .clamp(-TIME_MAX, TIME_MAX),
+            size: crate::mp4::stretched(coded, (pixel.0.into(), pixel.1.into())).unwrap_or(coded),
+            is_interlaced: field(" i:")? != "P",
+            has_alpha: ["yuva", "gbrap", "argb", "rgba", "bgra"]
+                .iter()
+                .any(|it| format.starts_with(it)),
+        })
+    }
+}
+
+impl Description {
+    fn read_line(&mut self, line: &str) -> Option<()> {
+        self.first = self.first.or_else(|| Frame::parse(line));
+        self.is_complete |= line.starts_with("Stream mapping");
+        let line = Some(line.trim_start()).filter(|_| !self.is_complete)?;
+        self.has_alpha |=
+            line.to_ascii_lowercase().starts_with("alpha_mode") && line.ends_with('1');
+        let stream = line.strip_prefix("Stream #0:")?;
+        if let Some((_, video)) = stream
+            .split_once(": Video: ")
+            .filter(|_| !line.contains("(attached pic)"))
+        {
+            self.video.get_or_insert_with(|| video.to_owned());
+        }
+        let (_, audio) = stream
+            .split_once(": Audio: ")
+            .filter(|_| !line.contains(" 0 channels"))?;
+        let index = stream
+            .split(|it: char| !it.is_ascii_digit())
+            .next()?
+            .parse()
+            .ok()?;
+        (self.audio.len() < 8).then(|| self.audio.push((index, audio.to_owned())))
+    }
+}
+
+impl Packets {
+    /// Reads a line of the `framecrc` format.
+    fn read_line(&mut self, line: &str) -> Option<()> {
+        const DISCARDED: u8 = 4;
+        self.loudness.read_line(line);
+        if let Some(header) = line.strip_prefix("#tb ") {
+            let (stream, base) = header.split_once(": ")?;
+            let (numerator, denominator) = base.split_once('/')?;
+            self.time_bases.insert(
+                stream.parse().ok()?,
+                (numerator.parse().ok()?, denominator.parse().ok()?),
+            );
+        }
+        let mut fields = line.split(',').map(str::trim);
+        let stream = fields.next()?.parse().ok()?;
+        let (numerator, denominator) = *self.time_bases.get(&stream)?;
+        let mut next = || {
+            let ticks: i64 = fields.next()?.parse().ok()?;
+            let time = ticks
+                .checked_mul(numerator)?
+                .checked_mul(SECOND)?
+                .checked_div(denominator);
+            time.filter(|it| (-TIME_MAX..TIME_MAX).contains(it))
+        };
+        let (decoded, shown, duration) = (next(), next(), next().unwrap_or(0));
+        let time = shown.or(decoded)?;
+        let flags = fields.find_map(|it| u8::from_str_radix(it.strip_prefix("F=0x")?, 16).ok());
+        let is_early = stream == 0 && time < *self.first_key.get_or_insert(time);
+        if !is_early && flags.unwrap_or(0) & DISCARDED == 0 {
+            let span = self.spans.entry(stream).or_insert(time..time);
+            *span = span.start.min(time)..span.end.max(time + duration);
+            self.frames
+                .extend((stream == 0 && self.frames.len() < FRAMES_MAX).then_some(time));
+        }
+        Some(())
+    }
+}
+
+impl Source<'_> {
+    /// Returns the arguments that open the source, with `options` applied to it.
+    pub(super) fn args(&self, options: &str) -> String {
+        // ffmpeg's own decoders ignore the alpha channel of WebM.
+        let decoder = match self.video.get(..3).filter(|_| self.has_alpha) {
+            Some("vp8") => "-c:v libvpx",
+            Some("vp9") => "-c:v libvpx-vp9",
+            _ => "",
+        };
+        open_args(&self.input, &format!("{decoder} {options}"))
+    }
+
+    /// Returns when the source ends.
+    pub(super) fn end(&self, packets: &Packets) -> Result<i64, TranscodeError> {
+        // Some recorders give the last frame no duration.
+        let last = packets.frames.last().map_or(0, |it| it + 2_000);
+        let end = match &self.input {
+            // The last packets may outlast the edit list.
+            Input::Parsed(clip) if !clip.kind.is_matroska() => {
+                clip.duration_ms.max(2).cast_signed() * 1_000
+            }
+            _ => packets.spans.values().map(|it| it.end).fold(last, i64::max),
+        };
+        let hours_max = VideoLimits::default().duration_ms_max / 3_600_000;
+        match end.unsigned_abs() > hours_max * 3_600_000_000 {
+            true => Err(InvalidVideo::TooLong { hours_max }.into()),
+            false => Ok(end),
+        }
+    }
+
+    /// Returns how much later the decoder's frames are than their packets, in a run without the audio streams. AVI has
+    /// no presentation times, and a transport stream begins with the first of the streams in use.
+    pub(super) fn decoder_shift(&self, packets: &Packets) -> i64 {
+        let first = packets
+            .frames
+            .first()
+            .filter(|_| matches!(self.input.kind().demuxer(), "avi" | "mpegts"));
+        first.map_or(0, |packet| self.first.time - packet)
+    }
+}
+
+pub(super) fn open_args(input: &Input, options: &str) -> String {
+    let pixels_max = VideoLimits::default().side_px_max.pow(2);
+    match input {
+        Input::Parsed(clip) => input_args(clip.kind, options),
+        Input::Unparsed { kind, .. } => input_args(
+            *kind,
+            &format!("-codec_whitelist {DECODERS} -max_pixels {pixels_max} {options}"),
+        ),
+    }
+}
+
+/// Returns an invocation that decodes at most one group of frames, and sound.
+pub(super) fn invocation(args: &str, output: OutputAccess) -> Invocation {
+    let limits = ResourceLimits {
+        memory_bytes: 4 << 30,
+        cpu_s: 900,
+        file_bytes: 2 << 30,
+        niceness: 10,
+    };
+    Invocation {
+        args: words(args),
+        limits,
+        output,
+        readable: Vec::new(),
+    }
+}
+
+impl Transcoder {
+    /// Checks that ffmpeg can decode the first frame of `input`, an absolute path, and returns its dimensions.
+    pub async fn examine(&self, input: &Path) -> Result<Dimensions, TranscodeError> {
+        let source = self.open(input).await?;
+        let end = source.end(&self.packets(&source, None).await?)?;
+        let (width, height) = source.first.size;
+        Ok(Dimensions {
+            width,
+            height,
+            duration_ms: end.unsigned_abs() / 1_000,
+        })
+    }
+
+    pub(super) async fn open<'a>(&self, path: &'a Path) -> Result<Source<'a>, TranscodeError> {
+        let owned = path.to_owned();
+        let input = in_background(move || Input::inspect(&owned)).await?;
+        // Without `-map`, ffmpeg prefers the largest track.
+        let args = format!(
+            "{} -map 0:V:0 -vf {SHOW_FRAMES} -frames:v 1 -f null -",
+            open_args(&input, "")
+        );
+        let (mut found, invocation) = (
+            Description::default(),
+            invocation(&args, OutputAccess::None),
+        );
+        let ran = self
+            .run_job(&invocation, [path; 2], |line| _ = found.read_line(line))
+            .await;
+        let (video, first) = match (ran, found.video, found.first) {
+            (Err(transient @ TranscodeError::Retry { .. }), ..) => return Err(transient),
+            (Ok(()), Some(video), Some(first)) => (video, first),
+            (_, None, _) if !found.audio.is_empty() => {
+                return Err(InvalidVideo::NoVideoTrack.into());
+            }
+            _ => {
+                return Err(match input {
+                    Input::Unparsed { reason, .. } => reason.into(),
+                    Input::Parsed(_) => TranscodeError::undecodable(),
+                });
+            }
+        };
+        // ffmpeg calls the enabled tracks of a MOV default. In other containers, audio tracks are alternatives.
+        let (mut audio, is_default) =
+            (found.audio, |it: &(u32, String)| it.1.contains("(default)"));
+        audio.sort_by_key(|it| !is_default(it));
+        let mixed = audio
+            .iter()
+            .filter(|it| input.kind().demuxer() == "mov" && is_default(it))
+            .count();
+        audio.truncate(mixed.max(1));
+        Ok(Source {
+            path,
+            input,
+            video,
+            audio,
+            first,
+            has_alpha: found.has_alpha || first.has_alpha,
+        })
+    }
+
+    /// Lists the packets. With `sound`, also writes that part of the audio, in that channel layout, to that file.
+    pub(super) async fn packets(
+        &self,
+        source: &Source<'_>,
+        sound: Option<(&Range<i64>, &str, &Path)>,
+    ) -> Result<Packets, TranscodeError> {
+        let audio: String = source
+            .audio
+            .iter()
+            .map(|(index, _)| format!(" -map 0:{index}"))
+            .collect();
+        let listing = format!(
+            "{} -map 0:V:0 {audio} -c copy -f framecrc pipe:1",
+            source.args("")
+        );
+        let (invocation, output) = match sound.filter(|_| !audio.is_empty()) {
+            Some((span, layout, file)) => {
+                let args = format!("{listing} {audio} {}", extraction_args(span, layout));
+                (invocation(&args, OutputAccess::ByPath), file)
+            }
+            None => (invocation(&listing, OutputAccess::None), source.path),
+        };
+        let mut packets = Packets {
+            time_bases: BTreeMap::new(),
+            first_key: None,
+            frames: Vec::new(),
+            spans: BTreeMap::new(),
+            loudness: Loudness::SILENT,
+        };
+        self.run_job(&invocation, [source.path, output], |line| {
+            _ = packets.read_line(line)
+        })
+        .await?;
+        packets.frames.sort_unstable();
+        packets.frames.dedup();
+        Ok(packets)
+    }
+}

@@ -1,0 +1,74 @@
+//! The sound of a rendition: its loudness, and the mix of several tracks.
+//!
+//! The tracks are first decoded to a file in one fixed format. Otherwise a change of the format midway, such as from
+//! stereo to 5.1, would restart the filter that pads the beginning.
+
+use std::ops::Range;
+
+use super::OUTPUT;
+
+/// The filter whose summary [`Loudness`] reads.
+pub(super) const METER: &str = "ebur128=framelog=verbose";
+
+/// Integrated loudness in LUFS: that of the loudest track, or part of a track with one format.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Loudness(f64);
+
+impl Loudness {
+    pub(super) const SILENT: Self = Self(-70.0);
+
+    pub(super) fn read_line(&mut self, line: &str) {
+        let number = line
+            .trim()
+            .strip_prefix("I:")
+            .and_then(|it| it.strip_suffix("LUFS"));
+        // A filter that got no samples reports 0.
+        if let Some(lufs) = number
+            .and_then(|it| it.trim().parse::<f64>().ok())
+            .filter(|it| *it != 0.0)
+        {
+            self.0 = self.0.max(lufs);
+        }
+    }
+
+    /// Returns the gain towards -16 LUFS. Quiet recordings get at most 10 dB, and near silence gets none, because
+    /// more would only amplify noise. ffmpeg's `loudnorm` does that, and fails on silence.
+    pub(super) fn gain_db(self) -> f64 {
+        match self.0 >= -50.0 {
+            true => (-16.0 - self.0).clamp(-30.0, 10.0),
+            false => 0.0,
+        }
+    }
+
+    /// Returns whether `output`, which is this sound with a gain, has lost it.
+    pub(super) fn is_missing_in(self, output: Self, gain_db: f64) -> bool {
+        output.0 < self.0 + gain_db - 20.0
+    }
+}
+
+/// Returns the output options that write the part `span_us` of the audio streams with their times, and measure it.
+pub(super) fn extraction_args(span_us: &Range<i64>, layout: &str) -> String {
+    let Range { start, end } = span_us;
+    format!(
+        "-af aresample=48000:async=1,aformat=channel_layouts={layout},atrim=start={start}us:end={end}us,{METER} \
+         -c:a flac -sample_fmt s16 -compression_level 0 -frame_size 480 -map_metadata -1 -map_chapters -1 \
+         -max_muxing_queue_size 65536 -f matroska -y {OUTPUT}"
+    )
+}
+
+/// Returns the options that mix the `tracks` of the second input into exactly the part `span_us`.
+pub(super) fn mix_args(tracks: &[usize], span_us: &Range<i64>, gain_db: f64) -> String {
+    let (start, duration, count) = (span_us.start, span_us.end - span_us.start, tracks.len());
+    let align = |it| {
+        format!(
+            "[1:{it}]asetpts=PTS-({start}/1000000/TB),aresample=async=1:first_pts=0,apad[a{it}];"
+        )
+    };
+    let aligned: String = tracks.iter().map(align).collect();
+    let names: String = tracks.iter().map(|it| format!("[a{it}]")).collect();
+    format!(
+        "-filter_complex_threads 1 -filter_complex {aligned}{names}amix=inputs={count}:normalize=0,\
+         volume={gain_db:.1}dB,alimiter=limit=0.84:level=0:latency=1,asetpts=N/SR/TB,atrim=end={duration}us[sound] \
+         -map [sound]"
+    )
+}

@@ -1,0 +1,491 @@
+//! Renditions show what the author saw and heard, and nothing else. The brightness of the inputs counts their frames.
+
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use media::{Codec, Input, Rendition, Target, TranscodeError, Transcoder};
+
+use crate::recipes::ffmpeg;
+use crate::transcode::{run, script, transcoder};
+
+const H264: &str = "-c:v libx264 -preset veryfast -crf 5 -sc_threshold 0";
+const TONE: &str = "-f lavfi -i sine=1000:r=48000";
+/// Frame numbers repeat after this many.
+const CYCLE: usize = 40;
+
+/// A folder, in which `in` is transcoded to `out`.
+struct Case {
+    folder: tempfile::TempDir,
+    transcoder: Transcoder,
+}
+
+fn counter(rate: u32) -> String {
+    format!("-f lavfi -i color=black:64x64:r={rate},geq=20+5*mod(N\\,{CYCLE}):128:128")
+}
+
+fn numbers(frames: impl Iterator<Item = usize>) -> Vec<usize> {
+    frames.map(|it| it % CYCLE).collect()
+}
+
+impl Case {
+    fn new(ffmpeg: &Path) -> Self {
+        Self {
+            folder: tempfile::tempdir().unwrap(),
+            transcoder: transcoder(ffmpeg),
+        }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    fn run(&self, args: &str) -> Vec<u8> {
+        println!("ffmpeg {args}");
+        run(self.folder.path(), args)
+    }
+
+    fn edit(&self, change: impl FnOnce(&mut Vec<u8>)) {
+        let mut bytes = std::fs::read(self.path("in")).unwrap();
+        change(&mut bytes);
+        std::fs::write(self.path("in"), bytes).unwrap();
+    }
+
+    fn join(&self, parts: [String; 2]) {
+        self.run(&format!("{} a.mkv", parts[0]));
+        self.run(&format!("{} b.mkv", parts[1]));
+        std::fs::write(self.path("list"), "file a.mkv\nfile b.mkv").unwrap();
+        self.run("-f concat -i list -c copy -f matroska in");
+    }
+
+    fn clip(&self) -> media::Clip {
+        media::clean_file(&self.path("in"), &self.path("clean")).unwrap();
+        media::compare_samples(&self.path("in"), &self.path("clean")).unwrap();
+        media::inspect(&self.path("clean")).unwrap()
+    }
+
+    async fn attempt(&self, target: Target) -> Result<Rendition, TranscodeError> {
+        let is_parsed = matches!(Input::inspect(&self.path("in")).unwrap(), Input::Parsed(_));
+        let input = is_parsed.then(|| self.clip()).map_or("in", |_| "clean");
+        self.transcoder
+            .transcode(&self.path(input), &target, &self.path("out"), &|_| {})
+            .await
+    }
+
+    async fn transcode(&self) -> Rendition {
+        self.trim(0..u64::MAX).await
+    }
+
+    async fn trim(&self, span_ms: Range<u64>) -> Rendition {
+        self.attempt(Target {
+            span_ms,
+            ..Target::default()
+        })
+        .await
+        .unwrap()
+    }
+
+    /// Returns the brightness of the top left corner of each stored frame, after `filter`.
+    fn corner(&self, file: &str, filter: &str) -> Vec<u8> {
+        self.run(&format!("-ignore_editlist 1 -i {file} -vf {filter},extractplanes=y,crop=1:1:8:8 -fps_mode passthrough -f rawvideo -"))
+    }
+
+    fn frames(&self, file: &str) -> Vec<usize> {
+        self.corner(file, "null")
+            .iter()
+            .map(|it| usize::from(it.saturating_sub(18)) / 5)
+            .collect()
+    }
+
+    /// Returns a character for the middle of each half second: `#` for sound, `.` for silence.
+    fn sound(&self) -> String {
+        let samples = self.run("-i out -ac 1 -ar 8000 -f u8 -");
+        let parts = samples.chunks(4_000).filter_map(|it| it.get(1_000..3_000));
+        parts
+            .map(|it| {
+                if it.iter().any(|it| *it > 131) {
+                    '#'
+                } else {
+                    '.'
+                }
+            })
+            .collect()
+    }
+}
+
+/// Returns the positions of the bodies of the boxes with this name.
+fn boxes(bytes: &[u8], name: &[u8; 4]) -> Vec<usize> {
+    (4..bytes.len())
+        .filter(|at| bytes[at - 4..*at] == *name)
+        .collect()
+}
+
+/// Replaces the edit lists of a file whose index is last, and whose tracks have 48,000 ticks per second.
+fn set_edits(bytes: &mut Vec<u8>, parts_ms: &[(u32, u32)]) {
+    let entries = parts_ms
+        .iter()
+        .flat_map(|(start, end)| [end - start, start * 48, 1 << 16]);
+    let list: Vec<_> = entries.flat_map(u32::to_be_bytes).collect();
+    for at in boxes(bytes, b"elst").into_iter().rev() {
+        for name in [b"moov", b"trak", b"edts", b"elst"] {
+            let start = boxes(&bytes[..=at], name).pop().unwrap() - 8;
+            let size = bytes[start..].first_chunk_mut().unwrap();
+            *size =
+                (u32::from_be_bytes(*size) + u32::try_from(list.len() - 12).unwrap()).to_be_bytes();
+        }
+        bytes[at + 7] = parts_ms.len().try_into().unwrap();
+        bytes.splice(at + 8..at + 20, list.clone());
+    }
+}
+
+async fn frames_keep_their_times(case: Case) {
+    let jitter = "-vf settb=1/1000,setpts=PTS+gt(N\\,0)*(15+2*mod(N\\,3))";
+    for (rate, filter, step) in [(24, "", 1), (50, "", 1), (240, "", 4), (30, jitter, 1)] {
+        case.run(&format!(
+            "{} -frames {rate} {filter} -fps_mode vfr -enc_time_base 1/1000 {H264} -f matroska in",
+            counter(rate)
+        ));
+        assert!(case.transcode().await.layout.codecs.as_str() < "avc1.640020");
+        assert_eq!(
+            case.frames("out"),
+            numbers((0..rate as usize).step_by(step))
+        );
+        assert!(
+            !media::inspect(&case.path("out"))
+                .unwrap()
+                .has_hidden_content
+        );
+    }
+    case.run(&format!(
+        "{} -t 2 -vf select=gte(n\\,120)+not(mod(n\\,4)) -fps_mode vfr {H264} -f mp4 in",
+        counter(120)
+    ));
+    assert!(!case.clip().plays_everywhere);
+    case.transcode().await;
+    assert_eq!(
+        case.frames("out"),
+        numbers((0..120).step_by(4).chain((120..240).step_by(2)))
+    );
+    case.transcoder
+        .downscale(&case.path("out"), false, 240, &case.path("small"))
+        .await
+        .unwrap();
+    assert_eq!(case.frames("small"), numbers((0..240).step_by(4)));
+}
+
+async fn pauses_are_filled(case: Case) {
+    case.run(&format!(
+        "-itsoffset 1 -t 1 {} -t 3 {TONE} -fps_mode vfr {H264} -c:a flac -f matroska in",
+        counter(25)
+    ));
+    case.transcode().await;
+    assert_eq!(
+        case.frames("out"),
+        numbers((0..75).map(|it| it.clamp(25, 49) - 25))
+    );
+    case.run(&format!("{} -t 4 {H264} -f mp4 in", counter(1)));
+    case.trim(1_500..2_500).await;
+    assert_eq!(case.frames("out"), [[1; 10], [2; 10]].concat());
+    case.run(&format!("{} -frames 1 {H264} -f mp4 in", counter(83)));
+    case.transcode().await;
+    assert_eq!(case.frames("out"), [0]);
+}
+
+async fn removed_parts_are_gone(case: Case) {
+    let bursts = "-af volume=0:enable=between(t\\,0.95\\,2.05)";
+    case.run(&format!(
+        "{} {TONE} -t 13 {bursts} {H264} -f mp4 in",
+        counter(30)
+    ));
+    assert!(
+        case.clip().plays_everywhere,
+        "priming and reordering hide nothing"
+    );
+    for (span_ms, frames, sound) in [
+        (1_033..2_000, 31..60, ".."),
+        (12_010..99_000, 361..390, "##"),
+    ] {
+        case.trim(span_ms).await;
+        assert_eq!(
+            (case.frames("out"), &*case.sound()),
+            (numbers(frames), sound)
+        );
+    }
+    let edits = [
+        (&[(1_000, 2_000)][..], ".."),
+        (&[(0, 1_000)], "##"),
+        (&[(2_000, 3_000), (0, 2_000)], "####.."),
+    ];
+    for (parts, sound) in edits {
+        case.run(&format!(
+            "{} {TONE} -t 3 {bursts} {H264} -bf 0 -c:a alac -video_track_timescale 48000 -f mov in",
+            counter(10)
+        ));
+        case.edit(|bytes| set_edits(bytes, parts));
+        assert!(case.clip().has_hidden_content);
+        case.transcode().await;
+        let frames = parts
+            .iter()
+            .flat_map(|it| it.0 as usize / 100..it.1 as usize / 100);
+        assert_eq!(
+            (case.frames("out"), &*case.sound()),
+            (numbers(frames), sound)
+        );
+    }
+}
+
+async fn the_sound_is_what_the_author_heard(case: Case) {
+    // The flag that enables each audio track, and their alternate group.
+    for (flags, group, sound) in [
+        ([3, 3], 0, "##..##"),
+        ([3, 3], 1, "##...."),
+        ([2, 3], 0, "....##"),
+        ([2, 2], 0, ""),
+    ] {
+        case.run(&format!(
+            "-t 3 {} -t 1 {TONE} -itsoffset 2 -t 1 {TONE} -map 0 -map 1 -map 2 {H264} -f mov in",
+            counter(10)
+        ));
+        case.edit(|bytes| {
+            for (at, flag) in boxes(bytes, b"tkhd").into_iter().skip(1).zip(flags) {
+                (bytes[at + 3], bytes[at + 35]) = (flag, group);
+            }
+        });
+        assert_eq!(case.clip().plays_everywhere, sound != "##..##");
+        let has_sound = case.transcode().await.layout.codecs.contains("mp4a");
+        assert_eq!(
+            if has_sound {
+                case.sound()
+            } else {
+                String::new()
+            },
+            sound
+        );
+    }
+    case.join([2, 6].map(|channels| {
+        format!(
+            "{} {TONE} -t 1 -ac {channels} -c:v libvpx -c:a ac3",
+            counter(10)
+        )
+    }));
+    case.transcode().await;
+    assert_eq!(case.sound(), "####");
+    case.run(&format!(
+        "{} {TONE} -t 1 {H264} -c:a libmp3lame -f mp4 in",
+        counter(10)
+    ));
+    assert!(!case.clip().plays_everywhere);
+    case.attempt(Target {
+        is_alternative: true,
+        ..Target::default()
+    })
+    .await
+    .unwrap();
+    let peak = |file| {
+        case.run(&format!("-i {file} -ss 0.3 -t 0.4 -f u8 -"))
+            .into_iter()
+            .max()
+            .unwrap()
+    };
+    assert!(peak("in").abs_diff(peak("out")) <= 1);
+}
+
+async fn the_picture_is_what_the_author_saw(case: Case) {
+    case.join(
+        ["90x160:d=0.4", "320x180:d=1"]
+            .map(|it| format!("-f lavfi -i color=white:{it} -c:v libvpx")),
+    );
+    let made = case.transcode().await;
+    let is_bar: Vec<_> = case
+        .corner("out", "null")
+        .iter()
+        .map(|it| *it < 30)
+        .collect();
+    assert_eq!(
+        (made.width, made.height, is_bar),
+        (320, 180, [&[true; 10][..], &[false; 25]].concat())
+    );
+
+    case.run(&format!("-f lavfi -i color=black:64x64:d=0.4,geq=20+20*N:128:128,interlace=lowpass=0 -flags +ildct {H264} -f mp4 in"));
+    assert!(!case.clip().plays_everywhere);
+    case.transcode().await;
+    assert!(case.corner("out", "field=0")[2].abs_diff(case.corner("out", "field=1")[2]) < 5);
+
+    for codec in ["libvpx -auto-alt-ref 0", "libvpx-vp9"] {
+        case.run(&format!(
+            "-f lavfi -i color=lime@0:64x64:d=0.2,format=yuva420p -c:v {codec} -f webm in"
+        ));
+        assert!(case.clip().has_hidden_content);
+        case.transcode().await;
+        assert!(case.corner("out", "null")[0] < 20);
+    }
+}
+
+async fn other_formats_are_converted(case: Case) {
+    for format in [
+        &format!("{H264} -c:a ac3 -mpegts_m2ts_mode 1 -f mpegts"),
+        &format!("{H264} -c:a pcm_s16le -f avi"),
+        "-c:v mjpeg -q:v 1 -c:a libmp3lame -f avi",
+        "-c:v h263 -g 1 -s 128x96 -c:a aac -f 3gp",
+        "-c:v prores -c:a pcm_s24le -f mov",
+        "-pix_fmt gray -f gif",
+    ] {
+        case.run(&format!("{} {TONE} -t 1 {format} in", counter(25)));
+        let made = case.transcode().await;
+        assert_eq!(case.frames("out"), numbers(0..25));
+        assert_eq!(made.layout.codecs.contains("mp4a"), format.contains("-c:a"));
+    }
+    for format in [
+        "-live 1 -f matroska",
+        "-movflags empty_moov -frag_duration 500000 -f mp4",
+    ] {
+        case.run(&format!(
+            "{} {TONE} -t 4 {H264} -bf 0 -c:a aac {format} in",
+            counter(10)
+        ));
+        case.edit(|bytes| bytes.truncate(bytes.len() * 4 / 5));
+        case.transcode().await;
+        assert_eq!(case.frames("out")[..25], numbers(0..25));
+    }
+    for (input, reason) in [
+        (TONE.to_owned(), "no video frames"),
+        (counter(10) + " -c:v ffv1", "export it"),
+    ] {
+        case.run(&format!("{input} -t 1 -f avi in"));
+        assert!(
+            case.transcoder
+                .examine(&case.path("in"))
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains(reason)
+        );
+    }
+}
+
+async fn all_renditions_have_fragments_with_the_same_key_frames(case: Case) {
+    case.run(&format!("{} {TONE} -t 5 {H264} -f mp4 in", counter(50)));
+    let av1 = case
+        .attempt(Target {
+            codec: Codec::Av1,
+            ..Target::default()
+        })
+        .await
+        .unwrap();
+    assert!(av1.layout.codecs.starts_with("av01.0."));
+    std::fs::rename(case.path("out"), case.path("av1")).unwrap();
+    let largest = case.transcode().await;
+    let small = case
+        .transcoder
+        .downscale(&case.path("out"), true, 240, &case.path("small"))
+        .await;
+    for (file, Rendition { layout, .. }, frames) in [
+        ("av1", av1, 50),
+        ("out", largest, 50),
+        ("small", small.unwrap(), 25),
+    ] {
+        let bytes = std::fs::read(case.path(file)).unwrap();
+        let [init, index, mut at] = [layout.init_start, layout.index.start, layout.index.end]
+            .map(|it| usize::try_from(it).unwrap());
+        let (mut time_ms, mut keys, mut last_key) = (0, Vec::new(), 0);
+        for entry in bytes[index + 32..at].as_chunks::<4>().0.as_chunks::<3>().0 {
+            let [size, duration_ms, flags] = entry.map(u32::from_be_bytes);
+            assert!(bytes[at + 4..].starts_with(b"moof") && duration_ms < 800);
+            if flags != 0 {
+                keys.push(time_ms);
+                last_key = at;
+            }
+            (at, time_ms) = (at + size as usize, time_ms + duration_ms);
+        }
+        assert_eq!((keys, at), (vec![0, 2_000, 4_000], bytes.len()), "{file}");
+        std::fs::write(
+            case.path("tail"),
+            [&bytes[init..index], &bytes[last_key..]].concat(),
+        )
+        .unwrap();
+        assert_eq!(
+            case.frames("tail"),
+            case.frames(file)[4 * frames..],
+            "{file}"
+        );
+    }
+}
+
+/// Defines a test for each check, and `check_all` for another ffmpeg.
+macro_rules! checks {
+    ($($name:ident),*) => {
+        pub(crate) async fn check_all(ffmpeg: &Path) {
+            $($name(Case::new(ffmpeg)).await;)*
+        }
+
+        mod system_ffmpeg {
+            $(#[tokio::test]
+            async fn $name() {
+                let Some(ffmpeg) = super::ffmpeg() else { return };
+                super::$name(super::Case::new(&ffmpeg)).await;
+            })*
+        }
+    };
+}
+
+checks!(
+    frames_keep_their_times,
+    pauses_are_filled,
+    removed_parts_are_gone,
+    the_sound_is_what_the_author_heard,
+    the_picture_is_what_the_author_saw,
+    other_formats_are_converted,
+    all_renditions_have_fragments_with_the_same_key_frames
+);
+
+#[tokio::test]
+async fn an_output_that_differs_from_its_input_is_a_failure() {
+    let Some(ffmpeg) = ffmpeg() else { return };
+    let mut case = Case::new(&ffmpeg);
+    case.run(&format!("{} {TONE} -t 2 {H264} -f mp4 in", counter(10)));
+    for (fault, reason) in [
+        ("-bsf:v noise=drop=gt(n\\,9)", "instead of 2000 ms"),
+        ("-s 32x32", "shape"),
+        ("-bsf:a noise=drop=gt(n\\,2)", "sound"),
+    ] {
+        let body = format!(
+            r#"fault='{fault}'; for it; do shift; [ "$it" = -video_track_timescale ] && set -- "$@" $fault; set -- "$@" "$it"; done
+            exec {} "$@""#,
+            ffmpeg.display()
+        );
+        case.transcoder = transcoder(&script(case.folder.path(), &body));
+        let error = case.attempt(Target::default()).await.expect_err(fault);
+        assert!(
+            matches!(&error, TranscodeError::Unsupported { reason: it } if it.contains(reason)),
+            "{error}"
+        );
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs real recordings in YIN_VIDEOS"]
+async fn real_recordings_are_transcoded() {
+    let (Some(ffmpeg), Some(folder)) = (ffmpeg(), std::env::var_os("YIN_VIDEOS")) else {
+        return;
+    };
+    let case = Case::new(&std::env::var_os("YIN_CURRENT_FFMPEG").map_or(ffmpeg, PathBuf::from));
+    let mut failed = Vec::new();
+    for path in std::fs::read_dir(folder)
+        .unwrap()
+        .map(|it| it.unwrap().path())
+    {
+        std::fs::copy(&path, case.path("in")).unwrap();
+        let made = case
+            .attempt(Target {
+                height_max: 240,
+                ..Target::default()
+            })
+            .await;
+        println!(
+            "{}: {:?}\n  {made:?}",
+            path.display(),
+            media::inspect(&path)
+        );
+        failed.extend(made.err());
+    }
+    assert_eq!(failed, []);
+}
