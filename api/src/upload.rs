@@ -11,6 +11,7 @@ pub(crate) mod video;
 use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use model::id::UserId;
@@ -58,6 +59,8 @@ pub(crate) struct UploadParts {
 pub(crate) struct Uploads {
     parts: UploadParts,
     pub(crate) spool: Spool,
+    /// Whether this node works on media jobs.
+    pub(crate) transcodes: AtomicBool,
     by_client: Pool<IpAddr>,
     by_user: Pool<UserId>,
     wait: Duration,
@@ -77,6 +80,7 @@ impl Uploads {
                 name: "spool",
                 reason: format!("{}: {error}", spool.display()),
             })?,
+            transcodes: false.into(),
             by_client: Pool::new(options.parallel_max as u64),
             by_user: Pool::new(options.parallel_max as u64),
             wait: Duration::from_millis(options.wait_ms),

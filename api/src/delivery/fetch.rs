@@ -170,11 +170,24 @@ impl Fetcher {
 
     /// Starts to fetch the covers and the beginnings of the videos on a feed page, as far as the budget allows.
     pub(crate) fn warm(&self, items: &[VideoItem]) {
-        let files = items.iter().flat_map(|item| {
-            let id = item.id;
-            [(id, item.playable()), (id, &item.cover)]
+        // The web app begins with the smallest rendition, and other clients play `play_url`. Then come the other sizes.
+        let first = items.iter().flat_map(|item| {
+            let media = item.media.as_ref();
+            let smallest = media.and_then(|it| it.smallest()).map(|it| &it.file);
+            let thumbnail = media.and_then(|it| it.thumbnail.as_ref());
+            let files = [
+                smallest,
+                thumbnail,
+                Some(item.playable()),
+                Some(&item.cover),
+            ];
+            files.into_iter().flatten().map(|file| (item.id, file))
         });
-        self.warm_files(files);
+        let others = items.iter().flat_map(|item| {
+            let renditions = item.media.iter().flat_map(|it| &it.renditions);
+            renditions.map(|it| (item.id, &it.file))
+        });
+        self.warm_files(first.chain(others));
     }
 
     pub(super) fn warm_files<'a>(&self, files: impl Iterator<Item = (VideoId, &'a BlobRef)>) {

@@ -127,9 +127,18 @@ fn locate(
     };
     let is_named = |blob: &&BlobRef| url::tag(blob) == tag.as_bytes();
     let (found, best) = if kind == "cover" {
-        (Some(&record.cover).filter(is_named), &record.cover)
+        (record.covers().find(is_named), &record.cover)
     } else {
         let best = model::video::media::playable(&record.video, record.media.as_ref());
+        // Its URL was the `play_url` until there was a rendition.
+        if let Some(media) = record.media.as_ref().filter(|it| it.is_withheld())
+            && is_named(&&record.video)
+        {
+            return Ok(media
+                .renditions
+                .first()
+                .map(|it| Located::ReplacedBy(it.file.clone())));
+        }
         (record.sources().find(is_named), best)
     };
     Ok(match (found, u64::from_str_radix(tag, 16)) {

@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use model::video::BlobRef;
+use model::video::media::Trim;
 
 use crate::http::error::ApiError;
 use crate::http::trace::RequestTrace;
@@ -72,7 +73,9 @@ impl Importer {
         mut file: impl Stream<Item = Result<Bytes, E>> + Unpin,
     ) -> Result<(BlobRef, BlobRef), ImportError> {
         let app = &self.0;
-        let mut video = IncomingVideo::new(&app.uploads, &app.options().upload, None, true)?;
+        let mut options = app.options().upload.clone();
+        options.duration_s_max = 0;
+        let mut video = IncomingVideo::new(&app.uploads, &options, None, true, false)?;
         while let Some(chunk) = file.next().await {
             let chunk = chunk.map_err(|error| {
                 ImportError::Unavailable(format!("the video was interrupted: {error}"))
@@ -82,7 +85,12 @@ impl Importer {
         let stored = video
             .end()
             .await?
-            .store(&app.uploads, &RequestTrace::default(), 0)
+            .store(
+                &app.uploads,
+                &RequestTrace::default(),
+                &options,
+                Trim::default(),
+            )
             .await?;
         Ok((stored.video, stored.cover))
     }

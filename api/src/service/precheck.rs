@@ -1,9 +1,14 @@
 //! Checks that precede expensive work, such as hashing a password or receiving a video. The command repeats them.
+use std::sync::atomic::Ordering::Relaxed;
+
 use model::account::quota;
 use model::engine::key;
+use model::engine::level;
 use model::engine::read::Read as _;
 use model::error::{Error, Fault};
+use model::time;
 use model::time::{Timestamp, log_time};
+use model::video::job;
 use storage::state::SharedView;
 
 use crate::http::error::ApiError;
@@ -11,6 +16,15 @@ use crate::service::call::Call;
 use crate::service::session::Caller;
 
 impl Call {
+    /// Returns whether the cluster can transcode an upload and withhold it meanwhile.
+    pub(crate) async fn can_convert(&self) -> Result<bool, ApiError> {
+        let view = self.read_locally().await?.view;
+        // This node may have started too recently to have announced itself.
+        let transcodes = self.app.uploads.transcodes.load(Relaxed)
+            || job::has_transcoder(&view, time::request_time(&view)?)?;
+        Ok(transcodes && level::of(&view)? >= level::V0_10)
+    }
+
     /// Estimates the log time of the next command. On an idle cluster, the state's own is up to 30 s old.
     pub(crate) fn now(&self, view: &SharedView) -> Result<Timestamp, Fault> {
         Ok(log_time(view)?.max(self.app.parts.clock.now()))

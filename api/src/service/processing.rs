@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::TryStreamExt;
-use media::{Cleaned, Clip, InvalidVideo, TranscodeError, Transcoder};
+use media::{Cleaned, Codec, Container, Input, InvalidVideo, Target, TranscodeError, Transcoder};
 use model::engine::record::Video;
 use model::moderation::copies::FrameHash;
 use model::video::BlobRef;
-use model::video::media::{Need, Properties, Rendition};
+use model::video::ladder::Transcoded;
+use model::video::media::{Fragments, Media, Need, Properties, Rendition, Status};
 use storage::blob::{self, ByteRange};
 use tempfile::TempPath;
 
@@ -19,7 +20,7 @@ use crate::http::error::ApiError;
 use crate::runtime::{self, BlockingExecutor, LowPriorityThreads};
 use crate::service::app::App;
 use crate::upload::picture::read_cover;
-use crate::upload::video;
+use crate::upload::video::{self, properties};
 
 /// Why a video could not be processed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -32,22 +33,41 @@ pub enum ProcessError {
     Transient(String),
 }
 
+/// Which work a node's storage allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Capacity {
+    /// It lacks a usable bucket or disk space.
+    None,
+    /// The remaining disk space is for new uploads.
+    Short,
+    Ample,
+}
+
 /// Processes stored videos; the simulator replaces it. Returned files are durable in the bucket. Dropping a
 /// future cancels its work.
 #[async_trait]
 pub trait Processor: Send + Sync + 'static {
-    /// Returns false while this node lacks a usable bucket or disk space.
-    fn is_ready(&self) -> bool;
+    fn capacity(&self) -> Capacity;
+
+    fn encodes_av1(&self) -> bool;
 
     /// Removes private metadata. Returns a copy with the same samples, or `None` if the file is already clean.
     async fn clean(&self, video: &Video) -> Result<(Option<BlobRef>, Properties), ProcessError>;
 
-    /// Returns the renditions, the largest first, and keeps `percent` current.
+    /// Examines the upload, makes the largest rendition if it needs one, and keeps `percent` current.
     async fn transcode(
         &self,
         video: &Video,
         percent: &AtomicU8,
-    ) -> Result<Vec<Rendition>, ProcessError>;
+    ) -> Result<Transcoded, ProcessError>;
+
+    /// Returns the smaller renditions, the largest first.
+    async fn downscale(&self, video: &Video) -> Result<Vec<Rendition>, ProcessError>;
+
+    async fn encode_av1(&self, video: &Video) -> Result<Rendition, ProcessError>;
+
+    /// Returns a small copy of the cover.
+    async fn thumbnail(&self, video: &Video) -> Result<BlobRef, ProcessError>;
 
     /// Returns a cover from the frame at `time_ms`, or else from the first bright frame.
     async fn cover(&self, video: &Video, time_ms: Option<u64>) -> Result<BlobRef, ProcessError>;
@@ -60,28 +80,16 @@ pub trait Processor: Send + Sync + 'static {
 #[derive(Clone)]
 pub struct MediaProcessor(pub(crate) App);
 
-/// Returns what the state records about a cleaned file of `bytes` bytes.
-pub(crate) fn properties(clip: &Clip, bytes: u64, height_max: u32) -> Properties {
-    let need = if clip.needs_transcoding(bytes, height_max) {
-        Need::Playable
-    } else if clip.renditions(bytes, height_max).is_empty() {
-        Need::Nothing
-    } else {
-        Need::Smaller
-    };
-    Properties {
-        width: clip.width,
-        height: clip.height,
-        duration_ms: clip.duration_ms,
-        need,
-    }
-}
-
 impl MediaProcessor {
-    /// Returns whether this node can transcode and extract covers. Cleaning needs no ffmpeg.
+    /// Declares that this node works on media jobs. Returns false, and changes nothing, if it has no ffmpeg.
     #[must_use]
-    pub fn has_ffmpeg(&self) -> bool {
-        self.transcoder().is_ok()
+    pub fn enable_transcoding(&self) -> bool {
+        let has_ffmpeg = self.transcoder().is_ok();
+        self.0
+            .uploads
+            .transcodes
+            .store(has_ffmpeg, Ordering::Relaxed);
+        has_ffmpeg
     }
 
     fn transcoder(&self) -> Result<Transcoder, ProcessError> {
@@ -120,8 +128,55 @@ impl MediaProcessor {
         Duration::from_millis(self.0.options().upload.bucket_wait_ms)
     }
 
-    async fn store(&self, path: &Path, clip: &Clip) -> Result<BlobRef, ProcessError> {
-        Ok(video::put_file(&self.0.uploads, path, clip.kind, self.bucket_wait()).await?)
+    async fn store(&self, path: &Path, kind: Container) -> Result<BlobRef, ProcessError> {
+        Ok(video::put_file(&self.0.uploads, path, kind, self.bucket_wait()).await?)
+    }
+
+    async fn store_rendition(
+        &self,
+        path: &Path,
+        made: media::Rendition,
+    ) -> Result<Rendition, ProcessError> {
+        let media::Layout {
+            codecs,
+            init_start,
+            index,
+        } = made.layout;
+        Ok(Rendition {
+            file: self.store(path, Container::MP4).await?,
+            width: made.width,
+            height: made.height,
+            fragments: Some(Fragments {
+                codecs,
+                init_start,
+                index,
+            }),
+        })
+    }
+
+    async fn store_picture(&self, path: &Path) -> Result<BlobRef, ProcessError> {
+        Ok(video::put(
+            &self.0.uploads,
+            &read_cover(path).await?,
+            self.bucket_wait(),
+        )
+        .await?)
+    }
+
+    async fn cover_of(&self, input: &Path, time_ms: Option<u64>) -> Result<BlobRef, ProcessError> {
+        let output = self.0.uploads.spool.scratch()?;
+        self.transcoder()?.cover(input, time_ms, &output).await?;
+        self.store_picture(&output).await
+    }
+
+    fn target(&self, media: &Media, need: Need, codec: Codec) -> Target {
+        Target {
+            height_max: self.0.options().upload.rendition_height_max,
+            codec,
+            span_ms: media.trim.start_ms..media.trim.end_ms.unwrap_or(u64::MAX),
+            is_alternative: need == Need::Smaller,
+            is_background: media.status != Status::Processing,
+        }
     }
 }
 
@@ -135,18 +190,44 @@ async fn in_background<T: Send + 'static>(
         .map_err(ApiError::from)??)
 }
 
-async fn inspect(path: &Path) -> Result<Clip, ProcessError> {
-    let path = path.to_owned();
-    in_background(move || media::inspect(&path)).await
+fn media_of(video: &Video) -> Result<&Media, ProcessError> {
+    video
+        .media
+        .as_ref()
+        .ok_or_else(|| ProcessError::Transient("the video is not cleaned yet".to_owned()))
+}
+
+fn largest(media: &Media) -> Result<&Rendition, ProcessError> {
+    media
+        .renditions
+        .first()
+        .ok_or_else(|| ProcessError::Permanent("the video has no rendition".to_owned()))
+}
+
+fn smaller_heights(largest: &Rendition, duration_ms: u64) -> Vec<u32> {
+    media::smaller_heights(
+        (largest.width, largest.height),
+        largest.file.bytes,
+        duration_ms,
+    )
 }
 
 #[async_trait]
 impl Processor for MediaProcessor {
-    fn is_ready(&self) -> bool {
-        let parts = &self.0.parts;
-        self.0.health.has_settings()
-            && (parts.is_bucket_usable)()
-            && (parts.space)().spare_bytes > 0
+    fn capacity(&self) -> Capacity {
+        let space = (self.0.parts.space)();
+        match self.0.health.has_settings()
+            && (self.0.parts.is_bucket_usable)()
+            && space.spare_bytes > 0
+        {
+            false => Capacity::None,
+            true if space.is_short => Capacity::Short,
+            true => Capacity::Ample,
+        }
+    }
+
+    fn encodes_av1(&self) -> bool {
+        self.0.parts.cover_worker.encodes_av1
     }
 
     async fn clean(&self, video: &Video) -> Result<(Option<BlobRef>, Properties), ProcessError> {
@@ -161,7 +242,7 @@ impl Processor for MediaProcessor {
         })
         .await?;
         let cleaned = match new {
-            Some(new) => Some(self.store(&new, &clip).await?),
+            Some(new) => Some(self.store(&new, clip.kind).await?),
             None => None,
         };
         let bytes = cleaned.as_ref().unwrap_or(&video.video).bytes;
@@ -173,39 +254,117 @@ impl Processor for MediaProcessor {
         &self,
         video: &Video,
         percent: &AtomicU8,
-    ) -> Result<Vec<Rendition>, ProcessError> {
-        let transcoder = self.transcoder()?;
-        let input = self.download(&video.video).await?;
-        let height_max = self.0.options().upload.rendition_height_max;
-        let heights = inspect(&input)
-            .await?
-            .renditions(video.video.bytes, height_max);
-        let mut renditions = Vec::new();
-        for (done, &height) in heights.iter().enumerate() {
+    ) -> Result<Transcoded, ProcessError> {
+        let (transcoder, media) = (self.transcoder()?, media_of(video)?);
+        let (input, options) = (
+            self.download(&video.video).await?,
+            self.0.options().upload.clone(),
+        );
+        let path = input.to_path_buf();
+        let found = in_background(move || Input::inspect(&path)).await?;
+        let is_matroska = found.kind().is_matroska();
+        // An earlier release may have examined the file.
+        let need = match found {
+            Input::Parsed(clip) if !media.is_withheld() && !clip.has_hidden_content => {
+                let properties = properties(&clip, video.video.bytes, options.rendition_height_max);
+                if properties.need == Need::Nothing {
+                    return Ok(Transcoded {
+                        properties,
+                        ..Transcoded::default()
+                    });
+                }
+                properties.need
+            }
+            _ => Need::Withheld,
+        };
+        // The entry node had no ffmpeg, or has relied on what a header claims.
+        if media.status == Status::Processing
+            && options.duration_s_max > 0
+            && (media.original.duration_ms == 0 || is_matroska)
+        {
+            let duration_ms = transcoder.examine(&input).await?.duration_ms;
+            let checked = video::published_ms(duration_ms, media.trim, options.duration_s_max);
+            checked.map_err(|error| ProcessError::Permanent(error.message))?;
+        }
+        let (target, output) = (
+            self.target(media, need, Codec::H264),
+            self.0.uploads.spool.scratch()?,
+        );
+        let report = |done| percent.store(done, Ordering::Relaxed);
+        let made = transcoder
+            .transcode(&input, &target, &output, &report)
+            .await?;
+        let media::Dimensions {
+            width,
+            height,
+            duration_ms,
+        } = made.source;
+        let cover = match media.is_unavailable() {
+            true => Some(self.cover_of(&output, None).await?),
+            false => None,
+        };
+        let largest = self.store_rendition(&output, made).await?;
+        Ok(Transcoded {
+            properties: Properties {
+                width,
+                height,
+                duration_ms,
+                need,
+            },
+            needs_smaller: !smaller_heights(&largest, duration_ms).is_empty(),
+            largest: Some(largest),
+            cover,
+        })
+    }
+
+    async fn downscale(&self, video: &Video) -> Result<Vec<Rendition>, ProcessError> {
+        let (transcoder, media) = (self.transcoder()?, media_of(video)?);
+        let (largest, mut renditions) = (largest(media)?, Vec::new());
+        let has_sound = largest
+            .fragments
+            .as_ref()
+            .is_some_and(|it| it.codecs.contains("mp4a"));
+        let mut input = self.download(&largest.file).await?;
+        for height in smaller_heights(largest, media.original.duration_ms) {
             let output = self.0.uploads.spool.scratch()?;
-            let report = |part: u8| {
-                let all = (done * 100 + usize::from(part)) / heights.len();
-                percent.store(u8::try_from(all).unwrap_or(100), Ordering::Relaxed);
-            };
-            transcoder
-                .transcode(&input, height, &output, &report)
+            let made = transcoder
+                .downscale(&input, has_sound, height, &output)
                 .await?;
-            // ffmpeg has read untrusted bytes, so its output is validated like an upload.
-            let clip = inspect(&output).await?;
-            let file = self.store(&output, &clip).await?;
-            renditions.push(Rendition {
-                file,
-                width: clip.width,
-                height: clip.height,
-            });
+            renditions.push(self.store_rendition(&output, made).await?);
+            // This one is cheaper to decode and scale, and good enough as a source for the rest.
+            if renditions.len() == 1 {
+                input = output;
+            }
         }
         Ok(renditions)
+    }
+
+    async fn encode_av1(&self, video: &Video) -> Result<Rendition, ProcessError> {
+        let (transcoder, media) = (self.transcoder()?, media_of(video)?);
+        let (input, output) = (
+            self.download(&video.video).await?,
+            self.0.uploads.spool.scratch()?,
+        );
+        let target = self.target(media, media.original.need, Codec::Av1);
+        let made = transcoder
+            .transcode(&input, &target, &output, &|_| {})
+            .await?;
+        self.store_rendition(&output, made).await
+    }
+
+    async fn thumbnail(&self, video: &Video) -> Result<BlobRef, ProcessError> {
+        let (input, output) = (
+            self.download(&video.cover).await?,
+            self.0.uploads.spool.scratch()?,
+        );
+        self.transcoder()?.thumbnail(&input, &output).await?;
+        self.store_picture(&output).await
     }
 
     async fn frame_hashes(&self, video: &Video, rate: u32) -> Result<Vec<FrameHash>, ProcessError> {
         let transcoder = self.transcoder()?;
         // The smallest rendition is the cheapest to decode, and is already tone-mapped.
-        let smallest = video.media.as_ref().and_then(|it| it.renditions.last());
+        let smallest = video.media.as_ref().and_then(|it| it.smallest());
         let input = self
             .download(smallest.map_or(&video.video, |it| &it.file))
             .await?;
@@ -214,12 +373,11 @@ impl Processor for MediaProcessor {
     }
 
     async fn cover(&self, video: &Video, time_ms: Option<u64>) -> Result<BlobRef, ProcessError> {
-        let transcoder = self.transcoder()?;
-        let input = self.download(&video.video).await?;
-        let output = self.0.uploads.spool.scratch()?;
-        transcoder.cover(&input, time_ms, &output).await?;
-        let cover = read_cover(&output).await?;
-        Ok(video::put(&self.0.uploads, &cover, self.bucket_wait()).await?)
+        let file = match &video.media {
+            Some(media) if media.is_withheld() => &largest(media)?.file,
+            _ => &video.video,
+        };
+        self.cover_of(&self.download(file).await?, time_ms).await
     }
 }
 

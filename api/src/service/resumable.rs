@@ -24,6 +24,8 @@ const PIECE_BYTES: usize = 4 << 20;
 /// They are also stored after this much silence. A phone in a tunnel does not close its connection, and when it
 /// returns, its old request must have nothing left to store.
 const SILENCE: Duration = Duration::from_secs(1);
+/// A larger upload is read back only when it is published. Files without a picture are rarely larger.
+const CHECKED_BYTES_MAX: u64 = 32 << 20;
 
 /// An unfinished upload of the caller.
 pub(crate) struct Resumable<'a> {
@@ -126,13 +128,37 @@ impl<'a> Resumable<'a> {
         }
         // The upload's bytes are already counted.
         call.precheck_upload(caller, 0).await?;
-        let Call { app, origin, .. } = call;
-        app.uploads
-            .check_space_for_video(upload.state.offset(), 0)?;
+        upload.copy_to_spool().await
+    }
+
+    /// Ends a complete upload that cannot become a video, so that its sender learns it before writing a title.
+    pub(crate) async fn reject_if_invalid(&self) -> Result<(), ApiError> {
+        if self.state.length != Some(self.state.offset()) || self.state.offset() > CHECKED_BYTES_MAX
+        {
+            return Ok(());
+        }
+        let checked = async {
+            self.copy_to_spool()
+                .await?
+                .check(&self.call.app.uploads)
+                .await
+        };
+        match checked.await {
+            Err(error) if error.code == Code::NotAVideo => self.end().await.and(Err(error)),
+            // The bytes are stored, and publishing checks them again.
+            _ => Ok(()),
+        }
+    }
+
+    async fn copy_to_spool(&self) -> Result<ReceivedVideo, ApiError> {
+        let Call { app, origin, .. } = self.call;
+        app.uploads.check_space_for_video(self.state.offset(), 0)?;
+        let can_convert = self.call.can_convert().await?;
         let options = app.options().upload.clone();
-        let mut video = IncomingVideo::new(&app.uploads, &options, origin.client, true)?;
-        for piece in &upload.state.pieces {
-            let bytes = upload.read(*piece).await?;
+        let mut video =
+            IncomingVideo::new(&app.uploads, &options, origin.client, true, can_convert)?;
+        for piece in &self.state.pieces {
+            let bytes = self.read(*piece).await?;
             // The spool copies whatever it is given.
             for chunk in bytes.chunks(256 << 10) {
                 video.write(bytes.slice_ref(chunk)).await?;
@@ -167,7 +193,7 @@ impl<'a> Resumable<'a> {
         }
         // The sender of another kind of file learns it now, and not after the last byte.
         if offset < SNIFF_BYTES as u64 && bytes.len() >= SNIFF_BYTES {
-            sniff(&bytes)?;
+            sniff(&bytes, self.call.can_convert().await?)?;
         }
         let bucket_wait = Duration::from_millis(self.call.app.options().upload.bucket_wait_ms);
         let put = self.pieces.put(bytes, bucket_wait);

@@ -11,8 +11,9 @@ use model::engine::level;
 use model::id::UserId;
 use model::privacy::visibility::Labels;
 use model::privacy::{Sharing, WithLink};
+use model::video::media::{Need, Trim};
 use model::video::upload::PublishUpload;
-use model::video::{self, Publish};
+use model::video::{self, Publish, PublishVideo};
 use raft::interface::Written;
 use sha2::{Digest as _, Sha256};
 use storage::breaker::OUTAGE_AFTER;
@@ -31,7 +32,6 @@ use crate::runtime;
 use crate::service::app::App;
 use crate::service::call::Call;
 use crate::service::idempotency::fingerprint_of;
-use crate::service::processing::properties;
 use crate::service::resumable::Resumable;
 use crate::service::session::Caller;
 use crate::service::text::check_line;
@@ -64,6 +64,9 @@ pub(crate) trait UploadForm: Send + Sync + 'static {
     /// Returns the author's choices. The caller adds the link.
     fn choices(&self) -> Result<(Sharing, Labels), ApiError> {
         Ok(Default::default())
+    }
+    fn trim(&self) -> Result<Trim, ApiError> {
+        Ok(Trim::default())
     }
 }
 
@@ -284,7 +287,14 @@ impl<F: UploadForm> Upload<F> {
             }
             None => {}
         }
-        let mut video = IncomingVideo::new(&app.uploads, &options, origin.client, is_proven)?;
+        let can_convert = self.form.call().can_convert().await?;
+        let mut video = IncomingVideo::new(
+            &app.uploads,
+            &options,
+            origin.client,
+            is_proven,
+            can_convert,
+        )?;
         while let Some(chunk) = multipart.chunk().await.map_err(failed)? {
             video.write(chunk).await?;
         }
@@ -328,9 +338,13 @@ impl<F: UploadForm> Upload<F> {
             labels.is_sensitive.into(),
             labels.is_ai_generated.into(),
         ];
+        let trim = self.form.trim()?;
         let sent = fingerprint_of(&[
             &self.sha256.unwrap_or_default(),
             &choices,
+            [trim.start_ms, trim.end_ms.unwrap_or(0)]
+                .map(u64::to_be_bytes)
+                .as_flattened(),
             self.form.title()?.trim().as_bytes(),
         ]);
         let stored = self.store(caller, sharing, labels).await;
@@ -368,25 +382,31 @@ impl<F: UploadForm> Upload<F> {
         if model::moderation::is_barred(&call.read_locally().await?.view, video.sha256())? {
             return Err(Code::FileBarred.into());
         }
+        let (trim, is_upgraded) = (self.form.trim()?, call.has_level(level::V0_10).await?);
         let options = call.app.options().upload.clone();
         let stored = video
-            .store(&call.app.uploads, &call.trace, options.duration_s_max)
+            .store(&call.app.uploads, &call.trace, &options, trim)
             .await?;
         sharing.link = new_link(&call.app);
-        let video = Publish {
+        let mut video = Publish {
             title,
             video: stored.video.clone(),
             cover: stored.cover.clone(),
-            properties: properties(
-                &stored.clip,
-                stored.video.bytes,
-                options.rendition_height_max,
-            ),
+            properties: stored.properties,
             needs_cover: stored.needs_cover,
             sharing,
             labels,
         };
+        if !is_upgraded && video.properties.need == Need::Exposed {
+            video.properties.need = Need::Playable;
+        }
         let operation = match self.resumable {
+            upload if is_upgraded => PublishVideo {
+                video,
+                upload,
+                trim,
+            }
+            .into(),
             Some(upload) => PublishUpload { upload, video }.into(),
             None => video.into(),
         };
@@ -402,8 +422,15 @@ async fn write(
     operation: Operation,
     stored: StoredVideo,
 ) -> Result<Written, ApiError> {
-    let may_repeat =
-        call.idempotency_key.is_some() || matches!(operation, Operation::PublishUpload(_));
+    let may_repeat = call.idempotency_key.is_some()
+        || matches!(
+            operation,
+            Operation::PublishUpload(_)
+                | Operation::PublishVideo(PublishVideo {
+                    upload: Some(_),
+                    ..
+                })
+        );
     let written = call.write_checked(caller, sent, Ok(operation)).await;
     let is_unused = match &written {
         // If this check fails, the sweeper decides later.
@@ -416,7 +443,9 @@ async fn write(
     } else if let Ok(Reply::Published { video, .. }) = written.as_ref().map(|it| &it.reply) {
         call.app.uploads.confirm(&stored.video).await;
         call.app.uploads.confirm(&stored.cover).await;
-        call.app.fetcher.keep_upload(*video, &stored).await;
+        if stored.properties.need != Need::Withheld {
+            call.app.fetcher.keep_upload(*video, &stored).await;
+        }
     }
     written
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use media::worker::{CoverOutcome, CoverReport, CoverWorker, CoverWorkerError};
-use media::{Cleaned, Clip, InvalidVideo, Picture};
+use media::{Cleaned, Clip, Dimensions, Input, InvalidVideo, Picture, TranscodeError};
 use model::id::UserId;
 use tokio::io::AsyncReadExt;
 use tokio::sync::Semaphore;
@@ -74,6 +74,31 @@ impl Pictures {
         clip.map_err(|reason| rejected(&reason))
     }
 
+    /// Like [`Self::inspect`], for a file as it was uploaded.
+    pub(crate) async fn classify(&self, video: &Path) -> Result<Input, ApiError> {
+        let path = video.to_owned();
+        let input = runtime::run(&self.blocking, move || Input::inspect(&path)).await?;
+        input.map_err(|reason| rejected(&reason))
+    }
+
+    /// Checks a file that only ffmpeg reads. Returns `None` if this node cannot do that now: the transcoder then does.
+    pub(crate) async fn examine(&self, video: &Path) -> Result<Option<Dimensions>, ApiError> {
+        let Some(transcoder) = self.cover_worker.transcoder() else {
+            return Ok(None);
+        };
+        let examined = time::timeout(2 * self.wait, async {
+            let _turn = self.turns.acquire().await;
+            transcoder.examine(video).await
+        });
+        match examined.await {
+            Ok(Ok(dimensions)) => Ok(Some(dimensions)),
+            Ok(Err(TranscodeError::Unsupported { reason })) => {
+                Err(ApiError::new(Code::NotAVideo, reason))
+            }
+            Ok(Err(TranscodeError::Retry { .. })) | Err(_) => Ok(None),
+        }
+    }
+
     /// Makes the cover of `video` at `output`: its first bright frame, or a drawn poster if that fails or takes too
     /// long. Also returns whether the cover is provisional, so that a job should try again.
     pub(crate) async fn make_cover(
@@ -107,7 +132,7 @@ impl Pictures {
                 Err(_) => {}
             }
         }
-        Ok((self.poster(seed, clip).await?, true))
+        Ok((self.poster(seed, clip.width, clip.height).await?, true))
     }
 
     /// Re-encodes the image at `input` as an avatar, using `output` as scratch space.
@@ -155,8 +180,12 @@ impl Pictures {
         self.backgrounds.get(user, &self.blocking).await
     }
 
-    async fn poster(&self, seed: u64, clip: &Clip) -> Result<Cover, ApiError> {
-        let (width, height) = (clip.width, clip.height);
+    pub(crate) async fn poster(
+        &self,
+        seed: u64,
+        width: u32,
+        height: u32,
+    ) -> Result<Cover, ApiError> {
         let draw = move || Cover::from(media::poster(seed, width, height));
         Ok(runtime::run(&self.blocking, draw).await?)
     }
@@ -172,12 +201,17 @@ impl From<Picture> for Cover {
     }
 }
 
-/// Tells the kind of a file by its first [`SNIFF_BYTES`]; the error reports what its sender should do.
-pub(crate) fn sniff(first: &[u8]) -> Result<Container, ApiError> {
-    media::sniff(first).map_err(|reason| rejected(&reason))
+/// Rejects a file whose first [`SNIFF_BYTES`] show that it cannot become a video.
+pub(crate) fn sniff(first: &[u8], can_convert: bool) -> Result<(), ApiError> {
+    match media::sniff(first) {
+        Err(reason) if !can_convert || Container::convertible(first, &reason).is_none() => {
+            Err(rejected(&reason))
+        }
+        _ => Ok(()),
+    }
 }
 
-fn rejected(reason: &InvalidVideo) -> ApiError {
+pub(crate) fn rejected(reason: &InvalidVideo) -> ApiError {
     if let InvalidVideo::Unreadable { reason } = reason {
         tracing::error!(
             reason,

@@ -20,10 +20,9 @@ impl Spool {
         std::fs::create_dir_all(path)?;
         for entry in std::fs::read_dir(path)? {
             let left = entry?.path();
-            if left
-                .extension()
-                .is_some_and(|extension| extension == EXTENSION || extension == TABLE_EXTENSION)
-            {
+            if left.extension().is_some_and(|extension| {
+                extension == EXTENSION || SCRATCH_EXTENSIONS.iter().any(|it| extension == *it)
+            }) {
                 std::fs::remove_file(left)?;
             }
         }
@@ -54,8 +53,8 @@ impl Spool {
 }
 
 const EXTENSION: &str = "upload";
-/// Of the tone mapping tables that `media` writes beside its output.
-const TABLE_EXTENSION: &str = "cube";
+/// Of the temporary files that `media` writes beside its output.
+const SCRATCH_EXTENSIONS: [&str; 3] = ["cube", "mka", "mp4"];
 
 pub(crate) struct SpoolWriter {
     file: BufWriter<File>,

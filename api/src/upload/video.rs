@@ -1,6 +1,6 @@
 //! Stores an uploaded video: it is received into the spool directory, cleaned, and only then copied to the bucket.
 //!
-//! The bytes that the client sent are never published, because they may contain private metadata. The `Publish`
+//! The bytes that the client sent are never served, because they may contain private metadata. The `Publish`
 //! command is proposed only when video and cover are durable in the bucket, so metadata never refers to missing
 //! objects. If the bucket fails during the copy, the copy is retried, so a restart of the bucket loses no upload.
 use std::net::IpAddr;
@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
-use media::Clip;
+use media::{Clip, Input};
 use model::video::BlobRef;
+use model::video::media::{Need, Properties, Trim};
 use sha2::{Digest, Sha256};
 use storage::blob::{self, Blobs, Writer};
 use tempfile::TempPath;
@@ -25,7 +26,7 @@ use crate::http::trace::RequestTrace;
 use crate::limits::fair_share::Share;
 use crate::limits::queue::UPLOADS;
 use crate::options::UploadOptions;
-use crate::upload::picture::{Container, Cover, SNIFF_BYTES, sniff};
+use crate::upload::picture::{Container, Cover, SNIFF_BYTES, rejected, sniff};
 use crate::upload::spool::{SpoolWriter, SpooledFile};
 use crate::upload::{Uploads, blob_key};
 
@@ -46,7 +47,8 @@ pub(crate) struct IncomingVideo {
     share: Share<IpAddr>,
     /// The first bytes, until their kind is known.
     head: BytesMut,
-    kind: Option<Container>,
+    /// Whether the cluster transcodes, and can withhold an upload.
+    can_convert: bool,
     is_proven: bool,
 }
 
@@ -57,12 +59,13 @@ impl IncomingVideo {
         options: &UploadOptions,
         client: Option<IpAddr>,
         is_proven: bool,
+        can_convert: bool,
     ) -> Result<Self, ApiError> {
         Ok(Self {
             file: uploads.spool.create()?,
             share: uploads.unproven.share(client),
             head: BytesMut::new(),
-            kind: None,
+            can_convert,
             bytes_max: options.bytes_max,
             bucket_wait: Duration::from_millis(options.bucket_wait_ms),
             is_proven,
@@ -85,18 +88,21 @@ impl IncomingVideo {
             self.uploads.check_space(before + size)?;
         }
         self.file.write(&chunk).await?;
-        if self.kind.is_none() {
+        if before < SNIFF_BYTES as u64 {
             self.head.extend_from_slice(&chunk);
             if self.head.len() >= SNIFF_BYTES {
-                self.kind = Some(sniff(&std::mem::take(&mut self.head))?);
+                sniff(&std::mem::take(&mut self.head), self.can_convert)?;
             }
         }
         Ok(())
     }
 
     pub(crate) async fn end(self) -> Result<ReceivedVideo, ApiError> {
+        if self.file.bytes() < SNIFF_BYTES as u64 {
+            sniff(&self.head, self.can_convert)?;
+        }
         Ok(ReceivedVideo {
-            kind: self.kind.map_or_else(|| sniff(&self.head), Ok)?,
+            can_convert: self.can_convert,
             file: self.file.finish().await?,
             bucket_wait: self.bucket_wait,
             _share: self.share,
@@ -107,7 +113,7 @@ impl IncomingVideo {
 /// A video that is complete in the spool. Dropping it deletes the file.
 pub(crate) struct ReceivedVideo {
     file: SpooledFile,
-    kind: Container,
+    can_convert: bool,
     /// How long to retry while the bucket is unavailable.
     bucket_wait: Duration,
     /// Held until the file is deleted.
@@ -118,7 +124,7 @@ pub(crate) struct ReceivedVideo {
 pub(crate) struct StoredVideo {
     pub(crate) video: BlobRef,
     pub(crate) cover: BlobRef,
-    pub(crate) clip: Clip,
+    pub(crate) properties: Properties,
     /// The cover is provisional.
     pub(crate) needs_cover: bool,
     /// The local copies, for the cache.
@@ -132,36 +138,74 @@ impl ReceivedVideo {
         self.file.sha256
     }
 
-    /// Stores the cleaned video and its cover in the bucket, or leaves nothing there. A `duration_s_max` of 0 means
-    /// no limit.
+    /// Rejects a file that cannot become a video. Returns its format, and its dimensions if only ffmpeg reads it.
+    pub(crate) async fn check(
+        &self,
+        uploads: &Uploads,
+    ) -> Result<(Input, Option<media::Dimensions>), ApiError> {
+        let pictures = &uploads.parts.pictures;
+        match pictures.classify(&self.file.path).await? {
+            Input::Unparsed { reason, .. } if !self.can_convert => Err(rejected(&reason)),
+            input @ Input::Unparsed { .. } => Ok((input, pictures.examine(&self.file.path).await?)),
+            input @ Input::Parsed(_) => Ok((input, None)),
+        }
+    }
+
+    /// Stores the cleaned video and its cover in the bucket, or leaves nothing there.
     pub(crate) async fn store(
         self,
         uploads: &Uploads,
         trace: &RequestTrace,
-        duration_s_max: u64,
+        options: &UploadOptions,
+        trim: Trim,
     ) -> Result<StoredVideo, ApiError> {
         uploads.check_space(tokio::fs::metadata(&self.file.path).await?.len())?;
-        let pictures = &uploads.parts.pictures;
-        let (cleaned, scratch) = (uploads.spool.scratch()?, uploads.spool.scratch()?);
-        trace
-            .time("clean", pictures.clean(&self.file.path, &cleaned))
-            .await?;
-        drop(self.file.path);
-        let clip = pictures.inspect(&cleaned).await?;
-        // Whole seconds, because a recording that was cut at the limit is often some milliseconds longer.
-        let seconds = clip.duration_ms / 1_000;
-        if duration_s_max > 0 && seconds > duration_s_max {
-            let message =
-                format!("the video lasts {seconds} s: shorten it to {duration_s_max} s or less");
-            return Err(ApiError::new(Code::VideoTooLong, message));
+        let (pictures, scratch) = (&uploads.parts.pictures, uploads.spool.scratch()?);
+        let (input, examined) = self.check(uploads).await?;
+        let (mut cleaned, mut clip) = (self.file.path, None);
+        let media::Dimensions {
+            width,
+            height,
+            duration_ms,
+        } = examined.unwrap_or_default();
+        let mut properties = Properties {
+            width,
+            height,
+            duration_ms,
+            need: Need::Withheld,
+        };
+        if let Input::Parsed(_) = input {
+            let uploaded = std::mem::replace(&mut cleaned, uploads.spool.scratch()?);
+            trace
+                .time("clean", pictures.clean(&uploaded, &cleaned))
+                .await?;
+            let clip = clip.insert(pictures.inspect(&cleaned).await?);
+            let bytes = tokio::fs::metadata(&cleaned).await?.len();
+            properties = self::properties(clip, bytes, options.rendition_height_max);
+            if clip.has_hidden_content {
+                properties.need = if self.can_convert {
+                    Need::Withheld
+                } else {
+                    Need::Exposed
+                };
+            }
         }
+        let properties = trimmed(properties, trim, options.duration_s_max, self.can_convert)?;
         let [a, b, c, d, e, f, g, h, ..] = self.file.sha256;
         let seed = u64::from_be_bytes([a, b, c, d, e, f, g, h]);
-        let cover = trace.time(
-            "cover",
-            pictures.make_cover(&cleaned, &clip, &scratch, seed),
-        );
-        let video = put_file(uploads, &cleaned, self.kind, self.bucket_wait);
+        let cover = trace.time("cover", async {
+            match clip.filter(|_| properties.need != Need::Withheld) {
+                Some(clip) => pictures.make_cover(&cleaned, &clip, &scratch, seed).await,
+                // A frame of the upload might be one that its author has removed.
+                None => Ok((
+                    pictures
+                        .poster(seed, properties.width.max(9), properties.height.max(16))
+                        .await?,
+                    false,
+                )),
+            }
+        });
+        let video = put_file(uploads, &cleaned, input.kind(), self.bucket_wait);
         // Both run to their end. A cancelled transfer could complete after its blob was removed.
         let (cover, video) = tokio::join!(cover, trace.time_bucket("bucket write", video));
         let video = video?;
@@ -175,7 +219,7 @@ impl ReceivedVideo {
             Ok((cover, cover_bytes, needs_cover)) => Ok(StoredVideo {
                 video,
                 cover,
-                clip,
+                properties,
                 needs_cover,
                 video_file: cleaned,
                 cover_bytes,
@@ -186,6 +230,84 @@ impl ReceivedVideo {
             }
         }
     }
+}
+
+/// Returns what the state records about a cleaned file of `bytes` bytes that may be served.
+pub(crate) fn properties(clip: &Clip, bytes: u64, height_max: u32) -> Properties {
+    let Clip {
+        width,
+        height,
+        duration_ms,
+        ..
+    } = *clip;
+    let need = if clip.needs_transcoding(bytes, height_max) {
+        Need::Playable
+    } else if media::smaller_heights((width, height), bytes, duration_ms).is_empty() {
+        Need::Nothing
+    } else {
+        Need::Smaller
+    };
+    Properties {
+        width,
+        height,
+        duration_ms,
+        need,
+    }
+}
+
+/// Returns the properties of the part `trim` of an upload. A duration of 0 is unknown.
+fn trimmed(
+    whole: Properties,
+    trim: Trim,
+    duration_s_max: u64,
+    can_convert: bool,
+) -> Result<Properties, ApiError> {
+    let duration_ms = published_ms(whole.duration_ms, trim, duration_s_max)?;
+    if trim == Trim::default() || (1..=duration_ms).contains(&whole.duration_ms) {
+        return Ok(whole);
+    }
+    if !can_convert {
+        let message =
+            "this site cannot trim videos now: trim it with an editor, or publish all of it";
+        return Err(ApiError::invalid(
+            Code::NumberInvalid,
+            "trim_start_ms",
+            message,
+        ));
+    }
+    Ok(Properties {
+        duration_ms,
+        need: Need::Withheld,
+        ..whole
+    })
+}
+
+/// Returns the duration of the part `trim` of a video, if that is acceptable. A `duration_s_max` of 0 means no limit.
+pub(crate) fn published_ms(
+    duration_ms: u64,
+    trim: Trim,
+    duration_s_max: u64,
+) -> Result<u64, ApiError> {
+    if (1..=trim.start_ms).contains(&duration_ms) {
+        let message =
+            format!("trim_start_ms must be less than the video's duration of {duration_ms} ms");
+        return Err(ApiError::invalid(
+            Code::NumberInvalid,
+            "trim_start_ms",
+            message,
+        ));
+    }
+    let part_ms = duration_ms
+        .min(trim.end_ms.unwrap_or(u64::MAX))
+        .saturating_sub(trim.start_ms);
+    // Whole seconds, because a recording that was cut at the limit is often some milliseconds longer.
+    let seconds = part_ms / 1_000;
+    if duration_s_max > 0 && seconds > duration_s_max {
+        let message =
+            format!("the video lasts {seconds} s: shorten it to {duration_s_max} s or less");
+        return Err(ApiError::new(Code::VideoTooLong, message));
+    }
+    Ok(part_ms)
 }
 
 /// Copies a local video to the bucket under a new key, or leaves nothing there. While the bucket is unavailable,

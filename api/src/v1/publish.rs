@@ -6,6 +6,7 @@ use bytes::Bytes;
 use model::engine::command::Reply;
 use model::privacy::Sharing;
 use model::privacy::visibility::Labels;
+use model::video::media::Trim;
 use raft::interface::Written;
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -30,7 +31,8 @@ use crate::v1::video::Video;
     reason = "only describes the form, which is parsed as a stream"
 )]
 struct NewVideo {
-    /// MP4, MOV or WebM, of at most the site's `max_upload_bytes` and `max_duration_ms`.
+    /// MP4, MOV or WebM, of at most the site's `max_upload_bytes` and `max_duration_ms`. With the feature `conversion`,
+    /// also MTS, AVI, 3GP, GIF and ProRes.
     #[schema(format = Binary)]
     file: String,
     /// One line.
@@ -45,6 +47,12 @@ struct NewVideo {
     sensitive: Option<bool>,
     #[schema(nullable = false)]
     ai_generated: Option<bool>,
+    /// Only frames that begin at or after this time are published. Requires the feature `conversion`.
+    #[schema(nullable = false)]
+    trim_start_ms: Option<u64>,
+    /// Only frames that begin before this time are published. It counts from the start of the file.
+    #[schema(nullable = false)]
+    trim_end_ms: Option<u64>,
 }
 
 /// Like [`NewVideo`], for a resumable upload.
@@ -57,6 +65,8 @@ struct UploadedVideo {
     comments_enabled: Option<bool>,
     sensitive: Option<bool>,
     ai_generated: Option<bool>,
+    trim_start_ms: Option<u64>,
+    trim_end_ms: Option<u64>,
 }
 
 struct Form {
@@ -79,8 +89,14 @@ impl Form {
 impl UploadForm for Form {
     const FILE: &'static str = "file";
     const TEXTS: &'static [&'static str] = &["title"];
-    const OPTIONAL: &'static [&'static str] =
-        &["audience", "comments_enabled", "sensitive", "ai_generated"];
+    const OPTIONAL: &'static [&'static str] = &[
+        "audience",
+        "comments_enabled",
+        "sensitive",
+        "ai_generated",
+        "trim_start_ms",
+        "trim_end_ms",
+    ];
     const ALTERNATIVE: &'static str = ", or upload_id and title as application/json";
 
     fn call(&self) -> &Call {
@@ -99,6 +115,23 @@ impl UploadForm for Form {
     fn title(&self) -> Result<&str, ApiError> {
         self.text("title")?
             .ok_or_else(|| ApiError::missing("title"))
+    }
+
+    fn trim(&self) -> Result<Trim, ApiError> {
+        let invalid = |name, rule| {
+            ApiError::invalid(Code::NumberInvalid, name, format!("{name} must be {rule}"))
+        };
+        let time = |name| {
+            let parsed = self.text(name)?.map(|it| it.trim().parse::<u64>());
+            parsed
+                .transpose()
+                .map_err(|_| invalid(name, "a whole number of milliseconds, 0 or more"))
+        };
+        let (start_ms, end_ms) = (time("trim_start_ms")?.unwrap_or(0), time("trim_end_ms")?);
+        match end_ms.is_some_and(|it| it <= start_ms) {
+            true => Err(invalid("trim_end_ms", "greater than trim_start_ms")),
+            false => Ok(Trim { start_ms, end_ms }),
+        }
     }
 
     fn choices(&self) -> Result<(Sharing, Labels), ApiError> {
@@ -161,6 +194,11 @@ async fn publish_upload(api: &V1, request: Request) -> Result<(Form, Caller, Wri
         ("comments_enabled", flag(video.comments_enabled)),
         ("sensitive", flag(video.sensitive)),
         ("ai_generated", flag(video.ai_generated)),
+        (
+            "trim_start_ms",
+            video.trim_start_ms.map(|it| it.to_string()),
+        ),
+        ("trim_end_ms", video.trim_end_ms.map(|it| it.to_string())),
     ];
     let texts = texts
         .into_iter()

@@ -59,7 +59,7 @@ struct Site {
     max_duration_ms: Option<u64>,
     /// The minimum number of characters in a new password.
     min_password_length: u64,
-    /// The available features. Known values: `accounts`, `conversations`, `deletion`, `discovery`, `email`,
+    /// The available features. Known values: `accounts`, `conversations`, `conversion`, `deletion`, `discovery`, `email`,
     /// `moderation`, `notifications`, `privacy`, `push`, `replies`, `resumable_uploads`, `search`, `transcoding`,
     /// `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
@@ -112,6 +112,7 @@ pub(super) async fn get_usage(call: V1Call) -> HandlerResult {
 /// Get the service's limits and features
 #[utoipa::path(get, path = "/v1/site", tag = "site", responses((status = 200, description = "The site", body = Site)))]
 pub(super) async fn get_site(call: V1Call) -> HandlerResult {
+    let can_convert = call.can_convert().await?;
     let view = call.read_locally().await?.view;
     let level = level::of(&view)?;
     let has_transcoder = !job::transcoders(&view, time::request_time(&view)?)?
@@ -142,6 +143,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
         features: features
             .map(|(name, _)| *name)
             .chain(has_transcoder.then_some("transcoding"))
+            .chain(can_convert.then_some("conversion"))
             .collect(),
     }))
 }

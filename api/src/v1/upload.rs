@@ -167,6 +167,9 @@ async fn handle(call: &mut Call, head: &request::Parts, body: UploadBody) -> Han
     let _user_slot = call.app.uploads.enter_as(caller.user).await?;
     let _slot = call.app.uploads.enter(call.origin.client).await?;
     upload.append(body).await?;
+    if upload.state.offset() > offset {
+        upload.reject_if_invalid().await?;
+    }
     Ok(respond(StatusCode::NO_CONTENT, &upload.state))
 }
 

@@ -16,7 +16,7 @@ use model::privacy::deletion::{DeleteVideo, ForceDelete};
 use model::privacy::visibility::{self, Context, Labels, Role, VideoRef, VideoState};
 use model::social::favorite::{self, Like, Unlike};
 use model::video::job::{self, JobId, Task};
-use model::video::media::{ChooseCover, Status};
+use model::video::media::{ChooseCover, Need, Status};
 use model::video::{self, EditVideo, VideoItem};
 use raft::interface::Written;
 use serde::{Deserialize, Serialize};
@@ -49,7 +49,7 @@ pub(super) struct Video {
     mentions: Vec<String>,
     #[schema(value_type = String, format = DateTime)]
     created_at: Time,
-    /// This, `width` and `height` are absent until an imported video has been examined.
+    /// This, `width` and `height` are absent until the file has been examined.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     duration_ms: Option<u64>,
@@ -76,13 +76,23 @@ pub(super) struct Video {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     failure_reason: Option<String>,
+    /// Only in the response to publishing or editing. Known value: `hidden_content` (the file has parts that an editor
+    /// has only hidden, and the site cannot remove them now).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    warning: Option<&'static str>,
     /// The best file that plays everywhere, or the original if there is none yet. It supports range requests.
     /// This URL may change; earlier ones keep working. If guests cannot see the video, its media URLs are signed for
     /// the viewer and expire after one to two hours.
     play_url: String,
-    /// The original, followed by the renditions, the largest first.
+    /// The original, the renditions from the largest to the smallest, and AV1. The original is omitted if it was trimmed
+    /// or could not be cleaned; `play_url` then works only once the video is `ready`.
     sources: Vec<Source>,
     cover_url: String,
+    /// The cover in at most 270x480, for grids and slow links. If it is absent, use `cover_url`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    thumbnail_url: Option<String>,
     /// The page of this video. That of an unlisted video ends in its `key`.
     share_url: String,
     /// Each user who has watched it counts once in 6 days, by default. It may lag by a minute.
@@ -139,7 +149,12 @@ impl Video {
         item: VideoItem,
         follows_you: Option<bool>,
     ) -> Result<Self, Fault> {
-        let original = item.media.as_ref().map(|media| media.original);
+        let original = item
+            .media
+            .as_ref()
+            .map(|media| media.original)
+            .filter(|it| it.width > 0);
+        let thumbnail = item.media.as_ref().and_then(|it| it.thumbnail.as_ref());
         let (status, failure_reason) = match item.status() {
             _ if item.access.state == VideoState::TakenDown => ("taken_down", None),
             Status::Ready if item.access.state == VideoState::Held => ("held", None),
@@ -156,6 +171,8 @@ impl Video {
             status,
             progress_percent: None,
             failure_reason,
+            warning: None,
+            thumbnail_url: thumbnail.map(|it| urls.url("cover", &item, it)),
             audience: AUDIENCES.name(item.access.audience),
             comments_enabled: !item.access.comments_off,
             labels: label_names(item.access.labels),
@@ -217,7 +234,14 @@ impl Video {
     ) -> Result<Self, ApiError> {
         let reader = call.read_on(caller, written).await?;
         let item = video::item(&reader.view, Some(caller.user), id)?.ok_or(Code::VideoNotFound)?;
-        Self::of(call, &reader, item)
+        let is_exposed = item
+            .media
+            .as_ref()
+            .is_some_and(|it| it.original.need == Need::Exposed);
+        Ok(Self {
+            warning: is_exposed.then_some("hidden_content"),
+            ..Self::of(call, &reader, item)?
+        })
     }
 }
 
@@ -391,7 +415,15 @@ pub(super) async fn choose_cover(call: V1Call) -> HandlerResult {
     let found = call.find(Code::VideoNotFound, |view, viewer| {
         visibility::video(view, viewer, video, Context::Direct)
     });
-    if let Some(media) = found.await?.1.media
+    let media = found.await?.1.media;
+    if media.as_ref().is_some_and(|it| it.is_unavailable()) {
+        return Err(ApiError::invalid(
+            Code::NumberInvalid,
+            "time_ms",
+            "the video has no frames yet: choose its cover once it is ready",
+        ));
+    }
+    if let Some(media) = media
         && time_ms > media.original.duration_ms
     {
         let message = format!("time_ms must be at most {}", media.original.duration_ms);

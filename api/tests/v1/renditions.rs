@@ -1,11 +1,11 @@
 //! Status, sources and URLs of videos while the log's commands process them.
 use model::engine::command::{Operation, Reply};
+use model::engine::compat::Rendition;
 use model::id::{NodeId, UserId, VideoId};
 use model::video::BlobRef;
 use model::video::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, Task,
 };
-use model::video::media::Rendition;
 use reqwest::multipart::{Form, Part};
 use serde_json::{Value, json};
 use storage::blob::Blobs;

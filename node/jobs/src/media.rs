@@ -1,14 +1,18 @@
 //! The jobs that process videos: workers for the replicated queue ([`model::video::job`]), its upkeep, and the cleaning
 //! of imported videos.
+mod upgrade;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use api::processing::{ProcessError, Processor};
+use api::processing::{Capacity, ProcessError, Processor};
 use api::runtime::Random;
 use async_trait::async_trait;
 use model::engine::command::{Operation, Reply};
+use model::engine::level;
+use model::engine::record::Video;
 use model::error::Rejection;
 use model::id::{NodeId, UserId, VideoId};
 use model::moderation::copies::{self, Fingerprint, FrameHash};
@@ -33,6 +37,17 @@ const SCANNED_MAX: usize = 1_000;
 /// Videos that could not be cleaned are tried again after this time.
 const RECLEAN_AFTER: Duration = Duration::from_secs(6 * 3_600);
 
+/// Users or moderators wait for these.
+const URGENT: [Task; 5] = [
+    Task::Transcode,
+    Task::Cover,
+    Task::Fingerprint,
+    Task::Compare,
+    Task::Thumbnail,
+];
+/// These have workers of their own, so that a long one never delays a new upload.
+const BACKGROUND: [Task; 3] = [Task::Downscale, Task::Backfill, Task::Av1];
+
 /// What the media jobs of one node share.
 #[derive(Clone)]
 pub struct MediaJobs {
@@ -47,8 +62,8 @@ pub struct MediaJobs {
 }
 
 impl MediaJobs {
-    /// Returns the jobs of a node that works on up to `workers` media jobs concurrently. With 0, the node does
-    /// not transcode.
+    /// Returns the jobs of a node that works on up to `workers` urgent media jobs concurrently, and on as many in the
+    /// background. With 0, the node does not transcode.
     #[must_use]
     pub fn all(self, workers: usize) -> Vec<Box<dyn Job>> {
         let spec = |spec: Spec| spec.every(self.interval);
@@ -57,6 +72,7 @@ impl MediaJobs {
             spec(Spec::every_node("announce-transcoder"))
                 .run(move || announcer.clone().announce(workers > 0)),
             spec(Spec::leader("settle-media-jobs")).run(move || settler.clone().settle()),
+            upgrade::job(self.clone()),
             Box::new(CleanVideos {
                 spec: spec(Spec::leader("clean-videos")),
                 shared: self.clone(),
@@ -65,12 +81,15 @@ impl MediaJobs {
             }),
         ];
         for number in 1..=workers {
-            jobs.push(Box::new(Worker {
-                spec: spec(Spec::every_node(format!("transcode-{number}").leak())),
-                shared: self.clone(),
-                served: [UserId(0); Task::ALL.len()],
-                previous: Task::Cover,
-            }));
+            for (name, is_background) in [("transcode", false), ("backfill", true)] {
+                jobs.push(Box::new(Worker {
+                    spec: spec(Spec::every_node(format!("{name}-{number}").leak())),
+                    shared: self.clone(),
+                    served: [UserId(0); Task::ALL.len()],
+                    previous: Task::Cover,
+                    is_background,
+                }));
+            }
         }
         jobs
     }
@@ -78,7 +97,7 @@ impl MediaJobs {
     /// Keeps this node's entry in the list of transcoders current.
     async fn announce(self, is_available: bool) -> Result<()> {
         // The entry of a node that cannot work expires, so that uploads do not wait for it forever.
-        if is_available && !self.processor.is_ready() {
+        if is_available && self.processor.capacity() == Capacity::None {
             return Ok(());
         }
         let (seen, now) = {
@@ -140,6 +159,7 @@ struct Worker {
     /// For each task, the author of the latest job.
     served: [UserId; Task::ALL.len()],
     previous: Task,
+    is_background: bool,
 }
 
 #[async_trait]
@@ -150,7 +170,7 @@ impl Job for Worker {
 
     async fn work(&mut self) -> Result<Progress> {
         // Without a bucket or disk space, this node would only use up the attempts of every job.
-        if !self.shared.processor.is_ready() {
+        if self.shared.processor.capacity() == Capacity::None {
             return Ok(Progress::Done);
         }
         let Some(job) = self.next().await? else {
@@ -200,16 +220,20 @@ impl Job for Worker {
 }
 
 impl Worker {
-    /// Users wait for transcodes and covers, so these alternate, and both precede backfills.
+    /// Transcodes and covers alternate. No background job begins while an upload waits.
     async fn next(&self) -> Result<Option<JobId>> {
-        let view = self.shared.read().await?.view;
-        let mut tasks = [
-            Task::Transcode,
-            Task::Cover,
-            Task::Fingerprint,
-            Task::Compare,
-            Task::Backfill,
-        ];
+        let (view, processor) = (self.shared.read().await?.view, &self.shared.processor);
+        let mut tasks = if self.is_background {
+            BACKGROUND.to_vec()
+        } else {
+            URGENT.to_vec()
+        };
+        tasks.retain(|it| {
+            *it != Task::Av1 || (processor.encodes_av1() && processor.capacity() == Capacity::Ample)
+        });
+        if self.is_background && job::next(&view, Task::Transcode, UserId(0))?.is_some() {
+            return Ok(None);
+        }
         if self.previous == Task::Transcode {
             tasks.swap(0, 1);
         }
@@ -239,26 +263,16 @@ impl Worker {
         let Some((queued, video)) = found else {
             return Ok(false);
         };
-        let processor = &self.shared.processor;
-        let result = match job.task {
-            Task::Cover => processor
-                .cover(&video, queued.cover_ms)
-                .await
-                .map(JobResult::Cover),
-            Task::Transcode | Task::Backfill => processor
-                .transcode(&video, percent)
-                .await
-                .map(JobResult::Renditions),
-            Task::Fingerprint => processor
-                .frame_hashes(&video, 30)
-                .await
-                .map(|it| JobResult::Fingerprint(Fingerprint::new(it))),
-            Task::Compare => match processor.frame_hashes(&video, 1).await {
-                Ok(samples) => Ok(JobResult::Compared(self.original_of(&samples).await?)),
-                Err(error) => Err(error),
-            },
-        };
+        let result = self
+            .process(job.task, &video, queued.cover_ms, percent)
+            .await?;
         let result = match result {
+            // Nodes of the previous release must understand the result. The video is upgraded later.
+            Ok(JobResult::Transcoded(it))
+                if level::of(&self.shared.read().await?.view)? < level::V0_10 =>
+            {
+                JobResult::Renditions(it.largest.into_iter().map(Into::into).collect())
+            }
             Ok(result) => result,
             Err(ProcessError::Permanent(reason)) => {
                 let (video, task) = (job.video.0, job.task.name());
@@ -277,6 +291,37 @@ impl Worker {
             }
             sleep(self.shared.interval).await;
         }
+    }
+
+    async fn process(
+        &self,
+        task: Task,
+        video: &Video,
+        cover_ms: Option<u64>,
+        percent: &AtomicU8,
+    ) -> Result<Result<JobResult, ProcessError>> {
+        let processor = &self.shared.processor;
+        Ok(match task {
+            Task::Cover => processor.cover(video, cover_ms).await.map(JobResult::Cover),
+            Task::Transcode | Task::Backfill => processor
+                .transcode(video, percent)
+                .await
+                .map(|it| JobResult::Transcoded(Box::new(it))),
+            Task::Downscale => processor.downscale(video).await.map(JobResult::Added),
+            Task::Av1 => processor
+                .encode_av1(video)
+                .await
+                .map(|it| JobResult::Added(vec![it])),
+            Task::Thumbnail => processor.thumbnail(video).await.map(JobResult::Cover),
+            Task::Fingerprint => processor
+                .frame_hashes(video, 30)
+                .await
+                .map(|it| JobResult::Fingerprint(Fingerprint::new(it))),
+            Task::Compare => match processor.frame_hashes(video, 1).await {
+                Ok(samples) => Ok(JobResult::Compared(self.original_of(&samples).await?)),
+                Err(error) => Err(error),
+            },
+        })
     }
 
     /// Returns the first removed video that `samples` match.
@@ -334,7 +379,7 @@ impl Job for CleanVideos {
     }
 
     async fn work(&mut self) -> Result<Progress> {
-        if !self.shared.processor.is_ready() {
+        if self.shared.processor.capacity() == Capacity::None {
             return Ok(Progress::Done);
         }
         let view = self.shared.read().await?.view;

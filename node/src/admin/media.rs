@@ -13,6 +13,7 @@ use model::engine::read::Read as _;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::video::job::{self, Task};
+use model::video::ladder::{self, QueueJobs};
 use model::video::replaced::{self, HoldBlobs};
 use model::{time, video};
 use raft::interface::Consistency;
@@ -33,6 +34,9 @@ pub(crate) struct Backlog {
     /// The ids of the nodes that transcode.
     pub(crate) transcoders: Vec<u64>,
     pub(crate) queues: Vec<Queue>,
+    /// The first 100 failed jobs.
+    #[serde(default)]
+    pub(crate) failures: Vec<Failure>,
     /// Videos that may still contain private metadata.
     pub(crate) uncleaned_videos: u64,
     /// The ids of the first ten. Those that cannot be cleaned remain here.
@@ -44,6 +48,13 @@ pub(crate) struct Backlog {
     /// The unfinished purges of deleted videos and accounts.
     #[serde(default)]
     pub(crate) purges: Vec<Purges>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Failure {
+    pub(crate) video: u64,
+    pub(crate) task: String,
+    pub(crate) reason: String,
 }
 
 /// The unfinished jobs of one task.
@@ -67,6 +78,33 @@ pub(crate) async fn backlog(ReadyNode(admin): ReadyNode) -> Result<Json<Backlog>
         .await
         .map(Json)
         .map_err(unavailable)
+}
+
+/// Queues the failed jobs of a video again, and returns their number.
+pub(crate) async fn retry(
+    ReadyNode(admin): ReadyNode,
+    Json(video): Json<VideoId>,
+) -> Result<Json<u64>, Response> {
+    let command = QueueJobs {
+        video,
+        repeats_failed: true,
+    };
+    let reason = match admin
+        .replica
+        .propose(command.into(), TIMEOUT)
+        .await
+        .map_err(unavailable)?
+    {
+        Reply::Swept {
+            removed: jobs @ 1..,
+        } => {
+            tracing::warn!(target: "audit", video = video.0, "an operator repeated failed media jobs");
+            return Ok(Json(jobs));
+        }
+        Reply::Rejected(rejection) => rejection.to_string(),
+        _ => format!("video {video} has no failed job: `yin jobs` lists those that do"),
+    };
+    Err(failure(StatusCode::CONFLICT, reason))
 }
 
 /// Removes the hold of a backup location.
@@ -163,7 +201,15 @@ fn count(view: &SharedView) -> Result<Backlog, Fault> {
         .list::<key::ReplacedBlob>((), None)
         .map(|it| it.map(|_| 1_u64));
     let holds = replaced::holds(view)?.0.into_iter();
+    let failures = ladder::failures(view).take(100).map(|entry| {
+        entry.map(|(key, reason)| Failure {
+            video: key.video.0,
+            task: key.task.name().to_owned(),
+            reason,
+        })
+    });
     Ok(Backlog {
+        failures: failures.collect::<Result<_, _>>()?,
         transcoders: transcoders.into_keys().map(|node| node.0).collect(),
         queues: queues.collect::<Result<_, _>>()?,
         uncleaned_videos,

@@ -118,6 +118,7 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         .route("/log-level", get(logs::level).post(logs::set_level))
         .route("/jobs", get(super::jobs::list))
         .route("/jobs/backlog", get(super::media::backlog))
+        .route("/jobs/retry", post(super::media::retry))
         .route("/backup/forget", post(super::media::forget))
         .route("/trace", get(traces::show))
         .merge(imports::routes())

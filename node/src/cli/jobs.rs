@@ -15,9 +15,24 @@ pub(crate) struct JobsArgs {
     /// Shows only the cluster's media jobs and purges. JSON output includes them only with this flag.
     #[arg(long)]
     backlog: bool,
+    /// Repeats the failed media jobs of this video.
+    #[arg(long, value_name = "VIDEO", conflicts_with = "backlog")]
+    retry: Option<u64>,
 }
 
-pub(crate) async fn run(JobsArgs { admin, backlog }: &JobsArgs) -> Result<()> {
+pub(crate) async fn run(
+    JobsArgs {
+        admin,
+        backlog,
+        retry,
+    }: &JobsArgs,
+) -> Result<()> {
+    if let Some(video) = retry {
+        let jobs: u64 = client::post(&admin.data, "/jobs/retry", video).await?;
+        return output::print(admin, &jobs, |jobs| {
+            format!("jobs queued for video {video}: {jobs}")
+        });
+    }
     if !backlog {
         let jobs: Vec<JobStatus> = client::get(&admin.data, "/jobs").await?;
         output::print(admin, &jobs, |jobs| text(jobs) + "\n")?;
@@ -64,6 +79,12 @@ fn backlog_text(backlog: &Backlog) -> String {
             time(oldest),
             hold.location
         ),
+    }));
+    lines.extend(backlog.failures.iter().map(|it| {
+        format!(
+            "FAILED {} (repeat with `yin jobs --retry {}`): {}",
+            it.task, it.video, it.reason
+        )
     }));
     lines.extend(backlog.purges.iter().map(|it| {
         format!(

@@ -88,8 +88,8 @@ pub(crate) struct ServeArgs {
     /// Rejects writes when the data disk has fewer free bytes than this.
     #[arg(long, env = "YIN_DISK_RESERVE_BYTES")]
     pub(crate) disk_reserve_bytes: Option<u64>,
-    /// The number of media jobs that this node runs concurrently, if it has ffmpeg. 0 disables transcoding on this
-    /// node. Default: 1.
+    /// The number of uploads that this node transcodes concurrently, if it has ffmpeg. As many background jobs run at the
+    /// lowest priority. 0 disables transcoding on this node. Default: 1.
     #[arg(long, env = "YIN_MEDIA_JOBS_MAX")]
     pub(crate) media_jobs_max: Option<u8>,
     /// Path of the admin socket, if the data directory's file system does not support sockets.

@@ -1,6 +1,7 @@
 //! Published videos and their authors' lists.
 pub mod feed;
 pub mod job;
+pub mod ladder;
 pub mod media;
 pub mod replaced;
 pub mod upload;
@@ -35,7 +36,8 @@ use crate::social::marks;
 use crate::social::notification;
 use crate::time::Timestamp;
 use crate::video::job::Task;
-use crate::video::media::{Media, Need, Properties, Status};
+use crate::video::media::{Media, Need, Properties, Status, Trim};
+use crate::video::upload::PublishUpload;
 
 /// A file in the bucket, stored before any command names it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,6 +61,15 @@ pub struct Publish {
     pub needs_cover: bool,
     pub sharing: Sharing,
     pub labels: Labels,
+}
+
+/// A [`Publish`], or a [`PublishUpload`] of `upload`, of a file that release 0.10 or later has examined.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PublishVideo {
+    pub video: Publish,
+    pub upload: Option<u64>,
+    /// A trimmed file is [`Need::Withheld`].
+    pub trim: Trim,
 }
 
 /// The author edits a video. `None` leaves a field unchanged. The title is already validated.
@@ -191,7 +202,9 @@ pub(crate) fn page(
                 has_link: item.is_favorite && likes_grant_access,
                 ..item.author.viewpoint(viewer)
             };
+            let is_unavailable = item.media.as_ref().is_some_and(Media::is_unavailable);
             from.sees_video(&item.access, &item.author.standing, context)
+                && !(is_unavailable && matches!(context, Context::Feed(_)))
         });
         Ok(items)
     })
@@ -318,13 +331,10 @@ impl Publish {
             Need::Playable if job::has_transcoder(&tx.db, tx.request_time)? => {
                 (Status::Processing, Some(Task::Transcode))
             }
-            Need::Playable | Need::Smaller => (Status::Ready, Some(Task::Backfill)),
+            Need::Withheld => (Status::Processing, Some(Task::Transcode)),
+            Need::Playable | Need::Smaller | Need::Exposed => (Status::Ready, Some(Task::Backfill)),
         };
-        let media = Media {
-            original: self.properties,
-            status,
-            renditions: Vec::new(),
-        };
+        let media = Media::new(self.properties, status);
         let tasks = [task, self.needs_cover.then_some(Task::Cover)];
         let (video, published) = self.insert(tx, Some(media))?;
         for task in tasks.into_iter().flatten() {
@@ -382,6 +392,27 @@ impl Publish {
         }
         notification::shown(tx, video, &record)?;
         Ok((video, published))
+    }
+}
+
+impl PublishVideo {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (video, videos) = (self.video, tx.totals.videos);
+        let reply = match self.upload {
+            Some(upload) => PublishUpload { upload, video }.apply(tx)?,
+            None => video.apply(tx)?,
+        };
+        // A repeat names the earlier video.
+        if let Reply::Published { video, .. } = reply
+            && tx.totals.videos > videos
+            && let Some(mut record) = record(&tx.db, video)?
+            && let Some(media) = &mut record.media
+        {
+            (media.trim, media.is_current) = (self.trim, media.original.need == Need::Nothing);
+            tx.db.put(&key::VideoById { video }, &record);
+            ladder::queue_missing(tx, video, &record)?;
+        }
+        Ok(reply)
     }
 }
 

@@ -3,13 +3,14 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU8;
 use std::time::Duration;
 
-use api::processing::{ProcessError, Processor};
+use api::processing::{Capacity, ProcessError, Processor};
 use api::runtime::Random;
 use async_trait::async_trait;
 use model::engine::record::Video;
 use model::moderation::copies::FrameHash;
 use model::video::BlobRef;
-use model::video::media::{Need, Properties, Rendition};
+use model::video::ladder::Transcoded;
+use model::video::media::{Fragments, Need, Properties, Rendition};
 use storage::blob::Blobs;
 use storage::blob::memory::MemoryBlobs;
 
@@ -21,6 +22,19 @@ pub(crate) struct FakeProcessor {
 }
 
 impl FakeProcessor {
+    async fn rendition(&self, codecs: &str, step_ms: u64) -> Result<Rendition, ProcessError> {
+        let fragments = Some(Fragments {
+            codecs: codecs.to_owned(),
+            ..Fragments::default()
+        });
+        Ok(Rendition {
+            file: self.store(step_ms).await?,
+            width: 16,
+            height: 9,
+            fragments,
+        })
+    }
+
     /// Takes up to 255 times `step_ms`.
     async fn store(&self, step_ms: u64) -> Result<BlobRef, ProcessError> {
         let mut sha256 = [0; 32];
@@ -44,7 +58,11 @@ impl FakeProcessor {
 
 #[async_trait]
 impl Processor for FakeProcessor {
-    fn is_ready(&self) -> bool {
+    fn capacity(&self) -> Capacity {
+        Capacity::Ample
+    }
+
+    fn encodes_av1(&self) -> bool {
         true
     }
 
@@ -58,12 +76,29 @@ impl Processor for FakeProcessor {
         Ok((Some(self.store(1).await?), properties))
     }
 
-    async fn transcode(&self, _: &Video, _: &AtomicU8) -> Result<Vec<Rendition>, ProcessError> {
-        Ok(vec![Rendition {
-            file: self.store(8).await?,
-            width: 16,
-            height: 9,
-        }])
+    async fn transcode(&self, video: &Video, _: &AtomicU8) -> Result<Transcoded, ProcessError> {
+        Ok(Transcoded {
+            properties: video
+                .media
+                .as_ref()
+                .map(|it| it.original)
+                .unwrap_or_default(),
+            largest: Some(self.rendition("avc1", 8).await?),
+            cover: None,
+            needs_smaller: true,
+        })
+    }
+
+    async fn downscale(&self, _: &Video) -> Result<Vec<Rendition>, ProcessError> {
+        Ok(vec![self.rendition("avc1", 2).await?])
+    }
+
+    async fn encode_av1(&self, _: &Video) -> Result<Rendition, ProcessError> {
+        self.rendition("av01", 2).await
+    }
+
+    async fn thumbnail(&self, _: &Video) -> Result<BlobRef, ProcessError> {
+        self.store(1).await
     }
 
     async fn frame_hashes(&self, video: &Video, _: u32) -> Result<Vec<FrameHash>, ProcessError> {

@@ -291,6 +291,7 @@ impl Query<'_> {
         let hidden = viewer.map(|me| oracle.standing(me).privacy.hidden_labels);
         let newest = videos.into_iter().rev().filter(|it| {
             oracle.shows(None, it)
+                && !it.media.as_ref().is_some_and(|it| it.is_unavailable())
                 && oracle.shows(viewer, it)
                 && !has(&oracle.relations.mutes, viewer, Some(it.author))
                 && !it.access.labels.intersects(hidden.unwrap_or_default())

@@ -194,10 +194,9 @@ impl RunningNode {
 
     fn media_jobs(&self, config: &Config, http_api: &HttpApi) -> Vec<Box<dyn Job>> {
         let processor = http_api.tuner.processor();
-        let workers = if processor.has_ffmpeg() {
-            config.media.jobs_max.unwrap_or(1)
-        } else {
-            0
+        let workers = match config.media.jobs_max.unwrap_or(1) {
+            workers @ 1.. if processor.enable_transcoding() => workers,
+            _ => 0,
         };
         let jobs = MediaJobs {
             node: NodeId(self.identity.node),

@@ -60,6 +60,14 @@ pub const NEW_ACCOUNT_ACTIONS: SettingSpec = quota(
     "actions",
     "Maximum number of uploads, comments, mentions, follows and messages to non-followers per UTC day, in an account's first three days. 0 disables the quota.",
 );
+pub const AV1_VIEWS: SettingSpec = SettingSpec {
+    default: Some("50"),
+    ..quota(
+        "media.av1_views_min",
+        "views",
+        "A video with this many views gets an AV1 rendition, which halves its traffic but costs CPU time and storage. 0 disables AV1.",
+    )
+};
 pub const NAME: SettingSpec = SettingSpec {
     default: Some("yin"),
     ..text("site.name", 100, "The name of the site.")
@@ -80,7 +88,7 @@ pub const PRIVACY: SettingSpec = text(
     "The privacy policy of the site, as plain text of several lines.",
 );
 
-pub static SETTINGS: [SettingSpec; 13] = [
+pub static SETTINGS: [SettingSpec; 14] = [
     REGISTRATION,
     CONFUSABLE_NAMES,
     RESERVED_NAMES,
@@ -90,6 +98,7 @@ pub static SETTINGS: [SettingSpec; 13] = [
     IDENTICAL_COMMENTS,
     CONVERSATIONS,
     NEW_ACCOUNT_ACTIONS,
+    AV1_VIEWS,
     NAME,
     CONTACT,
     RULES,

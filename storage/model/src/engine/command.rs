@@ -196,6 +196,8 @@ commands! {
     RemoveSpam in moderation::spam [since V0_10],
     SecureAccount in account [since V0_10],
     AckMail in account::alert [since V0_10],
+    PublishVideo in video [since V0_10],
+    QueueJobs in video::ladder [since V0_10],
 }
 
 impl Operation {

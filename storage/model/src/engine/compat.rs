@@ -1,4 +1,4 @@
-//! Commands that only release 0.9.0 proposes. Its logs and backups contain them, so they must keep their effect
+//! Commands and formats of release 0.9.0. Its logs and backups contain them, so they must keep their effect
 //! until [`crate::engine::level::OLDEST`] rises. Then their rows in [`crate::engine::command`] become [`Retired`].
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +9,8 @@ use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::id::VideoId;
-use crate::video::{self, EditVideo};
+use crate::video::media::{self, Properties, Status};
+use crate::video::{self, BlobRef, EditVideo};
 
 /// Reserves the tag of a command that no supported release proposes. It has no values, so decoding it fails.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +30,71 @@ pub struct CountVideos {}
 /// Sets a flag that only 0.9.0 reads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimBucket {}
+
+/// A [`media::Rendition`] without fragments.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rendition {
+    pub file: BlobRef,
+    pub width: u32,
+    pub height: u32,
+}
+
+/// [`media::Media`] in versions 2 and 3 of a video's record.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Media(Properties, Status, Vec<Rendition>);
+
+impl From<Rendition> for media::Rendition {
+    fn from(
+        Rendition {
+            file,
+            width,
+            height,
+        }: Rendition,
+    ) -> Self {
+        Self {
+            file,
+            width,
+            height,
+            fragments: None,
+        }
+    }
+}
+
+impl From<media::Rendition> for Rendition {
+    fn from(
+        media::Rendition {
+            file,
+            width,
+            height,
+            ..
+        }: media::Rendition,
+    ) -> Self {
+        Self {
+            file,
+            width,
+            height,
+        }
+    }
+}
+
+impl From<Media> for media::Media {
+    fn from(Media(original, status, renditions): Media) -> Self {
+        Self {
+            renditions: renditions.into_iter().map(Into::into).collect(),
+            ..Self::new(original, status)
+        }
+    }
+}
+
+impl From<media::Media> for Media {
+    fn from(new: media::Media) -> Self {
+        Self(
+            new.original,
+            new.status,
+            new.renditions.into_iter().map(Into::into).collect(),
+        )
+    }
+}
 
 impl EditTitle {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {

@@ -460,4 +460,6 @@ keys! {
     0xe6 QueuedMail { user: UserId, tag: u64 } => Mail;
     /// Perceptual hashes of a video that was taken down.
     0xe7 FingerprintOf { video: VideoId } => Fingerprint;
+    /// Why a media job has failed, until an operator repeats it.
+    0xe8 FailedJob { video: VideoId, task: Task } => String;
 }

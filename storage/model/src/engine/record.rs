@@ -19,6 +19,7 @@ use crate::cluster::timeline::Timeline;
 use crate::cluster::traffic::Traffic;
 use crate::cluster::{Identity, Node, Renewal};
 use crate::engine::command::Reply;
+use crate::engine::compat;
 use crate::engine::idempotency::KeyedReply;
 use crate::error::Fault;
 use crate::id::{CommentId, MessageId, UserId, VideoId};
@@ -344,7 +345,7 @@ pub struct Video {
     pub video: BlobRef,
     pub cover: BlobRef,
     pub published: Timestamp,
-    /// `None` until the file has been cleaned. This field came with version 2.
+    /// `None` until the file has been cleaned. This field came with version 2, and was extended in version 4.
     pub media: Option<Media>,
     /// This field came with version 3.
     pub access: Access,
@@ -352,24 +353,28 @@ pub struct Video {
 
 /// The oldest version that has all fields with other values than their defaults is written.
 impl Record for Video {
-    const VERSION: u8 = 3;
+    const VERSION: u8 = 4;
 
     fn encode(&self) -> Vec<u8> {
         let files = (&self.video, &self.cover);
         let first = (self.author, &self.title, files, self.published);
-        if !is_default(&self.access) {
+        let media = self.media.clone().map(compat::Media::from);
+        if media.clone().map(Media::from) != self.media {
             encode_as(Self::VERSION, self)
+        } else if !is_default(&self.access) {
+            encode_as(3, &(first, media, self.access))
         } else if self.media.is_some() {
-            encode_as(2, &(first, &self.media))
+            encode_as(2, &(first, media))
         } else {
             encode_as(1, &first)
         }
     }
 
     fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
-        let ((author, title, video, cover, published), media) = match version {
-            1 => (read_body(body)?, None),
-            2 => read_body(body)?,
+        let (((author, title, video, cover, published), media), access) = match version {
+            1 => ((read_body(body)?, None::<compat::Media>), Access::default()),
+            2 => (read_body(body)?, Access::default()),
+            3 => read_body(body)?,
             _ => return Err(unknown_version(version, Self::VERSION)),
         };
         Ok(Self {
@@ -378,8 +383,8 @@ impl Record for Video {
             video,
             cover,
             published,
-            media,
-            access: Access::default(),
+            media: media.map(Media::from),
+            access,
         })
     }
 }

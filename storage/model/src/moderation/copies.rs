@@ -86,7 +86,7 @@ pub(super) fn track(
 }
 
 /// Queues the comparison of a video that its author has begun to share.
-pub(super) fn compare(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Fault> {
+pub(crate) fn compare(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Fault> {
     if !first(tx.db.list::<key::BarredFile>((), None), 1)?.is_empty()
         && job::has_transcoder(&tx.db, tx.request_time)?
     {

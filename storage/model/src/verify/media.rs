@@ -6,7 +6,7 @@ use crate::engine::view::View;
 use crate::error::Fault;
 use crate::privacy::visibility::VideoState;
 use crate::video::job::{ATTEMPTS_MAX, Job, Task};
-use crate::video::media::Status;
+use crate::video::media::{Media, Status};
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {
@@ -28,13 +28,18 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         );
         let claim = "a video of this author that needs the job";
         audit.expect_that(&key, &key::VideoById { video }, claim, move |record| {
-            let pending = record.media.as_ref().filter(|it| it.renditions.is_empty());
+            let pending = record.media.as_ref().filter(|it| !it.is_current);
+            let current = record.media.as_ref().filter(|it| it.is_current);
             let status = pending.map(|it| &it.status);
             record.author == author
                 && (record.access.state != VideoState::Deleted || task == Task::Fingerprint)
                 && match task {
                     Task::Transcode => status == Some(&Status::Processing),
-                    Task::Backfill => status == Some(&Status::Ready),
+                    Task::Backfill => {
+                        status == Some(&Status::Ready) || pending.is_some_and(Media::is_unavailable)
+                    }
+                    Task::Downscale | Task::Av1 => current.is_some(),
+                    Task::Thumbnail => current.is_some_and(|it| it.thumbnail.is_none()),
                     Task::Cover | Task::Compare => true,
                     Task::Fingerprint => record.blobs().next().is_some(),
                 }
@@ -45,6 +50,13 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let video = key::VideoById { video: key.video };
         audit.expect_that(&key, &video, "a removed video", |it| {
             matches!(it.access.state, VideoState::TakenDown | VideoState::Deleted)
+        })?;
+    }
+    for entry in audit.view.list::<key::FailedJob>((), None) {
+        let (key, _) = entry?;
+        let video = key::VideoById { video: key.video };
+        audit.expect_that(&key, &video, "a video", |it| {
+            it.access.state != VideoState::Deleted
         })?;
     }
     for entry in audit.view.list::<key::FormerFile>((), None) {

@@ -93,12 +93,14 @@ fn one_video<'v, V: View>(
         .media
         .is_some_and(|media| media.status == Status::Processing && !is_deleted)
     {
-        let task = Task::Transcode;
-        let job = key::QueuedJob {
-            task,
-            author,
-            video,
-        };
+        let is_postponed = audit.view.has(&Task::Backfill.of(author, video).key())?;
+        let job = if is_postponed {
+            Task::Backfill
+        } else {
+            Task::Transcode
+        }
+        .of(author, video)
+        .key();
         audit.expect_that(key, &job, "the job of a processing video", |_| true)?;
     }
     Ok(())

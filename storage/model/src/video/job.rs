@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::engine::command::Reply;
+use crate::engine::compat;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Key as _};
 use crate::engine::read::Read;
@@ -21,6 +22,7 @@ use crate::moderation::copies::{self, Fingerprint};
 use crate::social::notification::{self, Kind};
 use crate::time::{self, Timestamp};
 use crate::video::BlobRef;
+use crate::video::ladder::{self, Transcoded};
 use crate::video::media::{self, Rendition, Status};
 
 /// A job is given up after this many claims.
@@ -30,19 +32,29 @@ pub const TRANSCODER_MS: u64 = 3 * 60 * 1000;
 /// The maximum number of jobs that one [`SettleJobs`] changes.
 const SETTLED_MAX: usize = 100;
 
+/// The reason of a job that has used up its attempts.
+pub const GIVEN_UP: &str =
+    "the server could not finish processing: upload the video again later, or ask the operator";
+
 /// What a job does. The order of variants is a stored format: append only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Task {
-    /// Makes the renditions of a video that is [`Status::Processing`].
+    /// Makes the largest rendition of a video that is [`Status::Processing`].
     Transcode,
     /// Replaces the cover.
     Cover,
-    /// Makes the renditions of a video that is already [`Status::Ready`].
+    /// The same for a video that is already [`Status::Ready`], or has waited for a transcoder.
     Backfill,
     /// Hashes the frames of a video that was taken down; see [`copies`].
     Fingerprint,
     /// Compares a video with the fingerprints.
     Compare,
+    /// Makes the smaller renditions from the largest.
+    Downscale,
+    /// Makes a small copy of the cover.
+    Thumbnail,
+    /// Makes a rendition with AV1.
+    Av1,
 }
 
 /// Identifies a job. A video has at most one job of each task.
@@ -91,7 +103,7 @@ pub struct AnnounceTranscoder {
 
 /// Takes the lease of a job that has no valid one, and replies `Done`. If the job has used up its
 /// attempts, gives it up instead and replies `Swept`. The file may not be at fault, so a processing
-/// video becomes ready as uploaded.
+/// video becomes ready as uploaded, unless its upload is withheld.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimJob {
     pub job: JobId,
@@ -121,31 +133,39 @@ pub struct FinishJob {
 /// The files are already in the bucket. The order of variants is the log's format: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JobResult {
-    /// The largest first.
-    Renditions(Vec<Rendition>),
+    /// Of a transcode before feature level 11. The largest first.
+    Renditions(Vec<compat::Rendition>),
+    /// Also of [`Task::Thumbnail`].
     Cover(BlobRef),
-    /// A retry would fail too. Only [`Task::Transcode`] stores the reason and changes the video.
+    /// A retry would fail too. A processing video becomes [`Status::Failed`].
     Failed(String),
     Fingerprint(Fingerprint),
     /// The removed video that matches, if any.
     Compared(Option<VideoId>),
+    Transcoded(Box<Transcoded>),
+    /// Of [`Task::Downscale`] or [`Task::Av1`].
+    Added(Vec<Rendition>),
 }
 
-/// If the cluster has no transcoder, makes processing videos ready as uploaded. Their jobs become
+/// If the cluster has no transcoder, makes processing videos ready unless they are withheld. Their jobs become
 /// [`Task::Backfill`]. Replies with their number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettleJobs {}
 
 impl Task {
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 8] = [
         Self::Transcode,
         Self::Cover,
         Self::Backfill,
         Self::Fingerprint,
         Self::Compare,
+        Self::Downscale,
+        Self::Thumbnail,
+        Self::Av1,
     ];
 
-    pub(crate) fn of(self, author: UserId, video: VideoId) -> JobId {
+    #[must_use]
+    pub fn of(self, author: UserId, video: VideoId) -> JobId {
         JobId {
             task: self,
             author,
@@ -162,6 +182,9 @@ impl Task {
             Self::Backfill => "backfill",
             Self::Fingerprint => "fingerprint",
             Self::Compare => "compare",
+            Self::Downscale => "downscale",
+            Self::Thumbnail => "thumbnail",
+            Self::Av1 => "av1",
         }
     }
 }
@@ -248,7 +271,8 @@ pub fn transcoders(view: &impl View, now: Timestamp) -> Result<Transcoders, Faul
     Ok(nodes)
 }
 
-pub(crate) fn has_transcoder(view: &impl View, now: Timestamp) -> Result<bool, Fault> {
+/// Returns whether [`transcoders`] has any.
+pub fn has_transcoder(view: &impl View, now: Timestamp) -> Result<bool, Fault> {
     Ok(!transcoders(view, now)?.0.is_empty())
 }
 
@@ -263,10 +287,17 @@ pub(crate) fn enqueue(tx: &mut Transaction<'_, impl View>, id: JobId, cover_ms: 
     tx.db.put(&id.key(), &job);
 }
 
-/// Removes a job, if it exists.
+/// Removes a job or its failure, if it exists.
 pub(crate) fn cancel(tx: &mut Transaction<'_, impl View>, id: JobId) -> Result<(), Fault> {
     if tx.db.has(&id.key())? {
         tx.db.delete(&id.key());
+    }
+    let failure = key::FailedJob {
+        video: id.video,
+        task: id.task,
+    };
+    if tx.db.has(&failure)? {
+        tx.db.delete(&failure);
     }
     Ok(())
 }
@@ -285,18 +316,36 @@ fn finish(tx: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
     let mut record =
         record.ok_or_else(|| Fault(format!("video {video} has a job but no record")))?;
     tx.db.delete(&id.key());
-    match (id.task, result, &mut record.media) {
+    let task = id.task;
+    let is_transcode = matches!(task, Task::Transcode | Task::Backfill);
+    let is_awaited = is_transcode
+        && record
+            .media
+            .as_ref()
+            .is_some_and(|it| it.status == Status::Processing);
+    if let JobResult::Failed(reason) = &result
+        && tx.has_v0_10()
+        && !matches!(task, Task::Cover | Task::Fingerprint | Task::Compare)
+    {
+        tx.db.put(&key::FailedJob { video, task }, reason);
+    }
+    match (task, result, &mut record.media) {
         (Task::Cover, JobResult::Cover(cover), _) => {
-            media::replace(tx, video, &mut record.cover, cover)?;
+            ladder::set_cover(tx, video, &mut record, cover)?
         }
-        (Task::Transcode | Task::Backfill, JobResult::Renditions(renditions), Some(media)) => {
-            for rendition in &renditions {
-                media::attach(tx, video, &rendition.file)?;
-            }
-            (media.status, media.renditions) = (Status::Ready, renditions);
+        (Task::Thumbnail, JobResult::Cover(file), Some(media)) => {
+            media::attach(tx, video, media.thumbnail.insert(file))?;
         }
-        (Task::Transcode, JobResult::Failed(reason), Some(media)) => {
-            media.status = Status::Failed(reason);
+        (_, JobResult::Transcoded(it), _) if is_transcode => it.store(tx, video, &mut record)?,
+        (_, JobResult::Renditions(renditions), Some(media)) if is_transcode => {
+            ladder::add(tx, video, media, renditions.into_iter().map(Into::into))?;
+            media.status = Status::Ready;
+        }
+        (Task::Downscale | Task::Av1, JobResult::Added(renditions), Some(media)) => {
+            ladder::add(tx, video, media, renditions)?;
+        }
+        (_, JobResult::Failed(reason), Some(media)) if is_awaited => {
+            media.status = Status::Failed(reason)
         }
         (Task::Fingerprint, JobResult::Fingerprint(it), _) => {
             tx.db.put(&key::FingerprintOf { video }, &it);
@@ -321,16 +370,29 @@ fn finish(tx: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
         moderation::track(tx, video, &record)?;
     }
     tx.emit(Event::VideoEdited { video });
-    if id.task == Task::Transcode {
+    if record.media.as_ref().is_some_and(|it| it.is_current) {
+        ladder::queue_missing(tx, video, &record)?;
+    }
+    if is_awaited {
         notification::add(tx, record.author, Kind::Upload.about(Some(video), 0), None)?;
         notification::shown(tx, video, &record)?;
     }
     Ok(())
 }
 
-/// Makes a processing video ready without renditions, and turns its job into a backfill.
-fn publish_as_uploaded(tx: &mut Transaction<'_, impl View>, id: JobId) -> Result<(), Error> {
-    finish(tx, id, JobResult::Renditions(Vec::new()))?;
+fn is_withheld(view: &impl View, video: VideoId) -> Result<bool, Fault> {
+    let media = view
+        .read(&key::VideoById { video })?
+        .and_then(|it| it.media);
+    Ok(media.is_some_and(|it| it.is_withheld()))
+}
+
+/// Turns a transcode into a backfill. The video becomes ready, unless its upload is withheld.
+fn postpone(tx: &mut Transaction<'_, impl View>, id: JobId) -> Result<(), Error> {
+    match is_withheld(&tx.db, id.video)? {
+        true => tx.db.delete(&id.key()),
+        false => finish(tx, id, JobResult::Renditions(Vec::new()))?,
+    }
     let task = Task::Backfill;
     enqueue(tx, JobId { task, ..id }, None);
     Ok(())
@@ -358,8 +420,8 @@ impl ClaimJob {
 
         if job.attempts >= ATTEMPTS_MAX {
             match self.job.task {
-                Task::Transcode => publish_as_uploaded(tx, self.job)?,
-                _ => finish(tx, self.job, JobResult::Failed(String::new()))?,
+                Task::Transcode if !is_withheld(&tx.db, self.job.video)? => postpone(tx, self.job)?,
+                _ => finish(tx, self.job, JobResult::Failed(GIVEN_UP.to_owned()))?,
             }
             return Ok(Reply::Swept { removed: 1 });
         }
@@ -409,7 +471,7 @@ impl SettleJobs {
         let jobs = jobs.collect::<Result<Vec<_>, _>>()?;
 
         for &(id, _) in &jobs {
-            publish_as_uploaded(tx, id)?;
+            postpone(tx, id)?;
         }
         let removed = jobs.len() as u64;
         Ok(Reply::Swept { removed })

@@ -40,24 +40,48 @@ pub enum Need {
     Smaller,
     /// Some clients cannot play it.
     Playable,
+    /// It has content that its author removed. It is served, because no node could transcode when it was uploaded.
+    Exposed,
+    /// It is never served: it has content that its author removed, or could not be cleaned.
+    Withheld,
+}
+
+/// The part of an upload that its author publishes, in milliseconds from its start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trim {
+    pub start_ms: u64,
+    /// Exclusive. `None`: the end of the upload.
+    pub end_ms: Option<u64>,
 }
 
 /// The order of variants is a stored format: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Status {
     Ready,
-    /// The video has a [`Task::Transcode`] job.
+    /// The video has a [`Task::Transcode`] job, or a [`Task::Backfill`] job while it waits for a transcoder.
     Processing,
     /// The reason is shown to the author.
     Failed(String),
 }
 
-/// An H.264/AAC MP4 version of a video.
+/// A progressive MP4 version of a video, with H.264 unless `fragments` names another codec.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rendition {
     pub file: BlobRef,
     pub width: u32,
     pub height: u32,
+    /// `None` in the renditions of release 0.9.0.
+    pub fragments: Option<Fragments>,
+}
+
+/// Where a rendition's file has the parts for adaptive playback, in bytes from its start.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fragments {
+    /// As in RFC 6381.
+    pub codecs: String,
+    /// The initialization segment reaches from here to the index.
+    pub init_start: u64,
+    pub index: std::ops::Range<u64>,
 }
 
 /// The part of a video's record that describes its files.
@@ -65,8 +89,56 @@ pub struct Rendition {
 pub struct Media {
     pub original: Properties,
     pub status: Status,
-    /// The largest first.
+    /// H.264, the largest first, and then AV1.
     pub renditions: Vec<Rendition>,
+    /// `original` describes only this part.
+    pub trim: Trim,
+    /// A small copy of the cover.
+    pub thumbnail: Option<BlobRef>,
+    /// The video has the largest rendition of this release, or needs none.
+    pub is_current: bool,
+}
+
+impl Rendition {
+    #[must_use]
+    pub fn is_av1(&self) -> bool {
+        self.fragments
+            .as_ref()
+            .is_some_and(|it| it.codecs.starts_with("av01"))
+    }
+}
+
+impl Media {
+    /// Describes a file that has no renditions yet.
+    #[must_use]
+    pub fn new(original: Properties, status: Status) -> Self {
+        Self {
+            original,
+            status,
+            renditions: Vec::new(),
+            trim: Trim::default(),
+            thumbnail: None,
+            is_current: false,
+        }
+    }
+
+    /// Returns whether nobody may fetch the uploaded file. Only its author's export has it.
+    #[must_use]
+    pub fn is_withheld(&self) -> bool {
+        self.original.need == Need::Withheld
+    }
+
+    /// Returns whether there is no file to serve yet.
+    #[must_use]
+    pub fn is_unavailable(&self) -> bool {
+        self.is_withheld() && self.renditions.is_empty()
+    }
+
+    /// Returns the smallest rendition with H.264.
+    #[must_use]
+    pub fn smallest(&self) -> Option<&Rendition> {
+        self.renditions.iter().rfind(|it| !it.is_av1())
+    }
 }
 
 /// Records that the file of a video without [`Media`] is clean, and queues the jobs that it needs.
@@ -86,10 +158,10 @@ pub struct ChooseCover {
     pub time_ms: u64,
 }
 
-/// Returns the best file that plays everywhere, or `original` if there is none.
+/// Returns the best file that plays everywhere, or `original` if there is none, even if that is withheld.
 #[must_use]
 pub fn playable<'a>(original: &'a BlobRef, media: Option<&'a Media>) -> &'a BlobRef {
-    let media = media.filter(|media| media.original.need == Need::Playable);
+    let media = media.filter(|media| !matches!(media.original.need, Need::Nothing | Need::Smaller));
     let best = media.and_then(|media| media.renditions.first());
     best.map_or(original, |best| &best.file)
 }
@@ -113,9 +185,14 @@ impl record::Video {
         std::iter::once(&self.video).chain(renditions.map(|it| &it.file))
     }
 
+    /// Returns the cover, followed by its thumbnail.
+    pub fn covers(&self) -> impl Iterator<Item = &BlobRef> {
+        std::iter::once(&self.cover).chain(self.media.iter().flat_map(|it| &it.thumbnail))
+    }
+
     /// Returns every blob that the video references. A stub references none.
     pub fn blobs(&self) -> impl Iterator<Item = &BlobRef> {
-        let all = self.sources().chain([&self.cover]);
+        let all = self.sources().chain(self.covers());
         all.filter(|blob| !blob.key.is_empty())
     }
 
@@ -146,7 +223,15 @@ pub(crate) fn replace(
     new: BlobRef,
 ) -> Result<(), Error> {
     attach(tx, video, &new)?;
-    let old = std::mem::replace(current, new);
+    detach(tx, video, std::mem::replace(current, new))
+}
+
+/// Releases a blob of `video`. Its URL then redirects.
+pub(crate) fn detach(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    old: BlobRef,
+) -> Result<(), Error> {
     let (key, tag) = (old.key.clone(), tag(&old));
     tx.db.delete(&key::UsedBlob { key });
     tx.db.put(&key::FormerFile { video, tag }, &());
@@ -200,11 +285,7 @@ impl RecordCleaning {
             }
             replace(tx, video, &mut record.video, cleaned)?;
         }
-        record.media = Some(Media {
-            original: properties,
-            status: Status::Ready,
-            renditions: Vec::new(),
-        });
+        record.media = Some(Media::new(properties, Status::Ready));
         tx.db.put(&key, &record);
         moderation::track(tx, video, &record)?;
         tx.emit(Event::VideoEdited { video });

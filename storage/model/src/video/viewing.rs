@@ -189,11 +189,16 @@ impl CountViews {
         }
 
         for (id, views) in self.views {
-            if video::record(&tx.db, id)?.is_some_and(|it| it.access.state != VideoState::Deleted) {
+            if let Some(record) =
+                video::record(&tx.db, id)?.filter(|it| it.access.state != VideoState::Deleted)
+            {
                 tx.count_video(id, |counts| {
                     counts.view_count += views;
                     Ok(())
                 })?;
+                if record.media.as_ref().is_some_and(|it| it.is_current) {
+                    video::ladder::queue_missing(tx, id, &record)?;
+                }
             }
         }
         progress.counted = until;

@@ -86,6 +86,7 @@ fn world() -> World {
     crate::moderation::take_down(&mut world, videos[4]);
     world.run("", crate::acme::update(1));
     crate::abuse::add_data(&mut world, users[1], videos[3]);
+    crate::ladder::add_failure(&mut world, "carol");
     world
 }
 

@@ -118,6 +118,7 @@ fn records_are_encoded_as_before() {
     line(&mut out, "Upload", &crate::upload::record());
     line(&mut out, "AcmeState", &crate::acme::record(300));
     crate::abuse::records(&mut out);
+    crate::ladder::records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()
@@ -205,9 +206,11 @@ fn media_records(out: &mut String) {
         cover: samples::blob("c", "image/jpeg"),
         published: time,
         media: Some(media::Media {
-            original: samples::properties(media::Need::Playable),
-            status: media::Status::Failed("f".to_owned()),
-            renditions: vec![samples::rendition("r")],
+            renditions: vec![samples::rendition("r").into()],
+            ..media::Media::new(
+                samples::properties(media::Need::Playable),
+                media::Status::Failed("f".to_owned()),
+            )
         }),
         access: Access::default(),
     };

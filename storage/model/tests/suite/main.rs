@@ -12,6 +12,7 @@ mod deletion;
 mod erasure;
 mod formats;
 mod keys;
+mod ladder;
 mod laws;
 mod limits;
 mod marks;

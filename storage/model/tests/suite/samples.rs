@@ -22,6 +22,7 @@ use model::cluster::{
 };
 use model::engine::command::{Command, Operation, Reply, RequestId};
 use model::engine::compat::ClaimBucket;
+use model::engine::compat::Rendition;
 use model::engine::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
 use model::engine::level::RaiseLevel;
 use model::engine::sweep::{RetireBlob, Sweep};
@@ -36,7 +37,7 @@ use model::time::{AdvanceClock, Timestamp};
 use model::video::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
-use model::video::media::{ChooseCover, Need, Properties, RecordCleaning, Rendition};
+use model::video::media::{ChooseCover, Need, Properties, RecordCleaning};
 use model::video::replaced::HoldBlobs;
 use model::video::{BlobRef, Publish};
 
@@ -201,6 +202,7 @@ pub(crate) fn operations() -> Vec<Operation> {
         .into(),
     );
     operations.extend(crate::abuse::operations());
+    operations.extend(crate::ladder::operations());
     operations
 }
 

@@ -1,4 +1,4 @@
-//! A video gets its renditions from one attempt only, however often its job is claimed.
+//! A video gets each rendition from one attempt only, however often its job is claimed.
 use std::collections::BTreeMap;
 
 use model::engine::key::{self, Key};
@@ -28,18 +28,28 @@ impl Jobs {
             let media = Video::decode(value)
                 .map_err(|fault| fault.to_string())?
                 .media;
-            let Some(new) = media.map(|it| it.renditions).filter(|it| !it.is_empty()) else {
+            let Some(new) = media
+                .filter(|it| it.is_current)
+                .map(|it| it.renditions)
+                .filter(|it| !it.is_empty())
+            else {
                 continue;
             };
             let first = self
                 .finished
                 .entry(key.clone())
                 .or_insert_with(|| new.clone());
-            if *first != new {
+            // A replica that lags has fewer. The simulator makes two sizes.
+            if first.iter().zip(&new).any(|(a, b)| a != b)
+                || new.iter().filter(|it| !it.is_av1()).count() > 2
+            {
                 return Err(format!(
                     "{} got {first:?}, and then {new:?}",
                     key::describe(key)
                 ));
+            }
+            if new.len() > first.len() {
+                *first = new;
             }
         }
         Ok(())
@@ -78,10 +88,14 @@ mod tests {
                     need,
                 },
                 status: Status::Ready,
+                trim: Default::default(),
+                thumbnail: None,
+                is_current: true,
                 renditions: vec![Rendition {
                     file,
                     width,
                     height,
+                    fragments: None,
                 }],
             }),
         };

@@ -6,7 +6,8 @@ use model::error::Rejection;
 use model::id::{NodeId, UserId, VideoId};
 use model::privacy::visibility::VideoState;
 use model::time::Timestamp;
-use model::video::job::{ClaimJob, JobId, JobResult, Task};
+use model::video::job::{ClaimJob, GIVEN_UP, JobId, JobResult, Task};
+use model::video::ladder::QueueJobs;
 use model::video::media::{Media, Need, Properties, RecordCleaning, Status};
 
 use super::{Expected, MINUTE_MS, Oracle, Video};
@@ -15,6 +16,7 @@ use super::{Expected, MINUTE_MS, Oracle, Video};
 pub(super) struct Processing {
     /// The leases of each job so far: id, length and expiry time.
     pub(super) jobs: BTreeMap<JobId, Vec<(u64, u64, u64)>>,
+    failed: Vec<JobId>,
     transcoders: BTreeMap<NodeId, u64>,
     /// When each blob was replaced. These blobs also stay in `Oracle::used`.
     pub(super) replaced: BTreeMap<String, u64>,
@@ -33,6 +35,7 @@ impl Oracle {
         let done = match operation {
             Operation::ClaimJob(it) => return Some(self.claim(it, time)),
             Operation::SettleJobs(_) => return Some(self.settle(time)),
+            Operation::QueueJobs(it) => return Some(self.queue_jobs(it)),
             Operation::RecordCleaning(it) => self.record_cleaning(it, now),
             Operation::ChooseCover(it) => actor.and_then(|actor| {
                 self.owns(actor, it.video)?;
@@ -100,12 +103,7 @@ impl Oracle {
         } else if original.need != Need::Nothing {
             self.enqueue(Task::Backfill, video)?;
         }
-        let renditions = Vec::new();
-        self.video(video)?.media = Some(Media {
-            original,
-            status,
-            renditions,
-        });
+        self.video(video)?.media = Some(Media::new(original, status));
         Ok(())
     }
 
@@ -118,7 +116,8 @@ impl Oracle {
     ) -> Expected {
         let reply = self.publish(author, it, stamp)?;
         if let Reply::Published { video, .. } = reply {
-            let waits = it.properties.need == Need::Playable && self.has_transcoder(time);
+            let waits = it.properties.need == Need::Playable && self.has_transcoder(time)
+                || it.properties.need == Need::Withheld;
             let status = if waits {
                 Status::Processing
             } else {
@@ -156,6 +155,58 @@ impl Oracle {
         self.describe(it.video, it.properties, Status::Ready)
     }
 
+    /// Covers are small and views are few in histories, so only a backfill can be missing.
+    fn queue_jobs(&mut self, it: &QueueJobs) -> Expected {
+        let video = self.video(it.video)?;
+        let (backfill, is_up) = (
+            Task::Backfill.of(video.author, video.id),
+            video.access.state != VideoState::TakenDown,
+        );
+        let is_old = video
+            .media
+            .as_ref()
+            .is_some_and(|it| it.status == Status::Ready && !it.is_current);
+        let failed = video
+            .media
+            .as_mut()
+            .filter(|media| it.repeats_failed && matches!(media.status, Status::Failed(_)));
+        let restarts = failed.map(|it| it.status = Status::Processing).is_some();
+        let Processing { jobs, failed, .. } = &mut self.processing;
+        let mut tasks: Vec<_> = failed
+            .extract_if(.., |job| it.repeats_failed && job.video == it.video)
+            .map(|it| it.task)
+            .collect();
+        if restarts {
+            tasks = vec![Task::Transcode];
+        } else if !it.repeats_failed
+            && is_up
+            && is_old
+            && !jobs.contains_key(&backfill)
+            && !failed.contains(&backfill)
+        {
+            tasks.push(Task::Backfill);
+        }
+        tasks
+            .iter()
+            .try_for_each(|task| self.enqueue(*task, it.video))?;
+        Ok(Reply::Swept {
+            removed: tasks.len() as u64,
+        })
+    }
+
+    fn media(&mut self, video: VideoId) -> Result<&mut Media, Rejection> {
+        self.video(video)?.media.as_mut().ok_or(Rejection::JobTaken)
+    }
+
+    fn postpone(&mut self, job: JobId) -> Result<(), Rejection> {
+        self.processing.jobs.remove(&job);
+        let media = self.media(job.video)?;
+        if !media.is_withheld() {
+            media.status = Status::Ready;
+        }
+        self.enqueue(Task::Backfill, job.video)
+    }
+
     fn claim(&mut self, it: &ClaimJob, time: u64) -> Expected {
         let leases = self
             .processing
@@ -166,10 +217,9 @@ impl Oracle {
             return Err(Rejection::JobTaken);
         }
         if leases.len() == 5 {
-            self.processing.jobs.remove(&it.job);
-            if it.job.task == Task::Transcode {
-                self.finish(it.job, &JobResult::Renditions(Vec::new()), 0)?;
-                self.enqueue(Task::Backfill, it.job.video)?;
+            match it.job.task == Task::Transcode && !self.media(it.job.video)?.is_withheld() {
+                true => self.postpone(it.job)?,
+                false => self.finish(it.job, &JobResult::Failed(GIVEN_UP.to_owned()), 0)?,
             }
             return Ok(Reply::Swept { removed: 1 });
         }
@@ -191,6 +241,7 @@ impl Oracle {
 
     /// Histories have at most one rendition in a result.
     fn finish(&mut self, job: JobId, result: &JobResult, now: u64) -> Result<(), Rejection> {
+        let is_transcode = matches!(job.task, Task::Transcode | Task::Backfill);
         match result {
             JobResult::Cover(cover) if job.task == Task::Cover => {
                 self.take_blob(&cover.key)?;
@@ -199,18 +250,38 @@ impl Oracle {
                 covers.push(cover.key.clone());
                 self.processing.replaced.extend(old.map(|old| (old, now)));
             }
-            JobResult::Renditions(renditions) if job.task != Task::Cover => {
-                for rendition in renditions {
-                    self.take_blob(&rendition.file.key)?;
+            JobResult::Renditions(renditions) if is_transcode => {
+                self.take_blob(&renditions[0].file.key)?;
+                let media = self.media(job.video)?;
+                media.renditions.push(renditions[0].clone().into());
+                media.status = Status::Ready;
+            }
+            JobResult::Added(renditions) if job.task == Task::Downscale => {
+                self.take_blob(&renditions[0].file.key)?;
+                self.media(job.video)?.renditions.extend(renditions.clone());
+            }
+            JobResult::Transcoded(it) if is_transcode => {
+                it.largest
+                    .iter()
+                    .try_for_each(|it| self.take_blob(&it.file.key))?;
+                let media = self.media(job.video)?;
+                let old =
+                    std::mem::replace(&mut media.renditions, Vec::from_iter(it.largest.clone()));
+                if !media.is_withheld() {
+                    media.original = it.properties;
                 }
-                if let Some(media) = &mut self.video(job.video)?.media {
-                    (media.status, media.renditions) = (Status::Ready, renditions.clone());
-                }
+                (media.status, media.is_current) = (Status::Ready, true);
+                self.processing
+                    .replaced
+                    .extend(old.into_iter().map(|it| (it.file.key, now)));
+                self.enqueue(Task::Downscale, job.video)?;
             }
             JobResult::Failed(reason) => {
-                let media = self.video(job.video)?.media.as_mut();
-                if let Some(media) = media.filter(|_| job.task == Task::Transcode) {
-                    media.status = Status::Failed(reason.clone());
+                if is_transcode && self.media(job.video)?.status == Status::Processing {
+                    self.media(job.video)?.status = Status::Failed(reason.clone());
+                }
+                if self.has_v0_10() && job.task != Task::Cover {
+                    self.processing.failed.push(job);
                 }
             }
             _ => return Err(Rejection::JobTaken),
@@ -223,8 +294,7 @@ impl Oracle {
         let mut jobs = self.jobs();
         jobs.retain(|job| job.task == Task::Transcode && !self.has_transcoder(time));
         for job in &jobs {
-            self.finish(*job, &JobResult::Renditions(Vec::new()), 0)?;
-            self.enqueue(Task::Backfill, job.video)?;
+            self.postpone(*job)?;
         }
         Ok(Reply::Swept {
             removed: jobs.len() as u64,

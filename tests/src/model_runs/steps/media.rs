@@ -3,17 +3,19 @@ use harness::rng::Rng;
 use model::cluster::acme::{AcmeState, UpdateAcme};
 use model::cluster::import::{Import, OldRecord, OldUser, OldVideo};
 use model::engine::command::Operation;
+use model::engine::compat::Rendition;
 use model::engine::sweep::RetireBlob;
-use model::id::{NodeId, UserId};
+use model::id::{NodeId, UserId, VideoId};
 use model::privacy::erasure::{Place, ReportErasure};
 use model::time::Timestamp;
 use model::video::BlobRef;
-use model::video::Publish;
 use model::video::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
-use model::video::media::{ChooseCover, Need, Properties, RecordCleaning, Rendition};
+use model::video::ladder::{QueueJobs, Transcoded};
+use model::video::media::{ChooseCover, Need, Properties, RecordCleaning, Trim};
 use model::video::replaced::HoldBlobs;
+use model::video::{Publish, PublishVideo};
 
 use super::{MINUTE_MS, Oracle, Steps, video};
 
@@ -62,6 +64,43 @@ impl Steps {
             video,
         });
         let (node, lease, flag) = (NodeId(rng.below(2)), rng.below(2), rng.in_thousand(700));
+        if oracle.has_v0_10() && rng.in_thousand(150) {
+            let need = [need, Need::Exposed, Need::Withheld][rng.index(3)];
+            let publish = Publish {
+                properties: Properties { need, ..properties },
+                ..self.publish(rng)
+            };
+            return match lease {
+                0 => QueueJobs {
+                    video,
+                    repeats_failed: flag,
+                }
+                .into(),
+                _ => PublishVideo {
+                    video: publish,
+                    upload: None,
+                    trim: Trim::default(),
+                }
+                .into(),
+            };
+        }
+        self.job_operation(
+            rng,
+            oracle,
+            job,
+            (video, file, properties),
+            (node, lease, flag),
+        )
+    }
+
+    fn job_operation(
+        &mut self,
+        rng: &mut Rng,
+        oracle: &Oracle,
+        job: JobId,
+        (video, file, properties): (VideoId, BlobRef, Properties),
+        (node, lease, flag): (NodeId, u64, bool),
+    ) -> Operation {
         match rng.below(26) {
             0 | 25 => self.import(rng),
             1..3 => Publish {
@@ -96,7 +135,7 @@ impl Steps {
             }
             .into(),
             16..20 => {
-                let result = result(rng, file);
+                let result = result(rng, file, properties);
                 FinishJob { job, lease, result }.into()
             }
             20 => SettleJobs {}.into(),
@@ -120,16 +159,24 @@ impl Steps {
     }
 }
 
-fn result(rng: &mut Rng, file: BlobRef) -> JobResult {
+fn result(rng: &mut Rng, file: BlobRef, properties: Properties) -> JobResult {
     let (width, height) = (16, 9);
-    match rng.below(5) {
+    let rendition = |file| Rendition {
+        file,
+        width,
+        height,
+    };
+    match rng.below(7) {
         0 => JobResult::Failed("reason".to_owned()),
         1 | 2 => JobResult::Cover(file),
-        _ => JobResult::Renditions(vec![Rendition {
-            file,
-            width,
-            height,
-        }]),
+        3 => JobResult::Renditions(vec![rendition(file)]),
+        4 => JobResult::Added(vec![rendition(file).into()]),
+        _ => JobResult::Transcoded(Box::new(Transcoded {
+            properties,
+            largest: Some(rendition(file).into()),
+            cover: None,
+            needs_smaller: true,
+        })),
     }
 }
 

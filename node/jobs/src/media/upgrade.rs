@@ -1,0 +1,105 @@
+//! Queues the jobs that existing videos are missing, the most watched video first.
+//!
+//! The leader scans all videos, and remembers the best candidates. It queues one whenever no backfill is waiting, so
+//! that the backfill of a new upload never waits behind the whole library.
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::Result;
+use api::processing::Capacity;
+use async_trait::async_trait;
+use model::cluster::site;
+use model::engine::level;
+use model::engine::view::View;
+use model::id::{UserId, VideoId};
+use model::video::job::{self, Task};
+use model::video::ladder::{self, QueueJobs};
+use model::{time, video};
+use tokio::time::Instant;
+
+use super::{MediaJobs, SCANNED_MAX};
+use crate::job::{Job, Progress, Spec};
+
+const CANDIDATES_MAX: usize = 10_000;
+/// Imported and restored videos are found after this time.
+const RESCAN_AFTER: Duration = Duration::from_hours(6);
+
+struct UpgradeVideos {
+    shared: MediaJobs,
+    /// While a scan is in progress, the last video that it has examined.
+    cursor: Option<VideoId>,
+    /// With their view counts.
+    candidates: BTreeSet<(u64, VideoId)>,
+    /// When the last scan began, and the threshold for AV1 at that time. `None` if it had too many candidates.
+    scanned: Option<(Instant, Option<u64>)>,
+}
+
+pub(super) fn job(shared: MediaJobs) -> Box<dyn Job> {
+    Box::new(UpgradeVideos {
+        shared,
+        cursor: None,
+        candidates: BTreeSet::new(),
+        scanned: None,
+    })
+}
+
+impl UpgradeVideos {
+    fn scan(&mut self, view: &impl View, after: VideoId) -> Result<()> {
+        let mut last = None;
+        for entry in video::records(view, after).take(SCANNED_MAX) {
+            let (video, record) = entry?;
+            if !ladder::missing(view, video, &record)?.is_empty() {
+                self.candidates.insert((ladder::views(view, video)?, video));
+            }
+            if self.candidates.len() > CANDIDATES_MAX {
+                self.candidates.pop_first();
+                self.scanned = None;
+            }
+            last = Some(video);
+        }
+        self.cursor = last;
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Job for UpgradeVideos {
+    fn spec(&self) -> Spec {
+        Spec::leader("upgrade-videos")
+            .every(self.shared.interval)
+            .from_level(level::V0_10)
+    }
+
+    async fn work(&mut self) -> Result<Progress> {
+        let view = self.shared.read().await?.view;
+        if self.shared.processor.capacity() != Capacity::Ample
+            || !job::has_transcoder(&view, time::request_time(&view)?)?
+        {
+            return Ok(Progress::Done);
+        }
+        let av1_views = site::limit(&view, &site::AV1_VIEWS)?;
+        if let Some(after) = self.cursor {
+            self.scan(&view, after)?;
+        } else if let Some(&(_, video)) = self.candidates.last() {
+            if job::next(&view, Task::Backfill, UserId(0))?.is_some() {
+                return Ok(Progress::Done);
+            }
+            drop(view);
+            self.shared
+                .propose(QueueJobs {
+                    video,
+                    repeats_failed: false,
+                })
+                .await?;
+            self.candidates.pop_last();
+        } else if self
+            .scanned
+            .is_none_or(|(at, views)| at.elapsed() > RESCAN_AFTER || views != av1_views)
+        {
+            (self.cursor, self.scanned) = (Some(VideoId(0)), Some((Instant::now(), av1_views)));
+        } else {
+            return Ok(Progress::Done);
+        }
+        Ok(Progress::More)
+    }
+}

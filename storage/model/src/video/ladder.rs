@@ -1,0 +1,209 @@
+//! The order in which a video gets its files: the largest rendition, then the smaller ones and a thumbnail, and AV1
+//! once it is watched often. A job that has failed is repeated only by an operator.
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::site;
+use crate::engine::command::Reply;
+use crate::engine::event::Event;
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::record::Video;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
+use crate::error::{Error, Fault, Rejection};
+use crate::id::VideoId;
+use crate::moderation::copies;
+use crate::moderation::outbox::{self, Hook};
+use crate::privacy::visibility::VideoState;
+use crate::video::job::{self, Task};
+use crate::video::media::{self, Media, Need, Properties, Rendition, Status};
+use crate::video::{self, BlobRef};
+
+/// A cover up to this size needs no thumbnail.
+const SMALL_COVER_BYTES: u64 = 24_000;
+
+/// The result of [`Task::Transcode`] or [`Task::Backfill`]. It replaces all renditions.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Transcoded {
+    pub properties: Properties,
+    /// `None` if the upload needs no rendition.
+    pub largest: Option<Rendition>,
+    /// Replaces the placeholder of a withheld upload.
+    pub cover: Option<BlobRef>,
+    pub needs_smaller: bool,
+}
+
+/// Queues the jobs that a video is [`missing`], or those that have failed. Replies `Swept` with their number.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueueJobs {
+    pub video: VideoId,
+    pub repeats_failed: bool,
+}
+
+/// Returns the tasks that a video needs, and that are neither queued nor have failed.
+pub fn missing(view: &impl View, video: VideoId, record: &Video) -> Result<Vec<Task>, Fault> {
+    let is_up = matches!(record.access.state, VideoState::Live | VideoState::Held);
+    let Some(media) = record
+        .media
+        .as_ref()
+        .filter(|it| is_up && it.status == Status::Ready)
+    else {
+        return Ok(Vec::new());
+    };
+    // A video with one rendition is too small to gain from AV1, or still waits for the others.
+    let needs_av1 = media.is_current
+        && media.renditions.len() > 1
+        && !media.renditions.iter().any(Rendition::is_av1)
+        && views(view, video)? >= site::limit(view, &site::AV1_VIEWS)?.unwrap_or(u64::MAX);
+    let needs_thumbnail =
+        media.is_current && media.thumbnail.is_none() && record.cover.bytes > SMALL_COVER_BYTES;
+    let mut tasks = Vec::new();
+    for (task, is_needed) in [
+        (Task::Backfill, !media.is_current),
+        (Task::Thumbnail, needs_thumbnail),
+        (Task::Av1, needs_av1),
+    ] {
+        if is_needed
+            && !view.has(&task.of(record.author, video).key())?
+            && !view.has(&key::FailedJob { video, task })?
+        {
+            tasks.push(task);
+        }
+    }
+    Ok(tasks)
+}
+
+/// Returns a video's view count.
+pub fn views(view: &impl View, video: VideoId) -> Result<u64, Fault> {
+    Ok(view
+        .read(&key::VideoCount { video })?
+        .map_or(0, |it| it.view_count))
+}
+
+/// Returns the failed jobs with their reasons, by video.
+pub fn failures(view: &impl View) -> impl Iterator<Item = Result<(key::FailedJob, String), Fault>> {
+    view.list((), None)
+}
+
+/// Returns the number of jobs that it has queued.
+pub(crate) fn queue_missing(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &Video,
+) -> Result<usize, Fault> {
+    let tasks = missing(&tx.db, video, record)?;
+    for task in &tasks {
+        job::enqueue(tx, task.of(record.author, video), None);
+    }
+    Ok(tasks.len())
+}
+
+/// Replaces the cover, and drops the thumbnail of the old one.
+pub(super) fn set_cover(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &mut Video,
+    cover: BlobRef,
+) -> Result<(), Error> {
+    media::replace(tx, video, &mut record.cover, cover)?;
+    job::cancel(tx, Task::Thumbnail.of(record.author, video))?;
+    match record.media.as_mut().and_then(|it| it.thumbnail.take()) {
+        Some(old) => media::detach(tx, video, old),
+        None => Ok(()),
+    }
+}
+
+/// Appends renditions.
+pub(super) fn add(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    media: &mut Media,
+    renditions: impl IntoIterator<Item = Rendition>,
+) -> Result<(), Error> {
+    for rendition in renditions {
+        media::attach(tx, video, &rendition.file)?;
+        media.renditions.push(rendition);
+    }
+    Ok(())
+}
+
+impl Transcoded {
+    pub(super) fn store(
+        self,
+        tx: &mut Transaction<'_, impl View>,
+        video: VideoId,
+        record: &mut Video,
+    ) -> Result<(), Error> {
+        let media = record.media.as_mut().ok_or(Rejection::JobTaken)?;
+        if media.is_unavailable() {
+            // The earlier comparison saw the upload, and not the part that is published.
+            copies::compare(tx, video)?;
+        } else if self.properties.need == Need::Withheld {
+            outbox::push(tx, Hook::Cdn, outbox::Subject::VideoHidden(video))?;
+        }
+        let old = std::mem::take(&mut media.renditions);
+        add(tx, video, media, self.largest)?;
+        for Rendition { file, .. } in old {
+            if record.access.state == VideoState::TakenDown {
+                tx.db.delete(&key::BarredFile {
+                    sha256: file.sha256,
+                    video,
+                });
+            }
+            media::detach(tx, video, file)?;
+        }
+        let need = if media.is_withheld() {
+            Need::Withheld
+        } else {
+            self.properties.need
+        };
+        media.original = Properties {
+            need,
+            ..self.properties
+        };
+        (media.status, media.is_current) = (Status::Ready, true);
+        if self.needs_smaller {
+            job::enqueue(tx, Task::Downscale.of(record.author, video), None);
+        }
+        self.cover
+            .map_or(Ok(()), |cover| set_cover(tx, video, record, cover))
+    }
+}
+
+impl QueueJobs {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let video = self.video;
+        let record =
+            video::record(&tx.db, video)?.filter(|it| it.access.state != VideoState::Deleted);
+        let mut record = record.ok_or(Rejection::VideoNotFound)?;
+
+        if !self.repeats_failed {
+            return Ok(Reply::Swept {
+                removed: queue_missing(tx, video, &record)? as u64,
+            });
+        }
+        let mut tasks = Vec::new();
+        for task in Task::ALL {
+            if tx.db.has(&key::FailedJob { video, task })? {
+                tx.db.delete(&key::FailedJob { video, task });
+                tasks.push(task);
+            }
+        }
+        // Release 0.9.0 recorded a failure only in the status.
+        if let Some(media) = record
+            .media
+            .as_mut()
+            .filter(|it| matches!(it.status, Status::Failed(_)))
+        {
+            (media.status, tasks) = (Status::Processing, vec![Task::Transcode]);
+            tx.db.put(&key::VideoById { video }, &record);
+            tx.emit(Event::VideoEdited { video });
+        }
+        for task in &tasks {
+            job::enqueue(tx, task.of(record.author, video), None);
+        }
+        Ok(Reply::Swept {
+            removed: tasks.len() as u64,
+        })
+    }
+}
