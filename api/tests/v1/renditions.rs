@@ -258,3 +258,68 @@ async fn a_video_that_is_too_long_is_rejected() {
         .problem(400, "video_too_long", "");
     assert_eq!(cluster.blobs.keys(), Vec::<String>::new());
 }
+
+#[tokio::test]
+async fn a_trimmed_upload_is_never_served() {
+    let (cluster, anonymous) = start(1).await;
+    let anna = anonymous.register("anna").await;
+    let trimmed = |start: &'static str, end: &'static str| {
+        anna.upload(
+            form(H264)
+                .text("trim_start_ms", start)
+                .text("trim_end_ms", end),
+        )
+    };
+    trimmed("100", "")
+        .await
+        .problem(400, "number_invalid", "trim_start_ms");
+    announce(&cluster).await;
+    for (start, end, field) in [
+        ("-1", "", "trim_start_ms"),
+        ("99000", "", "trim_start_ms"),
+        ("5", "5", "trim_end_ms"),
+    ] {
+        trimmed(start, end)
+            .await
+            .problem(400, "number_invalid", field);
+    }
+    let whole = trimmed("0", "99000").await.is(201);
+    assert_eq!(whole["status"], "ready");
+    let video = trimmed("100", "600").await.is(201);
+    assert_eq!(
+        (&video["duration_ms"], &video["sources"]),
+        (&json!(500), &json!([]))
+    );
+    let url = video["play_url"].as_str().unwrap();
+    assert_eq!(reqwest::get(url).await.unwrap().status(), 404);
+
+    let (job, lease) = (claim(&cluster, &video, Task::Transcode).await, 1);
+    let file = store(&cluster, "rendition", "video/mp4").await;
+    let result = JobResult::Renditions(vec![Rendition {
+        file,
+        width: 16,
+        height: 9,
+    }]);
+    done(&cluster, FinishJob { job, lease, result }).await;
+    assert_eq!(fetch(&video["play_url"]).await, b"rendition");
+}
+
+#[tokio::test]
+async fn without_a_transcoder_the_uploader_is_warned_of_hidden_content() {
+    let (cluster, anonymous) = start(1).await;
+    let anna = anonymous.register("anna").await;
+    let mut file = include_bytes!("../../../tests/fixtures/clip4.mp4").to_vec();
+    let duration = file.windows(4).position(|it| it == b"elst").unwrap() + 12;
+    file[duration..][..4].copy_from_slice(&500_u32.to_be_bytes());
+    let file = &*file.leak();
+    assert_eq!(
+        anna.upload(form(file)).await.is(201)["warning"],
+        "hidden_content"
+    );
+    announce(&cluster).await;
+    let video = anna.upload(form(file)).await.is(201);
+    assert_eq!(
+        (&video["warning"], &video["sources"]),
+        (&Value::Null, &json!([]))
+    );
+}

@@ -16,7 +16,7 @@ const SMALLER: [(u32, u64, u64); 4] = [
     (240, 290, 48),
 ];
 /// A video within this height and bit rate plays on any link.
-const SMALL_ENOUGH: (u32, u64) = (480, 420);
+const SMALL_ENOUGH: (u32, u64) = (540, 420);
 
 /// The video codec of a rendition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -35,7 +35,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ("an unfinished upload, which expires", "UploadOf UploadExpiry"),
     ("a secret", "AccountOf Acme"),
     ("ids of exported data that await a push", "PushQueue QueuedPush"),
-    ("a temporary record of a request or a job", "Request UsedKey QueuedJob QueuedPurge Outbox QueuedMail"),
+    ("a temporary record of a request or a job", "Request UsedKey QueuedJob FailedJob QueuedPurge Outbox QueuedMail"),
     ("a former id, URL or list position", "Imported FormerFile FavoriteEnded FollowEnded"),
     ("moderators' records, which would reveal reports or legal holds", "LegalHold OpenCase CopiedText ReportIn ActionOn \
         Waiting BarredFile ServiceAccount OpenCaseOf EvidenceOf EvidenceAge BeforeAction InvitedWith FingerprintOf"),

@@ -55,8 +55,9 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list::<key::FailedJob>((), None) {
         let (key, _) = entry?;
         let video = key::VideoById { video: key.video };
-        audit.expect_that(&key, &video, "a video", |it| {
-            it.access.state != VideoState::Deleted
+        let is_repeatable = key.task.is_repeatable();
+        audit.expect_that(&key, &video, "a video that can repeat the job", move |it| {
+            is_repeatable && it.access.state != VideoState::Deleted
         })?;
     }
     for entry in audit.view.list::<key::FormerFile>((), None) {

@@ -173,6 +173,11 @@ impl Task {
         }
     }
 
+    /// Returns whether a failure is recorded, so that an operator can repeat the job.
+    pub(crate) fn is_repeatable(self) -> bool {
+        !matches!(self, Self::Cover | Self::Fingerprint | Self::Compare)
+    }
+
     /// Returns the name that operators see.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -325,7 +330,7 @@ fn finish(tx: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
             .is_some_and(|it| it.status == Status::Processing);
     if let JobResult::Failed(reason) = &result
         && tx.has_v0_10()
-        && !matches!(task, Task::Cover | Task::Fingerprint | Task::Compare)
+        && task.is_repeatable()
     {
         tx.db.put(&key::FailedJob { video, task }, reason);
     }

@@ -82,11 +82,12 @@ fn world() -> World {
     crate::viewing::add_data(&mut world);
     crate::privacy::add_data(&mut world, users[1], videos[1]);
     crate::deletion::add_data(&mut world, videos[4]);
+    crate::ladder::add_failure(&mut world, "carol");
     crate::moderation::populate(&mut world, users[0], videos[1]);
     crate::moderation::take_down(&mut world, videos[4]);
     world.run("", crate::acme::update(1));
     crate::abuse::add_data(&mut world, users[1], videos[3]);
-    crate::ladder::add_failure(&mut world, "carol");
+
     world
 }
 
@@ -250,6 +251,7 @@ const ALONE: &[&str] = &[
 
 /// Kinds that may be absent, and whose first number is stored only once.
 const OPTIONAL: &[&str] = &[
+    "FailedJob",
     "BeforeAction",
     "CopiedText",
     "FeedOf",
@@ -281,7 +283,7 @@ fn a_sound_state_has_no_differences_and_every_kind_of_key() {
     let report = world.recount();
     let expected = Report {
         users: 8,
-        videos: 7,
+        videos: 8,
         comments: 21,
         follows: 6,
         favorites: 18,

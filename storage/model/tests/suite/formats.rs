@@ -36,6 +36,15 @@ fn commands_are_encoded_as_before() {
         )
         .unwrap();
     }
+    for result in [crate::ladder::transcoded(), crate::ladder::added("av01")] {
+        writeln!(
+            out,
+            "{:18}{}",
+            "job_result",
+            hex(&postcard::to_stdvec(&result).unwrap())
+        )
+        .unwrap();
+    }
     expect_file!["../commands.hex"].assert_eq(&out);
 }
 

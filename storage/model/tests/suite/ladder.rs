@@ -13,15 +13,8 @@ use model::video::{self, BlobRef, Publish, PublishVideo, feed};
 use crate::samples::{blob, properties};
 use crate::world::World;
 
-pub(crate) fn operations() -> [Operation; 4] {
-    let (job, lease) = (Task::Av1.of(model::id::UserId(1), VideoId(2)), 3);
-    let finish = |result| FinishJob { job, lease, result }.into();
-    [
-        trimmed(),
-        retry(VideoId(2)),
-        finish(transcoded()),
-        finish(added("av01")),
-    ]
+pub(crate) fn operations() -> [Operation; 2] {
+    [trimmed(), retry(VideoId(2))]
 }
 
 pub(crate) fn records(out: &mut String) {
@@ -50,7 +43,7 @@ pub(crate) fn add_failure(world: &mut World, author: &str) {
     );
 }
 
-fn trimmed() -> Operation {
+pub(crate) fn trimmed() -> Operation {
     let video = Publish {
         video: BlobRef {
             sha256: [72; 32],
@@ -71,7 +64,7 @@ fn trimmed() -> Operation {
     .into()
 }
 
-fn retry(video: VideoId) -> Operation {
+pub(crate) fn retry(video: VideoId) -> Operation {
     QueueJobs {
         video,
         repeats_failed: true,
@@ -91,11 +84,11 @@ fn rendition(codecs: &str) -> Rendition {
     }
 }
 
-fn added(codecs: &str) -> JobResult {
+pub(crate) fn added(codecs: &str) -> JobResult {
     JobResult::Added(vec![rendition(codecs)])
 }
 
-fn transcoded() -> JobResult {
+pub(crate) fn transcoded() -> JobResult {
     JobResult::Transcoded(Box::new(Transcoded {
         properties: properties(Need::Playable),
         largest: Some(rendition("avc1.large")),

@@ -75,6 +75,8 @@ pub(super) fn operation(
             };
             FinishJob { job, lease, result }.into()
         }
+        "publish_video" => crate::ladder::trimmed(),
+        "queue_jobs" => crate::ladder::retry(video),
         "settle_jobs" => SettleJobs {}.into(),
         "hold_blobs" => HoldBlobs {
             location: args.word(0).to_owned(),
