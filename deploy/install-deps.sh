@@ -7,7 +7,7 @@
 #   deploy/install-deps.sh --check  also for `make check`: ffmpeg, git, Node.js and python3
 #   deploy/install-deps.sh --tests  also for the tests: mount, e2fsprogs, strace and python3 (disk faults), ffmpeg
 #                                   and exiftool (test videos), Chromium and Node.js (web app), aiosmtpd (mail)
-#   deploy/install-deps.sh --long   also for the long tests: mpv, Firefox, MariaDB and Redis (`yin import`), tini,
+#   deploy/install-deps.sh --long   also for the long tests: mpv, Firefox, WebKitGTK, MariaDB and Redis (`yin import`), tini,
 #                                   Podman
 #   deploy/install-deps.sh --ci     for the tests, and the linters of .ci/run
 #
@@ -27,6 +27,7 @@ case ${1:-} in
         packages+=(iproute2 mariadb-server redis-server tini)
         packages+=(aardvark-dns buildah debootstrap iptables netavark podman runc)
         command -v firefox >/dev/null || packages+=(firefox-esr)
+        command -v WebKitWebDriver >/dev/null || packages+=(webkit2gtk-driver gstreamer1.0-libav gstreamer1.0-plugins-bad xvfb)
         command -v mvn >/dev/null || packages+=(maven)
         command -v javac >/dev/null || packages+=(default-jdk-headless)
         ;;

@@ -26,7 +26,7 @@ mod scalar;
 mod search;
 mod session;
 mod site;
-mod source;
+pub(crate) mod source;
 mod spam;
 pub(crate) mod upload;
 mod user;

@@ -4,17 +4,16 @@
   /** Everything that main.js imports. Named here, so that all of it loads at once. */
   const modules = `
     vendor/preact.mjs vendor/hooks.mjs vendor/htm.mjs main.js
-    feed/feed.js feed/keys.js feed/players.js feed/slide.js feed/sources.js feed/tabs.js feed/timeline.js
+    feed/feed.js feed/keys.js feed/players.js feed/slide.js feed/tabs.js feed/timeline.js
     feed/videos.js feed/views.js
     lib/account.js lib/keys.js lib/reactions.js lib/records.js lib/route.js lib/server.js lib/site.js lib/store.js
     lib/texts.js lib/times.js lib/video.js
+    playback/link.js playback/policy.js playback/scheduler.js playback/stream.js
     ui/cover.js ui/html.js ui/icon.js ui/later.js ui/linked.js ui/modal.js ui/navigation.js ui/notice.js ui/share.js
     ui/theme.js
   `.trim().split(/\s+/);
-  /** The app loads after this time, even if the video has not begun. */
-  const TIMEOUT_MS = 1_000;
-  /** And after this time, even if the node does not report which video is the first. */
-  const HEDGE_MS = 3_000;
+  /** The app loads after this time, even if no video has begun. */
+  const TIMEOUT_MS = 3_000;
 
   const kept = (name) => {
     try {
@@ -36,7 +35,15 @@
     const language = matchLanguage([kept("language"), ...navigator.languages]);
     fetch(`app/{version}/locales/${language}.json`).then((response) => response.blob()).catch(() => {});
     for (const module of modules.splice(0)) import(`./app/{version}/${module}`);
+    if (isFeed) globalThis.firstRequest ??= requestFirst();
+    // They must follow the page's own style sheets.
+    const parsed = new Promise((resolve) => (document.body ? resolve(null) : addEventListener("DOMContentLoaded", resolve)));
+    globalThis.stylesLoaded = parsed.then(() => Promise.all(["pages", "community", "discovery"].map(addStyle)));
   };
+  const addStyle = (name) => new Promise((done) => {
+    const link = { rel: "stylesheet", href: `app/{version}/style/${name}.css`, onload: done, onerror: done };
+    document.head.append(Object.assign(document.createElement("link"), link));
+  });
   const load = async (path) => {
     const token = kept("account")?.token;
     const headers = token ? { Authorization: `Bearer ${token}` } : {};
@@ -44,17 +51,43 @@
     if (!response.ok) throw new Error(`status ${response.status}`);
     return response.json();
   };
-  const play = ({ play_url, labels }) => {
-    if (labels?.includes("sensitive")) return startApp();
+  // After a failure, the app repeats the request with failover.
+  const requestFirst = () => ({ path, body: load(path + query).catch(() => null) });
+  const play = async (found) => {
+    const loading = modules.filter((name) => name.startsWith("playback/")).map((name) => import(`./app/{version}/${name}`));
+    const first = await found;
+    if (first.labels?.includes("sensitive")) return startApp();
+    // The scheduler begins with this request, but is a round trip away.
+    const smallest = first.sources.findLast(({ kind, index_range }) => kind === "rendition" && index_range);
+    if (smallest) {
+      const headers = { Range: `bytes=${parseInt(smallest.init_range)}-${smallest.index_range.split("-")[1]}` };
+      const response = fetch(smallest.url, { headers, cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS) });
+      globalThis.firstIndex = { url: smallest.url, response: response.catch(() => null) };
+    }
+    const scheduler = (await Promise.all(loading)).find((module) => module.schedule);
     // The app is there already, and has players of its own.
     if (modules.length === 0) return;
-    const video = document.createElement("video");
-    Object.assign(video, { muted: true, playsInline: true, loop: true, autoplay: true, src: play_url });
-    for (const event of ["loadeddata", "error"]) video.addEventListener(event, startApp);
-    setTimeout(startApp, TIMEOUT_MS);
-    video.classList.toggle("is-below-tabs", path.startsWith("feeds"));
-    document.getElementById("first").append(video);
-    globalThis.firstVideo = video;
+    scheduler.options.quality = kept("quality");
+    const element = Object.assign(document.createElement("video"), { muted: true, playsInline: true, loop: true });
+    const [stream, source] = [scheduler.streamOf(first), scheduler.plainSource(first)];
+    if (stream) stream.attach(element);
+    else element.src = source.url;
+    element.addEventListener("timeupdate", () => element.currentTime > 0 && startApp());
+    element.classList.toggle("is-below-tabs", !video);
+    document.getElementById("first").append(element);
+    globalThis.firstVideo = { id: first.id, element, stream, source };
+    element.play().catch(startApp);
+    scheduler.schedule([stream]);
+  };
+
+  // Safari has this from 17.4.
+  AbortSignal.any ??= (signals) => {
+    const any = new AbortController();
+    for (const signal of signals) {
+      if (signal.aborted) any.abort(signal.reason);
+      signal.addEventListener("abort", () => any.abort(signal.reason), { signal: any.signal });
+    }
+    return any.signal;
   };
 
   const theme = kept("theme");
@@ -71,9 +104,11 @@
   const isPlaying = kept("autoplay") ?? !matchMedia("(prefers-reduced-motion: reduce)").matches;
   const path = video ? `videos/${video}` : "feeds/for-you";
   const query = key ? `?${new URLSearchParams({ key })}` : video ? "" : "?limit=10";
-  // After a failure, the app repeats the request with failover.
-  if (isFeed) globalThis.firstRequest = { path, body: load(path + query).catch(() => null) };
-  setTimeout(startApp, HEDGE_MS);
-  if (isFeed && isPlaying) firstRequest.body.then((body) => play(video ? body : body.items[0])).catch(startApp);
-  else startApp();
+  // The page names a video for guests. The server does not see the route.
+  const isNamed = !kept("account") && Boolean(video) === Boolean(sharedVideo);
+  const named = isNamed && document.querySelector("meta[name=yin-first]")?.getAttribute("content");
+  setTimeout(startApp, TIMEOUT_MS);
+  if (!isFeed || !isPlaying || document.hidden) startApp();
+  else if (named) play(JSON.parse(named)).catch(startApp);
+  else play((globalThis.firstRequest = requestFirst()).body.then((body) => (video ? body : body.items[0]))).catch(startApp);
 }

@@ -92,7 +92,7 @@ function skipToMain(event) {
   document.getElementById("main").focus();
 }
 
-textsLoaded.then(() => render(html`<${App} />`, document.getElementById("app")));
+Promise.all([textsLoaded, stylesLoaded]).then(() => render(html`<${App} />`, document.getElementById("app")));
 
 document.addEventListener("playing", loadPages, { capture: true, once: true });
 setTimeout(loadPages, PAGES_AFTER_MS);

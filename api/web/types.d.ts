@@ -28,11 +28,15 @@ declare global {
   };
 
   interface Navigator {
-    connection?: { saveData: boolean };
+    connection?: EventTarget & { saveData: boolean; type?: string };
   }
 
+  var ManagedMediaSource: typeof MediaSource | undefined;
+
   // Set by boot.js.
-  var firstVideo: HTMLVideoElement | undefined;
+  var firstVideo: { id: string; element: HTMLVideoElement; stream: any; source: any } | undefined;
+  var firstIndex: { url: string; response: Promise<Response | null> } | undefined;
+  var stylesLoaded: Promise<unknown>;
   var firstRequest: { path: string; body: Promise<any> } | undefined;
   var matchLanguage: (preferred: string[]) => string;
 }

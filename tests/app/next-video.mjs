@@ -1,4 +1,4 @@
-// Checks that the next video of the feed starts without the network, whether or not the browser preloads videos.
+// Checks that the next plain file of the feed starts without the network, whether or not the browser preloads videos.
 //
 //   node next-video.mjs CHROMIUM OUT URL=PID
 //
@@ -12,9 +12,10 @@ const [program, , node] = process.argv.slice(2);
 const [url] = node.split("=");
 
 const zoe = await register(url, "zoe");
-const publish = (title) => zoe.publish(title, new URL(`clips/${title}.mp4`, import.meta.url));
-const next = (await publish("city")).play_url;
-await publish("sea");
+// These are too small to get renditions.
+const publish = (title) => zoe.publish(title, new URL(`../fixtures/${title}.mp4`, import.meta.url));
+const next = (await publish("clip1")).play_url;
+await publish("clip3");
 const browser = await openBrowser(program);
 for (const preload of ["auto", "none"]) await swipeOffline(preload);
 await browser.close();

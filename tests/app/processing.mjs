@@ -1,15 +1,12 @@
-// The story about transcoding: an upload that Chromium cannot play, its cover, and a slow connection.
+// The story about transcoding: an upload that Chromium cannot play, its cover, and trimming.
 import { strict as assert } from "node:assert";
 import { execFileSync } from "node:child_process";
-import { setTimeout as sleep } from "node:timers/promises";
 
 import { PHONE, Person, loggedIn } from "./people.mjs";
 import { register, until } from "./sample.mjs";
 import { lookAt } from "./screens.mjs";
 
 const HEVC = new URL("../fixtures/hevc.mp4", import.meta.url).pathname;
-/** A video that takes this long to arrive counts as a measurement, however small it is. */
-const SLOW_MS = 2_500;
 
 export async function processingStory({ browser, home, out, sample, step }) {
   const ada = await Person.arrive(browser, `${home.url}/#/upload`, PHONE, loggedIn(await register(home.url, "ada")));
@@ -35,36 +32,32 @@ export async function processingStory({ browser, home, out, sample, step }) {
     await until(newest, ([video]) => video.cover_url !== cover_url);
   });
 
-  await step("it plays, the app measures the bandwidth, and a slow connection gets the small rendition", async () => {
-    const [own] = await newest();
-    // The sample clips are smaller than their renditions.
-    const recipe = "-v error -y -f lavfi -i testsrc2=size=540x960:duration=2 -c:v libx264 -preset ultrafast -b:v 3M";
-    execFileSync("ffmpeg", [...recipe.split(" "), `${out}/large.mp4`]);
-    const large = await sample.lin.publish("Colours", `${out}/large.mp4`);
-    const pace = () => ada.page.evaluate(() => Number(localStorage.getItem("yin.pace")));
-    await ada.page.route(new RegExp(`/media/video/${own.id}-`), async (route) => {
-      await sleep(SLOW_MS);
-      await route.continue();
-    });
-    const before = await pace();
-    await watchAfterReload(ada, own);
-    await until(pace, (after) => after > 0 && after !== before);
-
-    await until(newest, ([video]) => video.sources.length === 2);
-    await ada.page.addInitScript(() => localStorage.setItem("yin.pace", "1"));
-    await watchAfterReload(ada, large);
-    const size = await ada.video.locator("video").evaluate((video) => Math.min(video.videoWidth, video.videoHeight));
-    assert.equal(size, 360);
+  await step("a file without a picture is rejected before she posts it", async () => {
+    await ada.button("Post another one").click();
+    await ada.page.locator("input[type=file]").setInputFiles(HEVC.replace("hevc", "audio.m4a"));
+    await ada.page.getByRole("alert").waitFor();
   });
-  ada.hasNoErrors();
-  await ada.context.close();
-}
 
-/** The reload empties the browser's media cache. The app is then running, so it chooses the file, not boot.js. */
-async function watchAfterReload(person, video) {
-  await person.open("#/upload");
-  await person.page.reload();
-  await person.page.getByLabel("Title").waitFor();
-  await person.open(`#/video/${video.id}`);
-  await person.watches();
+  await step("nobody can fetch what she trims away in the app, or what an editor has hidden", async () => {
+    const ffmpeg = (line) => execFileSync("ffmpeg", ["-v", "error", "-y", ...line.split(" ")], { cwd: out });
+    // The top left corner is white before 1 s and from 3 s on.
+    ffmpeg("-f lavfi -i testsrc2=180x320:r=25:d=4,drawbox=w=32:h=32:c=black:t=fill,drawbox=w=32:h=32:c=white:t=fill:enable=lt(t\\,1)+gte(t\\,3) -bf 0 whole.mp4");
+    ffmpeg("-ss 1 -i whole.mp4 -t 2 -c copy edited.mp4");
+    await ada.page.locator("input[type=file]").setInputFiles(`${out}/whole.mp4`);
+    await ada.page.getByLabel("Title").fill("Trimmed");
+    await ada.field("Start").fill("1000");
+    await ada.field("End").fill("3000");
+    await ada.sees("2.00s selected");
+    await lookAt(ada, "trim", out);
+    await ada.button("Post").click();
+    const early = await sample.lin.publish("Trimmed", `${out}/edited.mp4`);
+    const videos = await until(async () => (await newest()).filter((it) => it.title === "Trimmed" && it.status === "ready"), (it) => it.length === 2);
+    const corners = (input) => [...ffmpeg(`${input} -vf format=gray,crop=1:1:8:8 -fps_mode passthrough -f rawvideo -`)].map((it) => it > 128);
+    for (const { play_url, sources, cover_url } of [early, ...videos]) {
+      for (const url of new Set([play_url, ...sources.map((it) => it.url)])) assert.deepEqual(corners(`-ignore_editlist 1 -i ${url}`), Array(50).fill(false));
+      assert.deepEqual(corners(`-f jpeg_pipe -i ${cover_url}`), [false]);
+    }
+  });
+  ada.hasNoErrors(400, 404);
+  await ada.context.close();
 }

@@ -14,6 +14,7 @@ import { inboxStory } from "./inbox.mjs";
 import { liveStory } from "./live.mjs";
 import { meetingStory } from "./meeting.mjs";
 import { openBrowser, traceFailures } from "./people.mjs";
+import { playbackStory } from "./playback.mjs";
 import { processingStory } from "./processing.mjs";
 import { addSample } from "./sample.mjs";
 import { composeReadmeImages, screensStory } from "./screens.mjs";
@@ -26,6 +27,7 @@ const STORIES = {
   inbox: [inboxStory],
   live: [liveStory],
   meeting: [meetingStory],
+  playback: [playbackStory],
   processing: [processingStory],
   readme: [discoveryStory, screensStory, liveStory, composeReadmeImages],
   screens: [screensStory],

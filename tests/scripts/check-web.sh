@@ -8,6 +8,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 node tests/app/modules.mjs
+node --test tests/app/policy.test.mjs
 "$modules/.bin/openapi-typescript" docs/reference/openapi.json >"$work/openapi.d.ts"
 cat >"$work/tsconfig.json" <<END
 {

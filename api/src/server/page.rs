@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::sync::{Arc, LazyLock};
 
 use arc_swap::ArcSwapOption;
+use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -77,11 +77,6 @@ impl Page {
     }
 }
 
-/// `GET /`
-pub(crate) async fn page(State(app): State<App>, head: Parts) -> HandlerResult {
-    render(&app, &head, None, "")
-}
-
 /// Returns the web app's page with the HTML `tags` in its head. The page has relative URLs, so one that is served
 /// below `/` needs `root`, the relative URL of `/`.
 pub(crate) fn render(app: &App, head: &Parts, root: Option<&str>, tags: &str) -> HandlerResult {
@@ -105,7 +100,7 @@ pub(crate) fn render(app: &App, head: &Parts, root: Option<&str>, tags: &str) ->
         policy = policy.replace("base-uri 'none'", "base-uri 'self'");
         html = html.replacen(CHARSET, &format!("{CHARSET}\n<base href=\"{root}\">"), 1);
     }
-    let html = html.replacen("</head>", &format!("{tags}</head>"), 1);
+    let html = html.replacen("{tags}", tags, 1);
     let policy = HeaderValue::try_from(policy).map_err(|error| {
         tracing::error!(%error, "a node's URL is not a valid header value");
         ApiError::from(Code::Internal)

@@ -25,7 +25,7 @@ fn own_routes() -> Vec<Row<App>> {
         row(Read, Method::GET,  "/edge/nearest",          nearest::nearest).on_error(r#","nodes":[]"#),
         row(Read, Method::GET,  "/edge/probe",            probe::probe),
         row(Read, Method::POST, "/edge/probe",            probe::report),
-        row(File, Method::GET,  "/",                      page::page).tag(Tag::Page),
+        row(File, Method::GET,  "/",                      share::home).tag(Tag::Page),
         row(File, Method::GET,  "/v/{id}",                share::video).tag(Tag::Page),
         row(File, Method::GET,  "/@{name}",               share::profile).tag(Tag::Page),
         row(File, Method::GET,  "/app/{version}/{*file}", page::file),

@@ -1,11 +1,13 @@
-//! The share pages `/v/{id}` and `/@{name}`: the web app, with Open Graph tags for link previews.
+//! The pages `/`, `/v/{id}` and `/@{name}`: the web app, with its first video and Open Graph tags for link previews.
+use std::time::Duration;
+
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use http::request::Parts;
 use model::account::user::Profile;
 use model::id::VideoId;
 use model::privacy::visibility::VideoRef;
-use model::video;
+use model::video::{self, VideoItem};
 
 use crate::delivery::url;
 use crate::http::error::{ApiError, Code, HandlerResult};
@@ -14,10 +16,51 @@ use crate::server::page;
 use crate::service::app::App;
 use crate::service::call::Call;
 use crate::service::media_access::MediaUrls;
-use crate::service::user;
+use crate::service::{ranking, user};
+use crate::v1::source::sources;
 
 /// Open Graph properties without their prefix `og:`, and their unescaped values.
 type Tags = Vec<(&'static str, String)>;
+
+/// The home page does not wait longer for its first video. The app then requests it.
+const FIRST_VIDEO_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// `GET /`
+pub(crate) async fn home(State(app): State<App>, head: Parts) -> HandlerResult {
+    let first = async {
+        let call = admit(&app, &head).ok()?;
+        let (reader, mut walk) = (call.read_locally().await.ok()?, ranking::Walk::default());
+        let (ranked, _) = ranking::page(&app, &reader, true, &mut walk, 1)
+            .await
+            .ok()?;
+        first_video(
+            &app,
+            &MediaUrls::public(call.base().clone()),
+            &ranked.first()?.0,
+        )
+    };
+    let first = tokio::time::timeout(FIRST_VIDEO_TIMEOUT, first).await;
+    page::render(&app, &head, None, &first.ok().flatten().unwrap_or_default())
+}
+
+/// Returns the tag from which `boot.js` plays a guest's first video, unless that needs a warning.
+fn first_video(app: &App, urls: &MediaUrls, item: &VideoItem) -> Option<String> {
+    let media = item
+        .media
+        .as_ref()
+        .filter(|it| !it.is_unavailable() && !item.access.labels.is_sensitive)?;
+    app.fetcher.warm(std::slice::from_ref(item));
+    let video = serde_json::json!({
+        "id": item.id.0.to_string(),
+        "duration_ms": media.original.duration_ms,
+        "play_url": urls.url("video", item, item.playable()),
+        "sources": sources(urls, item),
+    });
+    Some(format!(
+        r#"<meta name="yin-first" content="{}">"#,
+        escape_html(&video.to_string())
+    ))
+}
 
 /// `GET /v/{id}`
 pub(crate) async fn video(
@@ -25,6 +68,7 @@ pub(crate) async fn video(
     id: Result<Path<u64>, PathRejection>,
     head: Parts,
 ) -> HandlerResult {
+    let mut first = None;
     let tags = async {
         let Path(id) = id.map_err(|_| Code::VideoNotFound)?;
         let call = admit(&app, &head)?;
@@ -36,6 +80,7 @@ pub(crate) async fn video(
         });
         let (reader, item) = found.await?.ok_or(Code::VideoNotFound)?;
         let urls = MediaUrls::of(&call, &reader.view, None, std::slice::from_ref(&item))?;
+        first = first_video(&app, &urls, &item);
         // Link previews cannot blur a picture.
         let shown = |kind, file| match item.access.labels.is_sensitive {
             true => String::new(),
@@ -51,7 +96,8 @@ pub(crate) async fn video(
             ("video:type", item.playable().content_type.clone()),
         ])
     };
-    respond(&app, &head, Some("../"), tags.await)
+    let tags = tags.await;
+    respond(&app, &head, Some("../"), tags, first)
 }
 
 /// `GET /@{name}`
@@ -75,7 +121,7 @@ pub(crate) async fn profile(
             ("description", profile.bio),
         ])
     };
-    respond(&app, &head, None, tags.await)
+    respond(&app, &head, None, tags.await, None)
 }
 
 fn admit(app: &App, head: &Parts) -> Result<Call, ApiError> {
@@ -97,6 +143,7 @@ fn respond(
     head: &Parts,
     root: Option<&str>,
     tags: Result<Tags, ApiError>,
+    first_video: Option<String>,
 ) -> HandlerResult {
     let shown = tags.iter().flatten().filter(|(_, value)| !value.is_empty());
     let shown = shown.map(|(name, value)| {
@@ -105,7 +152,12 @@ fn respond(
             escape_html(value)
         )
     });
-    let mut response = page::render(app, head, root, &shown.collect::<Vec<_>>().join("\n"))?;
+    let mut response = page::render(
+        app,
+        head,
+        root,
+        &shown.chain(first_video).collect::<Vec<_>>().join("\n"),
+    )?;
     if let Err(error) = tags {
         *response.status_mut() = error.code.status();
     }

@@ -3,7 +3,7 @@
 import { useCallback, useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { useFeedKeys } from "./keys.js";
-import { isLoud, pauseAll, playerAt, setSound, watch } from "./players.js";
+import { expect, isLoud, pauseAll, playerAt, setSound, watch } from "./players.js";
 import { Slide } from "./slide.js";
 import { following, forYou, newest } from "./videos.js";
 import { account, isLoggedIn } from "../lib/account.js";
@@ -20,6 +20,7 @@ import { Later } from "../ui/later.js";
 const LEFT_MIN = 5;
 /** Only the videos next to the current one are drawn. */
 const DRAWN = 1;
+const RETRY_MS = 5_000;
 
 /** `onWatch` gets each video that comes on the screen. `children` are placed above the videos. */
 export function Feed({ list, onWatch, children }) {
@@ -45,7 +46,7 @@ export function Feed({ list, onWatch, children }) {
     setPlace(list.place);
   }, [list, videos[0], list.removals]);
 
-  useEffect(() => {
+  useLayoutEffect(() => {
     list.place = place;
     if (video) {
       watch(videos, place);
@@ -54,8 +55,19 @@ export function Feed({ list, onWatch, children }) {
       pauseAll();
     }
   }, [list, place, video]);
+  useEffect(() => { if (video) expect(videos, place); }, [videos]);
   // Pages can be short, so one may not be enough.
   useEffect(() => { if (videos.length - place <= LEFT_MIN) list.more(); }, [list, place, videos]);
+  useEffect(() => {
+    if (!list.failure || list.failure.isRejection) return;
+    const retry = () => document.hidden || list.more();
+    const timer = setInterval(retry, RETRY_MS);
+    addEventListener("online", retry);
+    return () => {
+      clearInterval(timer);
+      removeEventListener("online", retry);
+    };
+  }, [list, list.failure]);
   // Someone may have posted since, or the user may have followed someone.
   useEffect(() => { if (list.isEmpty) list.refresh(); }, [list]);
   // Before the next page starts a video or loads the watch history.

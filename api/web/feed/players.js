@@ -1,17 +1,22 @@
 // The three <video> elements that all feeds share: the previous, current and next video. More would cost memory,
 // and phones limit their number. Phones also allow sound only in elements that a tap has started, so they are reused.
-import { chooseSource, measureBandwidth, usualSource } from "./sources.js";
 import { beginView, measureView } from "./views.js";
 import { change } from "../lib/records.js";
 import { withFailover, currentNode, leaveNode, nodes, reachable } from "../lib/server.js";
 import { Store, keep, persistentStore, readStored } from "../lib/store.js";
+import * as scheduler from "../playback/scheduler.js";
 
-/** The next video loads once this much of the current one is there. Sooner would make the current one stall. */
+/** A plain file loads once this much of the current one is there. Sooner would make the current one stall. */
 const AHEAD_S = 2;
 /** When a video waits so long without any data, its node may be gone. */
 const HEDGE_MS = 1_000;
 /** A larger video is not prefetched, because the viewer may never reach it. */
 const PREFETCH_BYTES_MAX = 8_000_000;
+/** A smaller and shorter download measures the latency rather than the bandwidth. */
+const SAMPLE = { bytes: 50_000, ms: 2_000 };
+/** A stream that has its data, but does not play for this long, is replaced by a plain file. */
+const STUCK_MS = 5_000;
+const RETRY_MS = 5_000;
 const FORMAT = "videoFormat";
 export const GONE = "videoGone";
 export const UNREACHABLE = "videoUnreachable";
@@ -19,14 +24,22 @@ export const UNREACHABLE = "videoUnreachable";
 /** Starts as it was left. But without a tap, a browser may block sound. */
 export const isLoud = new Store(readStored("sound") ?? false);
 export const autoplay = persistentStore("autoplay", !matchMedia("(prefers-reduced-motion: reduce)").matches);
+/** `null` (automatic), "saver" or "best". */
+export const quality = persistentStore("quality", null);
 
-/** One <video> element. */
+/** One <video> element. It plays a stream of the scheduler, or else a plain file. */
 class Player {
   element;
   /** The record of the video that it has. */
   video = null;
   /** `"loading"`, `"playing"`, `"paused"`, or the name of the text that reports why it fails. */
   state = new Store("loading");
+  stream = null;
+  /** The id of the video that boot.js has started in this element, until the app has loaded it. */
+  firstId;
+  /** Where to continue, if the video was unloaded or not yet loaded; otherwise `null`. */
+  #resumeAt = null;
+  #progress = { position: 0, at: 0 };
   #failures = 0;
   #dataAt = 0;
   #source = null;
@@ -35,13 +48,15 @@ class Player {
   /** Aborts the prefetch of this video; `null` if none was started. */
   #prefetching = null;
 
-  constructor(element = document.createElement("video")) {
-    this.element = element;
+  /** `first` is what boot.js plays. */
+  constructor(first = null) {
+    const element = first?.element ?? document.createElement("video");
+    [this.element, this.firstId, this.stream, this.#source] = [element, first?.id, first?.stream, first?.source];
     Object.assign(element, { loop: true, playsInline: true, muted: true, preload: "auto", autoplay: false });
     element.disableRemotePlayback = true;
     element.addEventListener("playing", () => this.#playing());
     element.addEventListener("pause", () => { this.state.value = "paused"; });
-    element.addEventListener("waiting", () => { this.state.value = "loading"; });
+    element.addEventListener("waiting", () => { if (!this.#hasFailed) this.state.value = "loading"; });
     element.addEventListener("loadedmetadata", () => this.#measure());
     element.addEventListener("progress", () => { this.#dataAt = performance.now(); });
     for (const event of ["progress", "loadeddata", "timeupdate"]) {
@@ -59,45 +74,78 @@ class Player {
     element.addEventListener("error", () => this.#failed());
   }
 
-  load(video) {
-    if (video === this.video && this.state.value !== UNREACHABLE) return;
-    // A video that is left before it was ahead shows a slow connection.
-    if (this.#isLoading) this.#measureBandwidth();
-    this.#loadedAt = null;
-    this.#prefetching?.abort();
-    this.#prefetching = null;
-    this.video = video;
-    this.#failures = 0;
-    this.#dataAt = performance.now();
-    this.state.value = "loading";
-    if (video && this.element.src === video.play_url) {
-      // The first video plays already, or has failed.
-      this.#source = usualSource(video);
-      this.#measure();
-      if (this.element.error) this.#failed();
-      else if (!this.element.paused) this.#playing();
-    } else if (video) {
-      this.#source = chooseSource(video);
-      this.#loadedAt = performance.now();
-      this.element.src = reachable(this.#source.url);
-    } else {
-      this.element.removeAttribute("src");
-      this.element.load();
-    }
+  /** The URL of one of the files that it plays. */
+  get url() {
+    return (this.stream?.sources[0] ?? this.#source)?.url ?? "";
   }
 
-  /** Continues with the same video from the node that responds now. */
-  reload() {
-    const { element } = this;
-    const time = element.currentTime;
-    this.#dataAt = performance.now();
-    this.#loadedAt = null;
-    element.src = reachable(this.#source.url);
-    element.currentTime = time;
-    if (this === current) this.play();
+  /** Takes a video. Nothing is downloaded before `open`. */
+  load(video) {
+    if (video === this.video && !this.firstId && this.state.value !== UNREACHABLE) return;
+    const isFirst = video && video.id === this.firstId;
+    if (!isFirst) this.#unload();
+    [this.video, this.firstId, this.#failures, this.#resumeAt] = [video, null, 0, isFirst ? null : 0];
+    this.state.value = "loading";
+    if (!isFirst) return;
+    this.#measure();
+    this.#dataAt = this.#progress.at = performance.now();
+    if (this.element.error) this.#failed();
+    else if (!this.element.paused) this.#playing();
+  }
+
+  /** Gives the element its source, unless it has one. */
+  open(isPlain = false) {
+    const { element, video } = this;
+    if (!video || this.#resumeAt === null) return;
+    this.#dataAt = this.#progress.at = performance.now();
+    // After a list has changed, another element may still have this video.
+    for (const other of players) if (other !== this && (other.video?.id ?? other.firstId) === video.id) other.load(null);
+    this.stream = isPlain ? null : scheduler.streamOf(video);
+    if (this.stream) {
+      this.stream.attach(element);
+    } else {
+      this.#source = scheduler.plainSource(video);
+      this.#loadedAt = this.#resumeAt ? null : performance.now();
+      // With "auto", Chromium loads 14 seconds, and Firefox everything.
+      Object.assign(element, { preload: "metadata", src: reachable(this.#source.url) });
+    }
+    if (this.#resumeAt) element.currentTime = this.#resumeAt;
+    this.#resumeAt = null;
+  }
+
+  /** Pauses. A plain file would go on loading, so it is unloaded until it plays again. */
+  stop() {
+    const { buffered, duration, paused } = this.element;
+    const isComplete = buffered.length === 1 && buffered.end(0) >= duration - 0.1;
+    this.element.pause();
+    if (!this.stream && !paused && !isComplete) this.#unload();
+  }
+
+  /** Continues at the same position, with the video's current URLs and the node that responds now. */
+  reload(isPlain = false) {
+    const isWanted = this === current && this.state.value !== "paused";
+    this.#unload();
+    this.open(isPlain);
+    if (isWanted) this.play();
+    else loadNext();
+  }
+
+  #unload() {
+    // A video that is left before it was ahead shows a slow connection.
+    if (this.#isLoading) this.#measureBandwidth();
+    if (this.stream) scheduler.release(this.stream);
+    this.#prefetching?.abort();
+    this.stream = this.#loadedAt = this.#prefetching = null;
+    if (!this.element.src) return;
+    this.#resumeAt = this.element.currentTime;
+    this.element.removeAttribute("src");
+    this.element.load();
   }
 
   async play() {
+    this.open();
+    isActive = true;
+    queueMicrotask(loadNext);
     this.element.muted = !isLoud.value;
     if (this.state.value === "paused") this.state.value = "loading";
     try {
@@ -118,13 +166,29 @@ class Player {
   retry() {
     this.#failures = 0;
     this.state.value = "loading";
+    scheduler.retry();
     this.reload();
   }
 
   /** It wants to play, but gets nothing. */
   get isStarving() {
+    if (this.stream) return scheduler.silenceOf(this.stream) * 1_000 > HEDGE_MS;
     const isWaiting = this.#isLoading && this.state.value === "loading";
     return isWaiting && performance.now() - this.#dataAt > HEDGE_MS;
+  }
+
+  get #hasFailed() {
+    return [GONE, UNREACHABLE].includes(this.state.value);
+  }
+
+  /** Handles what no event reports. */
+  check() {
+    const [{ stream, element }, now] = [this, performance.now()];
+    const isStill = element.currentTime === this.#progress.position && !element.paused && element.playbackRate > 0;
+    if (!isStill || !this.isAhead) this.#progress = { position: element.currentTime, at: now };
+    if (stream?.failure === "gone") this.state.value = GONE;
+    else if (stream && (stream.failure || now - this.#progress.at > STUCK_MS)) this.reload(true);
+    else if (!stream && this.state.value === UNREACHABLE && now - this.#dataAt > RETRY_MS) this.retry();
   }
 
   get #isLoading() {
@@ -132,6 +196,7 @@ class Player {
   }
 
   get isAhead() {
+    if (this.stream) return this.stream.gap.ahead >= AHEAD_S - 0.5;
     const { buffered, currentTime, duration } = this.element;
     const end = buffered.length ? buffered.end(buffered.length - 1) : 0;
     return end >= Math.min(currentTime + AHEAD_S, duration - 0.1);
@@ -143,9 +208,9 @@ class Player {
    */
   #prefetch() {
     const { element } = this;
-    const isDeclined = this.video && this !== current && element.readyState === HTMLMediaElement.HAVE_NOTHING;
+    const isDeclined = this.video && !this.stream && this !== current && element.readyState === HTMLMediaElement.HAVE_NOTHING;
     const isCheap = this.#source?.bytes > 0 && this.#source.bytes <= PREFETCH_BYTES_MAX;
-    if (!isDeclined || !isCheap || this.#prefetching || navigator.connection?.saveData) return;
+    if (!isDeclined || !isCheap || this.#prefetching) return;
     this.#prefetching = new AbortController();
     // If this fails, the element loads the video when it plays.
     fetch(element.src, { priority: "low", signal: this.#prefetching.signal })
@@ -157,7 +222,8 @@ class Player {
   #measureBandwidth() {
     const { buffered, duration } = this.element;
     if (this.#loadedAt === null || !buffered.length || !this.#source.bytes) return;
-    measureBandwidth((this.#source.bytes * buffered.end(0)) / duration, performance.now() - this.#loadedAt);
+    const [bytes, ms] = [(this.#source.bytes * buffered.end(0)) / duration, performance.now() - this.#loadedAt];
+    if (bytes >= SAMPLE.bytes || ms >= SAMPLE.ms) scheduler.link.add(bytes, ms / 1_000);
     this.#loadedAt = null;
   }
 
@@ -175,6 +241,7 @@ class Player {
   async #failed() {
     const { video, element } = this;
     if (!video) return;
+    if (this.stream) return this.reload(true);
     const node = currentNode.value;
     const response = await fetch(element.src, { method: "HEAD" }).catch(() => null);
     if (video !== this.video) return;
@@ -187,7 +254,7 @@ class Player {
       this.state.value = FORMAT;
     } else if (this.#failures <= nodes.length) {
       if (!hasFile && node === currentNode.value) leaveNode();
-      this.reload();
+      this.reload(true);
     } else {
       this.state.value = UNREACHABLE;
     }
@@ -197,7 +264,12 @@ class Player {
 /** boot.js has started the first video. */
 const players = [new Player(globalThis.firstVideo), new Player(), new Player()];
 let current = null;
+/** The player of the next video, and the video after that. */
 let upcoming = null;
+/** Whether the current video has been started, and its feed is on the screen. Otherwise nothing is downloaded. */
+let isActive = false;
+/** The player that was paused because the page was hidden. */
+let interrupted = null;
 
 export function playerAt(place) {
   return players[place % players.length];
@@ -209,20 +281,27 @@ export function watch(videos, place) {
   const [next, last] = [playerAt(place + 1), playerAt(place + 2)];
   beginView(videos[place]);
   current = player;
-  upcoming = { player: next, video: videos[place + 1] ?? null };
-  // A player that still has another video shows nothing, so that the cover is seen.
-  if (next.video !== upcoming.video) next.load(null);
-  if (last.video !== videos[place - 1]) last.load(null);
-  for (const other of [next, last]) other.element.pause();
+  [isActive, interrupted] = [false, document.hidden && autoplay.value ? player : null];
+  for (const other of [next, last]) other.stop();
   player.load(videos[place]);
-  if (autoplay.value) player.play();
+  if (autoplay.value && !document.hidden) player.play();
   else player.state.value = "paused";
+  if (last.video !== videos[place - 1]) last.load(null);
+  expect(videos, place);
+}
+
+/** Names the videos that follow the current one. Call this again when the list has grown. */
+export function expect(videos, place) {
+  upcoming = { player: playerAt(place + 1), later: videos[place + 2] };
+  upcoming.player.load(videos[place + 1] ?? null);
   loadNext();
 }
 
 export function pauseAll() {
   beginView(null);
-  for (const player of players) player.element.pause();
+  [isActive, interrupted] = [false, null];
+  for (const player of players) player.stop();
+  loadNext();
 }
 
 /** Changes the sound for all players. Call this in a tap: phones then let each of them play with sound. */
@@ -238,23 +317,58 @@ export function setSound(isOn) {
   if (isOn) current?.play();
 }
 
+/** Tells the scheduler what to load. It cannot hold back a plain file, so that waits for the current video. */
 function loadNext() {
-  if (!upcoming || !current?.isAhead) return;
-  upcoming.player.load(upcoming.video);
-  upcoming = null;
+  if (!current) return;
+  const { player: next, later } = upcoming;
+  if (!isActive) return scheduler.schedule([]);
+  if (!autoplay.value || !(current.stream || current.isAhead)) return scheduler.schedule([current.stream]);
+  const isPlainDue = current.isAhead && scheduler.conditions().quality !== "saver";
+  if (next.video && (isPlainDue || scheduler.streamOf(next.video))) next.open();
+  scheduler.schedule([current.stream, next.stream, later && scheduler.streamOf(later)]);
 }
 
 for (const { element } of players) {
-  for (const event of ["progress", "timeupdate", "canplaythrough"]) element.addEventListener(event, loadNext);
+  for (const event of ["progress", "timeupdate", "canplaythrough", "seeking"]) element.addEventListener(event, loadNext);
+}
+
+Object.assign(scheduler.options, { quality: quality.value, resolve: reachable, onError });
+quality.subscribe((value) => { scheduler.options.quality = value; });
+
+async function onError(url, count) {
+  if (url.startsWith(currentNode.value)) leaveNode();
+  if (count <= nodes.length + 1 || current?.state.value !== "loading" || !current.stream) return;
+  current.state.value = UNREACHABLE;
+  // A CDN that sends no CORS headers still serves plain files.
+  const { stream } = current;
+  const responds = (mode) => fetch(url, { method: "HEAD", mode, cache: "no-store" }).catch(() => null);
+  if (await responds("no-cors") && !(await responds("cors")) && stream === current.stream) current.reload(true);
 }
 
 // A video that gets nothing from its node continues at the next one.
 currentNode.subscribe(() => {
-  for (const player of players) if (player.isStarving) player.reload();
+  for (const player of players.filter((it) => it.isStarving)) {
+    if (player.stream) player.stream.request.abort();
+    else player.reload(true);
+  }
 });
 
-// A dead node refuses connections, which is an error. A dead machine says nothing at all: then this asks the next.
+addEventListener("online", () => isActive && !current.stream && current.state.value === UNREACHABLE && current.retry());
+
+document.addEventListener("visibilitychange", () => {
+  if (!document.hidden) interrupted?.play();
+  const isPlaying = current && !current.element.paused && !document.pictureInPictureElement;
+  interrupted = document.hidden && isPlaying ? current : null;
+  interrupted?.stop();
+});
+
+let probe = null;
 setInterval(() => {
-  if (!current?.isStarving) return;
-  withFailover((node, signal) => fetch(`${node}healthz`, { signal, cache: "no-store" })).catch(() => {});
-}, HEDGE_MS);
+  if (!isActive || document.hidden) return;
+  current.check();
+  if (!players.some((it) => it.isStarving && (it === current || it.stream)) || nodes.length === 1) return;
+  // A dead node refuses connections, which is an error. A dead machine says nothing at all: then this asks the next.
+  probe ??= withFailover((node, signal) => fetch(`${node}healthz`, { signal, cache: "no-store" }))
+    .catch(() => {})
+    .then(() => { probe = null; });
+}, HEDGE_MS / 4);

@@ -12,6 +12,8 @@ import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { AUDIENCES, STATUSES, isOwn, isVeiled, isWithheld, reloadVideo } from "../lib/video.js";
+import { conditions } from "../playback/scheduler.js";
+import { MediaSourceClass } from "../playback/stream.js";
 import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
@@ -40,7 +42,10 @@ export function Slide({ video, player, screen, isCurrent, reason }) {
   const hasVeil = isVeiled(video);
   useLayoutEffect(() => (hasVeil && isCurrent ? keepPaused(player.element) : undefined), [hasVeil, isCurrent, player]);
   const { hearts, burst } = useHearts();
-  const ratio = video.ratio ?? UPRIGHT;
+  const ratio = video.ratio ?? (video.width / video.height || UPRIGHT);
+  // The first frame of a stream arrives as soon as a cover would.
+  const isManual = !useStore(autoplay);
+  const hasCover = isManual || hasVeil || !MediaSourceClass || !video.sources.some((it) => it.index_range);
   const cut = 1 - Math.min(ratio / screen, screen / ratio);
   const onTap = useTaps({
     onSingle: () => toggle(player),
@@ -53,7 +58,10 @@ export function Slide({ video, player, screen, isCurrent, reason }) {
     <div class="slide ${cut <= CUT_MAX ? "is-filling" : ""} ${hasVeil ? "is-veiled" : ""}"
       style=${{ "--ratio": ratio }} inert=${!isCurrent} onClick=${onTap}>
       <div class="stage">
-        <${Cover} video=${video} class="cover" onLoad=${(event) => measure(video, event.target)} />
+        ${hasCover && html`
+          <${Cover} video=${video} class="cover" isLarge=${isManual && isCurrent && conditions().quality !== "saver"}
+            onLoad=${(event) => measure(video, event.target)} />
+        `}
         <${Picture} player=${player} video=${video} />
       </div>
       <div class="overlay">
@@ -82,11 +90,8 @@ function useRenewal(video, player, isCurrent) {
     reloadVideo(video).then(() => {
       if (isOver) return;
       const urls = [video.play_url, ...(video.sources ?? []).map(({ url }) => url)];
-      if (urls.map(file).includes(file(player.element.src))) return setFinal(true);
-      player.load(null);
-      player.load(video);
-      if (autoplay.value) player.play();
-      else player.state.value = "paused";
+      if (urls.map(file).includes(file(player.url))) setFinal(true);
+      else player.retry();
     });
     return () => {
       isOver = true;

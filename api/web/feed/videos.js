@@ -200,6 +200,9 @@ async function pageOf(path, query, cursor) {
   if (path === "feeds/for-you" || path === "me/history") await reportViews();
   const first = cursor ? null : await takeFirst(path);
   const { items, next_cursor: after } = first?.items.length ? first : await readPage(path, cursor, query);
+  // The page may have named a video that is no longer the first.
+  const isPlaying = ({ id }) => Number(id === globalThis.firstVideo?.id);
+  if (first) items.sort((one, other) => isPlaying(other) - isPlaying(one));
   return { videos: items.map(cacheVideo), next: after && (() => pageOf(path, query, after)) };
 }
 

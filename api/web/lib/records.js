@@ -52,7 +52,7 @@ export function cacheUser(user) {
 export function cacheVideo(video) {
   const key = new URL(video.share_url).searchParams.get("key");
   if (key) linkKeys.set(video.id, key);
-  return merged(videos, { ...PLAIN_VIDEO, ...video, author: cacheUser(video.author) });
+  return merged(videos, { ...PLAIN_VIDEO, thumbnail_url: null, ...video, author: cacheUser(video.author) });
 }
 
 function merged(records, loaded) {

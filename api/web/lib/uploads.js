@@ -33,13 +33,16 @@ export function edit(changes) {
   const { title, access, failure } = { ...upload.value, ...changes };
   keep(`draft.title.${owner}`, title || null);
   keep(`draft.access.${owner}`, access);
+  if (changes.trim) keep(`draft.trim.${owner}`, { file: identify(upload.value.file), trim: changes.trim });
   // A problem with the file remains.
   set({ ...changes, failure: failure?.field === "title" ? null : failure });
 }
 
 export function choose(file) {
   stop();
-  set({ file, sent: 0, failure: null });
+  // A resumed upload keeps its cut, like its title.
+  const draft = readStored(`draft.trim.${owner}`);
+  set({ file, trim: draft?.file === identify(file) ? draft.trim : {}, sent: 0, failure: null });
   if (!site.value || file.size > site.value.max_upload_bytes) return;
   const { signal } = sending;
   start().catch((failure) => signal.aborted || set({ failure }));
@@ -54,16 +57,16 @@ export function discard() {
 
 /** `defaults` are the access fields that were shown to the user before any change. */
 export async function publish(defaults) {
-  const { title, access } = upload.value;
+  const { title, access, trim } = upload.value;
   const { signal } = sending;
   set({ step: "sending", failure: null });
   try {
-    const fields = { title: title.trim(), ...defaults, ...access };
+    const fields = { title: title.trim(), ...defaults, ...access, ...trim };
     const posted = await asUser(() => postUpload(fields, signal));
     if (!posted) return set({ step: "editing" });
     transferring = null;
     store(null);
-    for (const draft of ["title", "access"]) keep(`draft.${draft}.${owner}`, null);
+    for (const draft of ["title", "access", "trim"]) keep(`draft.${draft}.${owner}`, null);
     set({ step: "done", video: cacheVideo(posted.response) });
     announce(t("uploaded"));
   } catch (failure) {
@@ -144,6 +147,10 @@ async function postUpload(fields, signal, mayRestart = true) {
     set({ step: "sending" });
     return postUpload(fields, signal, false);
   }
+}
+
+function identify({ name, size }) {
+  return `${size} ${name}`;
 }
 
 function blank() {

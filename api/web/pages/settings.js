@@ -8,7 +8,7 @@ import { Reports } from "./report.js";
 import { Email, Password, RecoveryCodes, SecureAccount } from "./security.js";
 import { Sessions } from "./sessions.js";
 import { Standing, Suspension } from "./standing.js";
-import { autoplay } from "../feed/players.js";
+import { autoplay, quality } from "../feed/players.js";
 import { account, logOut } from "../lib/account.js";
 import { useMe } from "../lib/me.js";
 import { notices } from "../lib/notices.js";
@@ -79,6 +79,8 @@ function Overview({ own }) {
       <div class="sheet">
         <${Choice} title=${t("appearance")} store=${theme} options=${THEMES} nameOf=${t} />
         <${Choice} title=${t("language")} store=${chosenLanguage} options=${LANGUAGES} nameOf=${languageName} />
+        <${Choice} title=${t("quality")} store=${quality} options=${["saver", "best"]} nameOf=${(it) => t(`quality.${it}`)}
+          automatic="quality.auto" />
         <${Switch} label=${t("autoplay")} isOn=${useStore(autoplay)} onChange=${(isOn) => { autoplay.value = isOn; }} />
       </div>
       <ul class="sheet menu">
@@ -134,7 +136,7 @@ function Entry({ to, ...row }) {
   return html`<${LinkRow} to="settings/${to}" text=${t(SUBPAGES.get(to)[1])} ...${row} />`;
 }
 
-function Choice({ title, store, options, nameOf }) {
+function Choice({ title, store, options, nameOf, automatic = "system" }) {
   const chosen = useStore(store);
   return html`
     <fieldset class="setting">
@@ -143,7 +145,7 @@ function Choice({ title, store, options, nameOf }) {
         ${[null, ...options].map((value) => html`
           <label>
             <input type="radio" name=${title} checked=${value === chosen} onChange=${() => { store.value = value; }} />
-            <span>${value ? nameOf(value) : t("system")}</span>
+            <span>${value ? nameOf(value) : t(automatic)}</span>
           </label>
         `)}
       </div>

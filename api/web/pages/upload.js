@@ -4,6 +4,7 @@ import { useEffect, useMemo, useState } from "preact/hooks";
 import { AccessFields, accessOf } from "./access.js";
 import { CoverChooser, Processing, useProcessing } from "./processing.js";
 import { Suspension } from "./standing.js";
+import { Trimmer } from "./trimmer.js";
 import { newest } from "../feed/videos.js";
 import { account } from "../lib/account.js";
 import { useMe } from "../lib/me.js";
@@ -45,7 +46,12 @@ export function Upload() {
   `;
 }
 
+function useConversion() {
+  return useStore(site)?.features.includes("conversion");
+}
+
 function Chooser({ stored }) {
+  const canConvert = useConversion();
   const [isOver, setOver] = useState(false);
   const drag = (isOver) => (event) => {
     event.preventDefault();
@@ -64,7 +70,7 @@ function Chooser({ stored }) {
         <b>${t(stored ? "upload.continue" : "chooseVideo")}</b>
         ${stored
           ? html`<small>${t("upload.continueHint", stored)}</small>`
-          : html`<span class="for-mouse">${t("dropVideo")}</span><small>${t("videoKinds")}</small>`}
+          : html`<span class="for-mouse">${t("dropVideo")}</span><small>${t(canConvert ? "videoKindsConverted" : "videoKinds")}</small>`}
       </label>
       ${stored && html`<button class="button small" onClick=${discard}>${t("upload.discard")}</button>`}
     </div>
@@ -77,7 +83,7 @@ function FileInput() {
     // Otherwise, choosing the same file again would be no change.
     target.value = "";
   };
-  return html`<input type="file" accept="video/*,.mkv" class="off-screen" onChange=${take} />`;
+  return html`<input type="file" accept="video/*,.mkv,.mts,.m2ts,.gif" class="off-screen" onChange=${take} />`;
 }
 
 function chooseFirst([file]) {
@@ -85,11 +91,18 @@ function chooseFirst([file]) {
 }
 
 function Preview(current) {
-  const { file, step } = current;
+  const { file, step, trim } = current;
+  const [measured, setMeasured] = useState(null);
+  const measure = ({ target }) => {
+    // A browser's recording has no duration until its end has been read.
+    if (target.duration === Infinity) target.currentTime = 1e6;
+    else setMeasured({ file, preview: target, durationMs: target.duration * 1_000 });
+  };
   const url = useMemo(() => URL.createObjectURL(file), [file]);
   const [isUnknown, setUnknown] = useState(false);
   useEffect(() => () => URL.revokeObjectURL(url), [url]);
   useEffect(() => setUnknown(false), [url]);
+  const canTrim = useConversion() && !isUnknown && measured?.file === file && measured.durationMs >= 500;
   // On a phone, the preview is too small for controls.
   const toggle = ({ target }) => (target.paused ? target.play() : target.pause());
   const controls = matchMedia("(min-width: 48rem)").matches ? { controls: true } : { onClick: toggle };
@@ -98,7 +111,7 @@ function Preview(current) {
       ${isUnknown
         ? html`<div class="no-picture" role="img" aria-label=${t("noPreview")}><${Icon} name="film" /></div>`
         : html`<video src=${url} muted autoplay loop playsinline ...${controls} onError=${() => setUnknown(true)}
-            onLoadedData=${({ target }) => setUnknown(target.videoWidth === 0)}></video>`}
+            onDurationChange=${measure} onLoadedData=${({ target }) => setUnknown(target.videoWidth === 0)}></video>`}
       <div class="details">
         <b class="file">${file.name}</b>
         <${Progress} ...${current} />
@@ -109,6 +122,9 @@ function Preview(current) {
           </div>
         `}
       </div>
+      ${canTrim && html`
+        <${Trimmer} ...${measured} trim=${trim} disabled=${step !== "editing"} onChange=${(trim) => edit({ trim })} />
+      `}
     </div>
   `;
 }
@@ -187,6 +203,7 @@ function Done({ video }) {
       <${Icon} name=${icon} />
       <h2 aria-live="polite">${t(title)}</h2>
       ${hint && hint !== "audienceHint.public" && html`<p>${t(hint)}</p>`}
+      ${video.warning === "hidden_content" && html`<p class="warning" role="alert">${t("upload.hiddenContent")}</p>`}
       <${Processing} video=${video} />
       <div class="buttons">
         ${isReady && html`<a class="button main" href="#/video/${video.id}" onClick=${resetUpload}>${t("watchIt")}</a>`}

@@ -10,9 +10,9 @@ import { isWithheld, reloadVideo } from "../lib/video.js";
  * URL changes; the parent must call `useRecords` to notice that.
  * @param {Props} props
  */
-export function Cover({ video, alt = "", ...image }) {
+export function Cover({ video, alt = "", isLarge = false, ...image }) {
   const [failed, setFailed] = useState(null);
-  const src = reachable(video.cover_url);
+  const src = reachable((!isLarge && video.thumbnail_url) || video.cover_url);
   if (src === failed || isWithheld(video)) {
     return html`<div class="no-cover"><small class="off-screen">${alt}</small></div>`;
   }

@@ -157,7 +157,7 @@ fn describe_media() {
     describe_gauge!(
         "yin_media_jobs",
         Unit::Count,
-        "Unfinished media jobs of the cluster, by task (transcode, cover or backfill), counted up to 10,000 each"
+        "Unfinished media jobs of the cluster, by task, counted up to 10,000 each"
     );
     describe_gauge!(
         "yin_media_job_age_seconds",

@@ -32,7 +32,8 @@ macro_rules! stories {
 }
 
 stories!(
-    abuse, accounts, community, discovery, inbox, live, meeting, processing, screens, upgrade
+    abuse, accounts, community, discovery, inbox, live, meeting, playback, processing, screens,
+    upgrade
 );
 
 #[tokio::test]
@@ -53,15 +54,17 @@ async fn readme_screenshots() {
 }
 
 #[tokio::test]
-#[ignore = "long: measures the time to the first frame"]
-async fn a_picture_moves_soon_on_a_slow_line() {
-    play("first-picture.mjs", "first-picture", "chromium").await;
-}
-
-#[tokio::test]
 #[ignore = "long: needs a browser and a cluster of its own"]
 async fn the_next_video_starts_without_a_round_trip() {
     play("next-video.mjs", "next-video", "chromium").await;
+}
+
+#[tokio::test]
+#[ignore = "long: needs WebKitGTK"]
+async fn a_viewer_watches_in_webkit() {
+    if !tier::lacks(&["Xvfb"]) {
+        play("webkit.mjs", "playback", "WebKitWebDriver").await;
+    }
 }
 
 /// Returns the path of a browser. Skips the test if that or another program of the scripts is missing.

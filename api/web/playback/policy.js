@@ -1,0 +1,50 @@
+// What to download next, and in which size. These are pure functions: see tests/app/policy.test.mjs.
+//
+// Times are in seconds, and rates in bytes per second. A quality is `null` (automatic), "saver" or "best".
+
+/** The share of the link that a video may take, without and with a buffer of `SAFE_S`. */
+const SHARES = [0.6, 0.8];
+const SAFE_S = 2.5;
+/** Below this, nothing may compete with the current video. */
+const URGENT_S = 1.7;
+const SAVER_HEIGHT = 360;
+
+const heightOf = ({ width, height }) => Math.min(width, height) || 0;
+
+/**
+ * Returns the index of the video to load, or -1. `videos` are the current one and those that follow, each with its
+ * `position`, the seconds `ahead` that are loaded or requested, and whether a request `isPending`.
+ *
+ * A third of all viewers leave within three seconds, so the buffer grows only with the time watched.
+ */
+export function chooseVideo(videos, { quality, isUnsteady }) {
+  const isSaver = quality === "saver";
+  const buffer = Math.min(isSaver ? 3 : 5, 2 + videos[0].position / 4) + (isUnsteady && !isSaver ? 2 : 0);
+  const goals = [[0, URGENT_S], [1, 0.9], [0, 2], ...(isSaver ? [] : [[1, 1.9], [2, 0.9]]), [0, buffer]];
+  if (videos[0].isPending && videos[0].ahead < URGENT_S) return -1;
+  return goals.find(([at, goal]) => videos[at]?.ahead < goal && !videos[at].isPending)?.[0] ?? -1;
+}
+
+/** Returns the tallest of `sources` that the link carries, or else the lightest. Each has its `rate`. */
+export function chooseSource(sources, { quality, rate }, ahead = 0) {
+  const limit = quality === "best" ? Infinity : rate * SHARES[Number(ahead >= SAFE_S)];
+  const byRate = [...sources].sort((one, other) => one.rate - other.rate);
+  const fitting = byRate.filter((it) => it.rate <= limit && (quality !== "saver" || heightOf(it) <= SAVER_HEIGHT));
+  return fitting.reduce((best, it) => (heightOf(it) > heightOf(best) ? it : best), byRate[0]);
+}
+
+/**
+ * Returns whether to drop a partly loaded group of frames for a lighter source: its `missingBytes` would arrive too
+ * late, and much later than the whole group in `lighterBytes`.
+ */
+export function shouldAbandon({ missingBytes, lighterBytes, ahead }, { rate, latency }) {
+  const [staying, changing] = [missingBytes / rate, lighterBytes / rate + 2 * latency];
+  return staying > ahead + 0.5 && staying > 1.5 * changing;
+}
+
+/** Returns the sources of a video that any browser plays, each with its `rate`. With `hasAv1`, also AV1. */
+export function sourcesOf({ sources = [], play_url, duration_ms = 1 }, hasAv1 = false) {
+  const usable = sources.filter(({ kind, url }) => url === play_url || kind === "rendition" || (hasAv1 && kind === "av1"));
+  const all = usable.length > 0 ? usable : [{ url: play_url, bytes: 0 }];
+  return all.map((source) => ({ ...source, rate: (1_000 * source.bytes) / Math.max(duration_ms, 1) }));
+}

@@ -1,0 +1,193 @@
+// Makes all requests of adaptive playback, so that they never compete by accident.
+//
+// boot.js loads this folder before the app, so it imports nothing else.
+import { Link } from "./link.js";
+import { chooseSource, chooseVideo, shouldAbandon, sourcesOf } from "./policy.js";
+import { MediaSourceClass, Stream, typeOf } from "./stream.js";
+
+const TICK_MS = 100;
+/** A request that gets no data for this long has failed. */
+const TIMEOUT_S = 8;
+const BACKOFF_MAX_S = 3;
+
+const now = () => performance.now() / 1_000;
+/** What the app tells the scheduler, and wants to know. */
+export const options = {
+  quality: null,
+  /** Returns the URL of a file at the node that responds now. */
+  resolve: (url) => url,
+  /** A request for `url` has failed, `count` times in a row. It is repeated. */
+  onError: (url, count) => {},
+};
+export let link = new Link();
+/** By the id of their video. */
+const streams = new Map();
+/** The streams to load: that of the current video, and of the next ones. A video without a stream has `null`. */
+let wanted = [];
+let [errors, retryAt, timer, hasAv1] = [0, 0, null, false];
+
+navigator.mediaCapabilities?.decodingInfo({
+  type: "media-source",
+  video: { contentType: 'video/mp4; codecs="av01.0.05M.08"', width: 1280, height: 720, bitrate: 1e6, framerate: 30 },
+}).then((it) => { hasAv1 = it.supported && it.powerEfficient; }, () => {});
+
+/** Returns the conditions that the policy decides by. */
+export function conditions() {
+  const quality = options.quality ?? (navigator.connection?.saveData ? "saver" : null);
+  return { quality, rate: link.rate, latency: link.latency, isUnsteady: link.isUnsteady(now()) };
+}
+
+/** Returns the stream of a video, or `null` if it must be played as a plain file. */
+export function streamOf(video) {
+  if (!streams.has(video.id)) {
+    const sources = sourcesOf(video, hasAv1).filter((it) => it.index_range && MediaSourceClass?.isTypeSupported(typeOf(it)));
+    if (sources.length === 0) return null;
+    streams.set(video.id, new Stream(sources));
+  }
+  return streams.get(video.id);
+}
+
+/** Returns the plain file to play now. */
+export function plainSource(video) {
+  return chooseSource(sourcesOf(video), conditions());
+}
+
+export function release(stream) {
+  stream.close();
+  for (const [id, known] of streams) if (known === stream) streams.delete(id);
+  wanted = wanted.map((it) => (it === stream ? null : it));
+}
+
+/** Loads `list` from now on; see `wanted`. Other requests are aborted, and other streams stay only with an element. */
+export function schedule(list) {
+  wanted = list;
+  for (const stream of streams.values()) {
+    if (list.includes(stream)) continue;
+    if (stream.element) stream.request?.abort();
+    else release(stream);
+  }
+  clearInterval(timer);
+  if (list.some(Boolean)) timer = setInterval(tick, TICK_MS);
+  tick();
+}
+
+/** Repeats failed and pending requests at once. */
+export function retry() {
+  [errors, retryAt] = [0, 0];
+  for (const stream of streams.values()) stream.request?.abort();
+  tick();
+}
+
+/** Returns for how many seconds the request of `stream` has had no data. */
+export function silenceOf({ request }) {
+  return request ? now() - request.dataAt : 0;
+}
+
+function tick() {
+  link.received(0, now());
+  for (const stream of wanted) if (stream?.request) supervise(stream);
+  if (wanted[0]?.element?.readyState < HTMLMediaElement.HAVE_FUTURE_DATA) wanted[0].checkEviction();
+  sendNext();
+}
+
+function supervise(stream) {
+  const { request, gap: { number, count, ahead } } = stream;
+  if (silenceOf(stream) > TIMEOUT_S) return request.abort("timeout");
+  if (request.fragments.length === 0) return;
+  // The viewer has moved elsewhere in the video.
+  if (number !== request.number) return request.abort();
+  const lighter = chooseSource(stream.sources, conditions());
+  const group = request.source.groups[number];
+  const missingBytes = group.at(-1).offset + group.at(-1).bytes - request.offset;
+  const lighterBytes = lighter.rate * (group.at(-1).end - group[0].start);
+  // During an outage, no source is faster.
+  const isFlowing = count === 0 || silenceOf(stream) < 0.5;
+  if (lighter.rate < request.source.rate && isFlowing && shouldAbandon({ missingBytes, lighterBytes, ahead }, conditions())) {
+    request.abort();
+    stream.abandon();
+  }
+}
+
+/** Sends a request if the link would otherwise be idle when its response begins. */
+function sendNext() {
+  const isWatched = !document.hidden || document.pictureInPictureElement;
+  if (wanted.length === 0 || !isWatched || now() < retryAt) return;
+  const outstanding = wanted.reduce((sum, it) => sum + (it?.request ? it.request.end - it.request.offset : 0), 0);
+  if (outstanding > link.rate * link.latency) return;
+  const states = wanted.map((it) => {
+    if (!it || it.failure) return { position: 0, ahead: Infinity };
+    const requested = it.request?.fragments.reduce((sum, { start, end }) => sum + end - start, 0) ?? 0;
+    return { position: it.position, ahead: it.gap.ahead + requested, isPending: Boolean(it.request) };
+  });
+  const stream = wanted[chooseVideo(states, conditions())];
+  if (stream) send(stream);
+}
+
+async function send(stream) {
+  const { gap } = stream;
+  const source = gap.source ?? chooseSource(stream.sources, conditions(), gap.ahead);
+  const fragments = source.groups ? stream.nextFragments(source) : [];
+  const [offset, end] = source.groups
+    ? [fragments[0].offset, fragments.at(-1).offset + fragments.at(-1).bytes]
+    : [parseInt(source.init_range), Number(source.index_range.split("-")[1]) + 1];
+  const [controller, url, meter] = [new AbortController(), options.resolve(source.url), link];
+  const abort = (reason) => controller.abort(reason);
+  stream.request = { source, number: gap.number, fragments, offset, end, dataAt: now(), abort };
+  meter.begin(now());
+  try {
+    await receive(stream, url, controller.signal);
+    errors = 0;
+  } catch {
+    if (!controller.signal.aborted || controller.signal.reason === "timeout") {
+      retryAt = now() + Math.min(BACKOFF_MAX_S, 0.05 * 2 ** ++errors);
+      options.onError(url, errors);
+    }
+  }
+  if (stream.failure) abort();
+  meter.end(now());
+  stream.request = null;
+  sendNext();
+}
+
+/** Hands each fragment to the stream as soon as it is complete. */
+async function receive(stream, url, signal) {
+  const { request } = stream;
+  const { source, fragments, offset: first, end } = request;
+  const early = globalThis.firstIndex?.url === url && globalThis.firstIndex.response;
+  globalThis.firstIndex = null;
+  // A response from the browser's cache would say nothing about the link.
+  const response = await early || await fetch(url, { headers: { Range: `bytes=${first}-${end - 1}` }, cache: "no-store", signal });
+  if (!early) link.responded(now() - request.dataAt);
+  // The URL of a replaced file redirects to another one, and some proxies ignore ranges.
+  const size = Number(response.headers.get("Content-Range")?.split("/")[1] ?? source.bytes);
+  if ([403, 404, 410, 416].includes(response.status) || size !== source.bytes) stream.failure = "gone";
+  else if (response.status === 200) stream.failure = "unsupported";
+  else if (response.status !== 206) throw new Error(`status ${response.status}`);
+  if (stream.failure) return;
+  const [bytes, reader] = [new Uint8Array(end - first), response.body.getReader()];
+  for (let chunk; (chunk = (await reader.read()).value); ) {
+    signal.throwIfAborted();
+    bytes.set(chunk, request.offset - first);
+    Object.assign(request, { offset: request.offset + chunk.length, dataAt: now() });
+    link.received(chunk.length, now());
+    while (fragments.length > 0 && fragments[0].offset + fragments[0].bytes <= request.offset) {
+      const fragment = fragments.shift();
+      stream.addFragment(source, request.number, fragment, bytes.subarray(fragment.offset - first).subarray(0, fragment.bytes));
+    }
+    sendNext();
+  }
+  if (request.offset < end) throw new Error("the response is incomplete");
+  if (!source.groups) stream.addHead(source, bytes);
+}
+
+function restart() {
+  link = new Link();
+  retry();
+}
+
+let connectionType = navigator.connection?.type;
+navigator.connection?.addEventListener?.("change", () => {
+  if (navigator.connection.type !== connectionType) restart();
+  connectionType = navigator.connection.type;
+});
+addEventListener("online", restart);

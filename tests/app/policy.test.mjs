@@ -1,0 +1,47 @@
+// Unit tests of the playback policy and the link estimate. tests/scripts/check-web.sh runs them.
+import { strict as assert } from "node:assert";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+
+/** Node.js 18 takes a `.js` file for CommonJS. */
+const load = (name) => import(`data:text/javascript;base64,${readFileSync(new URL(`../../api/web/playback/${name}`, import.meta.url), "base64")}`);
+const { chooseSource, chooseVideo, shouldAbandon, sourcesOf } = await load("policy.js");
+const { Link } = await load("link.js");
+
+test("the current video comes first, then the next ones, and the buffer is bounded", () => {
+  const choose = (aheads, current = {}, conditions = {}) =>
+    chooseVideo(aheads.map((ahead, at) => ({ ahead, position: 0, ...(at === 0 && current) })), conditions);
+  assert.deepEqual([[1, 0, 0], [1.8, 0, 0], [2, 1, 0], [2, 2, 0], [2, 2, 1], [2]].map((it) => choose(it)), [0, 1, 1, 2, -1, -1]);
+  assert.equal(choose([1, 0], { isPending: true }), -1);
+  assert.deepEqual([4.9, 5].map((ahead) => choose([ahead], { position: 600 })), [0, -1]);
+  assert.equal(choose([3], {}, { isUnsteady: true }), 0);
+  assert.equal(choose([3, 1, 0], { position: 600 }, { quality: "saver" }), -1);
+});
+
+test("the size follows the link, the buffer and the viewer's choice", () => {
+  const sizes = [["original", 1080, 900], ["rendition", 720, 250], ["rendition", 360, 80], ["rendition", 240, 44], ["av1", 720, 120]];
+  const video = { duration_ms: 1_000, play_url: "", sources: sizes.map(([kind, width, bytes]) => ({ kind, width, height: 2 * width, bytes })) };
+  const choose = (rate, { quality, ahead, hasAv1 } = {}) => chooseSource(sourcesOf(video, hasAv1), { rate, quality }, ahead).bytes;
+  assert.deepEqual([1, 110, 250, 9_000].map((rate) => choose(rate)), [44, 44, 80, 250]);
+  assert.equal(choose(110, { ahead: 3 }), 80);
+  assert.deepEqual([choose(9_000, { quality: "saver" }), choose(1, { quality: "best" }), choose(9_000, { hasAv1: true })], [80, 250, 120]);
+});
+
+test("a group is abandoned only if that shortens a stall", () => {
+  const decide = ([missingBytes, ahead]) => shouldAbandon({ missingBytes, ahead, lighterBytes: 100 }, { rate: 100, latency: 0.1 });
+  assert.deepEqual([[400, 1], [400, 4], [150, 0]].map(decide), [true, false, false]);
+});
+
+test("the estimate ignores latency and idle time, and falls during silence", () => {
+  const link = new Link();
+  for (const start of [0, 10]) {
+    link.begin(start);
+    link.responded(0.1);
+    link.received(100_000, start + 0.2);
+    link.end(start + 0.2);
+  }
+  assert.ok(Math.abs(link.rate / 1e6 - 1) < 0.02 && !link.isUnsteady(11));
+  link.begin(20);
+  link.received(0, 21);
+  assert.ok(link.rate < 100_000 && link.isUnsteady(21));
+});
