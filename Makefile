@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bench bench-before bench-delivery bench-discovery bench-feed bench-micro bench-scale compare demo stop node-kill node-start release build check test test-long foreign-s3 stores clients sim model-runs chaos \
+.PHONY: help bench bench-before bench-delivery bench-discovery bench-feed bench-micro bench-playback bench-scale bench-transcode compare demo stop node-kill node-start release build check test test-long foreign-s3 stores clients sim model-runs chaos \
 	chaos-profiles chaos-selftest distance mutants lint fmt docs book reference check-deps \
 	check-deploy check-web rocksdb release-rocksdb explore deps packages check-packages demo-deps test-deps long-deps clean-data
 
@@ -87,6 +87,16 @@ bench-scale: release-rocksdb ## measures many nodes against 0.9.0, long lists an
 	@$(ENV); before=$$(tests/scripts/old-yin.sh 5368dd1); exec "$$CARGO_TARGET_DIR/release/bench" scale \
 		--yin "$$CARGO_TARGET_DIR/release/yin" --before "$$before" --dir $(DATA)/bench \
 		$(if $(ONLY),--only $(ONLY)) $(if $(filter command line,$(origin NODES)),--nodes $(NODES))
+
+# These two measure ffmpeg and a browser, so the development build is enough.
+MEDIA_BENCH = $(ENV); before=$$(tests/scripts/old-yin.sh 5368dd1); YIN_APP_TOOLS=$$(tests/scripts/app-tools.sh) \
+	exec node tests/bench/media/$(1).mjs --yin "$(or $(BINARY),$$CARGO_TARGET_DIR/debug/yin)" --before "$$before" \
+	--dir $(DATA)/bench $(if $(ONLY),--only $(ONLY))
+bench-transcode: $(if $(BINARY),,test-deps build) ## compares CPU time and bytes of renditions with 0.9.0 (CLIPS="FILE ...", ONLY=cpu|bytes, BINARY=)
+	@$(call MEDIA_BENCH,transcode) --vmaf "$$(tests/scripts/vmaf-ffmpeg.sh)" $(CLIPS)
+
+bench-playback: $(if $(BINARY),,test-deps build) ## compares playback on slow links with 0.9.0 (TRACES="FILE:RTT_MS ...", ONLY=0.8,2,10,memory, SEED=, KEEP=1, BINARY=)
+	@$(call MEDIA_BENCH,playback) --browser "$$(command -v chromium)" $(if $(SEED),--seed $(SEED)) $(if $(KEEP),--keep) $(TRACES)
 
 bench-micro: release-rocksdb ## measures the word filter
 	@$(RELEASE_ENV); exec cargo bench --locked -p micro --bench micro

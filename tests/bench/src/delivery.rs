@@ -25,7 +25,8 @@ const WATCH_TIME: Duration = Duration::from_secs(2);
 const VIDEOS: usize = 200;
 const CLIENTS: u64 = 32;
 const PAUSED_PLAYERS: u64 = 5_000;
-const RANGE_BYTES: u64 = 256 << 10;
+/// What the web app requests: one second of 240p, 360p, 480p and 720p.
+const RANGE_BYTES: [u64; 4] = [44_000, 80_000, 140_000, 280_000];
 const BUCKET_LATENCY: Duration = Duration::from_millis(100);
 /// Name, URL scheme, whether it is HTTP/2, and the goal for yin's CPU time ÷ nginx's.
 const PROTOCOLS: [(&str, &str, bool, f64); 3] = [
@@ -337,9 +338,10 @@ async fn play(
                 let (path, bytes) = &videos[usize::try_from(rank)?];
                 let (mut request, mut wanted) = (client.get(format!("{base}{path}")), *bytes);
                 if is_ranged {
-                    let start = rng.below(bytes - RANGE_BYTES);
-                    let range = format!("bytes={start}-{}", start + RANGE_BYTES - 1);
-                    (request, wanted) = (request.header("range", range), RANGE_BYTES);
+                    let size = RANGE_BYTES[rng.index(RANGE_BYTES.len())];
+                    let start = rng.below(bytes - size);
+                    let range = format!("bytes={start}-{}", start + size - 1);
+                    (request, wanted) = (request.header("range", range), size);
                 }
                 ensure!(get(request).await? == wanted, "{path} has the wrong size");
                 received += wanted;

@@ -1,0 +1,156 @@
+// `make bench-playback`: a scripted guest watches and swipes in Chromium, over HTTP/2 on shaped links.
+//
+// A visit opens a share link with an empty cache, and swipes ten times. *Start* and *swipe* are the seconds until the
+// picture moves. *Data* is the bytes on the link, including the app, divided by the bytes watched.
+import { execFileSync } from "node:child_process";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { basename, resolve } from "node:path";
+import { parseArgs } from "node:util";
+
+import { printHeader, printRow, startSite } from "./site.mjs";
+import { shape } from "../../app/link.mjs";
+import { PHONE, openBrowser } from "../../app/people.mjs";
+
+const text = (value) => ({ type: "string", default: value });
+const { values: args, positionals: traces } = parseArgs({
+  allowPositionals: true,
+  options: { yin: text(), before: text(), browser: text(), dir: text(), only: text(""), visits: text("3"), seed: text("1"), keep: { type: "boolean" } },
+});
+const dir = resolve(args.dir, "playback");
+/** The seconds for which each video is watched. A third of real viewers leave within three. */
+const WATCHED = [6, 1.5, 3, 15, 2, 1.2, 10, 4.5, 2, 15, 3];
+/** Name, round trip in milliseconds, and Mbit/s for each 100 ms. A trace is given as FILE:ROUND_TRIP. */
+const LINKS = [["0.8", 150, [0.8]], ["2", 100, [2]], ["10", 40, [10]], ...traces.map((it) => {
+  const [file, roundTrip] = it.split(":");
+  return [basename(file, ".txt"), Number(roundTrip), readFileSync(file, "utf8").trim().split("\n").map(Number)];
+})];
+const isChosen = (name) => !args.only || args.only.split(",").includes(name);
+const sum = (numbers) => numbers.reduce((all, it) => all + it, 0);
+const quantile = (numbers, part) => [...numbers].sort((a, b) => a - b)[Math.ceil(part * numbers.length) - 1];
+
+if (!args.keep) rmSync(dir, { recursive: true, force: true });
+const builds = [["before", args.before], ["now", args.yin]].filter(([, yin]) => yin);
+const sites = await Promise.all(builds.map(prepare));
+const browser = await openBrowser(args.browser, "--ignore-certificate-errors");
+printHeader("Link", "Build", "Start", "Swipe p50", "Swipe p90", "Stalled %", "Mean height", "Data");
+for (const link of LINKS.filter(([name]) => isChosen(name))) {
+  for (const site of sites) {
+    const visits = [];
+    while (visits.length < args.visits) visits.push(await visit(site, link, visits.length));
+    report(site, link[0], visits);
+  }
+}
+if (isChosen("memory")) await measureMemory(sites.at(-1));
+await browser.close();
+console.log(`\nThe plots are in ${dir}.`);
+
+/** Publishes 720p videos of 1.6 to 2.8 Mbit/s. Their noise is coarse, so that small renditions reach their limits too. */
+async function prepare([name, yin]) {
+  const site = await startSite(resolve(yin), `${dir}/${name}`);
+  for (let number = 0; site.isNew && number < WATCHED.length + 1; number++) {
+    const [file, kbps] = [`${dir}/${number % 3}.mp4`, 1_600 + 600 * (number % 3)];
+    const recipe = `-v error -f lavfi -i testsrc2=180x320:r=30,noise=alls=18:allf=t,scale=720:1280 -f lavfi -i anoisesrc=seed=1
+      -t ${16 + 2 * (number % 3)} -ac 2 -aac_coder fast -preset superfast -b:v ${kbps}k -maxrate ${kbps}k -bufsize ${kbps}k -g 60`;
+    if (!existsSync(file)) execFileSync("ffmpeg", [...recipe.split(/\s+/), file]);
+    await site.author.publish(`Video ${number}`, file);
+  }
+  await site.idle();
+  return { ...site, name, videos: (await site.author.call("GET", "feeds/latest")).items };
+}
+
+async function visit(site, [, roundTrip, rates], number) {
+  let state = Number(args.seed) * 7_919 + number * 104_729;
+  const random = () => (state = (state * 48_271) % 2_147_483_647);
+  const watched = [WATCHED[0], ...WATCHED.slice(1).map((it) => [random(), it]).sort((a, b) => a[0] - b[0]).map(([, it]) => it)];
+  const context = await browser.newContext(PHONE);
+  const page = await context.newPage();
+  page.on("pageerror", (error) => { throw error; });
+  await page.addInitScript(viewer, watched);
+  const link = await shape(site.port, roundTrip, (seconds) => rates[Math.floor(10 * (seconds + 40 * number)) % rates.length]);
+  await page.goto(`https://127.0.0.1:${link.port}/v/${site.videos[0].id}`, { waitUntil: "commit" });
+  const result = { ...(await page.evaluate(() => globalThis.viewed)), bytes: link.bytes };
+  await context.close();
+  link.close();
+  return result;
+}
+
+/** Runs in the page. The viewer gives up on a video after waiting for 8 seconds in all, or 15 for the first. */
+function viewer(watched) {
+  const [waits, samples] = [[], []];
+  const now = () => performance.now() / 1_000;
+  const watch = async (place, began) => {
+    let [played, stalled, position, movedAt] = [0, 0, 0, null];
+    const isPatient = () => now() - began - played < (place ? 8 : 15);
+    while ((played < watched[place] && isPatient()) || (!document.querySelectorAll(".feed article")[place + 1]?.ariaPosInSet && now() - began < 60)) {
+      await new Promise((done) => setTimeout(done, movedAt ? 50 : 5));
+      const video = document.querySelector(`#first video, article[aria-posinset="${place + 1}"][tabindex="0"] video`);
+      const step = Math.max(0, (video?.currentTime ?? 0) - position);
+      position = video?.currentTime ?? 0;
+      if (step === 0 || video.paused) continue;
+      waits[place] ??= now() - began;
+      const late = now() - (movedAt ?? now()) - step;
+      [played, movedAt, stalled] = [played + step, now(), stalled + (late > 0.08 ? late : 0)];
+      const ahead = video.buffered.length ? video.buffered.end(video.buffered.length - 1) - position : 0;
+      samples.push({ time: now(), place, step, ahead, height: video.videoWidth });
+    }
+    waits[place] ??= now() - began;
+    return stalled + now() - (movedAt ?? now());
+  };
+  globalThis.viewed = (async () => {
+    let stalled = await watch(0, 0);
+    for (let place = 1; place < watched.length; place++) {
+      document.querySelectorAll(".feed article")[place].scrollIntoView({ behavior: "instant" });
+      stalled += await watch(place, now());
+    }
+    return { waits, samples, stalled };
+  })();
+}
+
+function report({ name, videos }, link, visits) {
+  const [samples, swipes] = [visits.flatMap((it) => it.samples), visits.flatMap((it) => it.waits.slice(1))];
+  const integral = (of) => sum(samples.map((it) => it.step * of(it)));
+  const rate = ({ place, height }) => (1_000 * videos[place].sources.findLast((it) => it.width === height).bytes) / videos[place].duration_ms;
+  const [played, stalled] = [integral(() => 1), sum(visits.map((it) => it.stalled))];
+  printRow(link, name, quantile(visits.map((it) => it.waits[0]), 0.5), quantile(swipes, 0.5), quantile(swipes, 0.9),
+    (100 * stalled) / (played + stalled), integral((it) => it.height) / played, sum(visits.map((it) => it.bytes)) / integral(rate));
+  writeFileSync(`${dir}/${link}-${name}.svg`, plot(visits));
+}
+
+/** Draws one row for each visit. Gaps are waits, and vertical lines are swipes. */
+function plot(visits) {
+  const scale = 1_100 / Math.max(...visits.map((it) => it.samples.at(-1)?.time ?? 1));
+  const rows = visits.map(({ samples }, row) => {
+    const path = (list, color, draw) => `<path stroke="${color}" d="${list.map((it) => `M${(it.time * scale).toFixed(1)} ${draw(it)}`).join("")}"/>`;
+    const labels = [240, 480, 720].map((it) => `<text x="-84" y="${4 - it / 6}">${it}p, ${it / 80} s</text>`);
+    for (let time = 0; time * scale < 1_100; time += 10) labels.push(`<text x="${time * scale}" y="16">${time} s</text>`);
+    return `<g transform="translate(90 ${170 + 170 * row})">${labels.join("")}
+      ${path(samples, "#8ab", (it) => `0v${-Math.round((Math.min(it.ahead, 10) * 40) / 3)}`)}
+      ${path(samples, "#c23", (it) => `${-it.height / 6}v3`)}
+      ${path(samples.filter((it, at) => it.place !== samples[at - 1]?.place), "#555", () => "0v-135")}</g>`;
+  });
+  return `<svg xmlns="http://www.w3.org/2000/svg" width="1220" height="${30 + 170 * rows.length}" font-family="sans-serif" font-size="13">
+    <text x="90" y="20">Size (red) and seconds buffered (blue) over time</text>${rows.join("")}</svg>`;
+}
+
+/** Swipes down and up through the feed, so that nearly every swipe opens a new stream. */
+async function measureMemory({ port, videos }) {
+  const page = await (await browser.newContext(PHONE)).newPage();
+  const [devtools, system] = [await page.context().newCDPSession(page), await browser.newBrowserCDPSession()];
+  await page.goto(`https://127.0.0.1:${port}/#/latest`);
+  printHeader("Swipes", "Heap MB", "DOM nodes", "Listeners", "Renderers' anonymous MB");
+  for (let swipe = 0; swipe <= 200; swipe++) {
+    const place = Math.abs(((swipe + 5) % 10) - 5) + 1;
+    await page.waitForFunction((place) => {
+      const article = document.querySelector(`article[aria-posinset="${place}"]`);
+      article?.scrollIntoView({ behavior: "instant" });
+      const video = article?.querySelector("video");
+      return video?.currentTime > 0.1 && !video.paused;
+    }, Math.min(place, videos.length));
+    if (swipe === 0 || swipe % 50) continue;
+    await devtools.send("HeapProfiler.collectGarbage");
+    const { nodes, jsEventListeners } = await devtools.send("Memory.getDOMCounters");
+    const renderers = (await system.send("SystemInfo.getProcessInfo")).processInfo.filter((it) => it.type === "renderer");
+    const resident = renderers.map(({ id }) => readFileSync(`/proc/${id}/status`, "utf8").match(/RssAnon:\s*(\d+)/)[1] / 1_000);
+    printRow(`${swipe}`, (await devtools.send("Runtime.getHeapUsage")).usedSize / 1e6, `${nodes}`, `${jsEventListeners}`, sum(resident));
+  }
+}
