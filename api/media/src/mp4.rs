@@ -27,6 +27,8 @@ mod track;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
+use std::ops::Range;
+use std::path::Path;
 
 pub(crate) use avc::{Avc, units_between_start_codes};
 pub(crate) use digest::digests;
@@ -106,6 +108,30 @@ pub(crate) fn read(
         color: track.color(),
         opening,
     })
+}
+
+/// Returns the pauses in the edit list of each track of a cleaned file, in microseconds. ffmpeg 5.1 and 9.0 play the
+/// beginning of the track there, even if it was removed. They also ignore the speed of an edit: this then returns `None`.
+pub(crate) fn pauses_us(path: &Path) -> Result<Option<Vec<Vec<Range<i64>>>>, InvalidVideo> {
+    let moov = read_moov(&mut File::open(path)?)?;
+    let micros = |ms: u64| i64::from(u32::try_from(ms).unwrap_or(u32::MAX)) * 1_000;
+    let pauses = |track: &Track<'_>| {
+        track
+            .edits
+            .pauses_ms
+            .iter()
+            .map(|it| micros(it.start)..micros(it.end))
+            .collect()
+    };
+    Ok(kept_tracks(&tracks(&moov)?)?
+        .into_iter()
+        .map(|it| (!it.edits.is_complex).then(|| pauses(it)))
+        .collect())
+}
+
+fn read_moov(file: &mut File) -> Result<Vec<u8>, InvalidVideo> {
+    let limits = VideoLimits::default();
+    Outline::read(file, &limits)?.moov(file, &limits)
 }
 
 /// Returns what an H.264 decoder needs first. If the index lacks sizes and colours, they come from the

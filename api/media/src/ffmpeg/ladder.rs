@@ -56,17 +56,17 @@ impl Encoder {
         let options = match self.codec {
             Codec::H264 => {
                 // A small buffer keeps the first fragments of the small sizes small.
-                let (quality, buffer) = match self.is_largest {
-                    true => ("-crf 24 -rc-lookahead 30", 2 * kbps),
-                    false => ("-crf 24", *kbps),
+                let (lookahead, buffer) = match self.is_largest {
+                    true => (30, 2 * kbps),
+                    false => (10, *kbps),
                 };
                 format!(
-                    "-preset veryfast {quality} -aq-strength 0.6 -bf {b_frames} -maxrate {kbps}k -bufsize {buffer}k \
-                     -keyint_min 4000 -forced-idr 1 -x264-params fps={frame_rate}"
+                    "-preset veryfast -crf 25 -trellis 1 -aq-strength 0.6 -rc-lookahead {lookahead} -bf {b_frames} \
+                     -maxrate {kbps}k -bufsize {buffer}k -keyint_min 4000 -forced-idr 1 -x264-params fps={frame_rate}"
                 )
             }
             Codec::Av1 => format!(
-                "-preset 8 -crf 40 -svtav1-params lp=1:enable-force-key-frames=1:fps-num={frame_rate}:fps-denom=1"
+                "-preset 8 -crf 37 -svtav1-params lp=1:enable-force-key-frames=1:fps-num={frame_rate}:fps-denom=1"
             ),
         };
         let name = self.codec.encoder();

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::sound::{Loudness, extraction_args};
-use super::timeline::SECOND;
+use super::timeline::{ROUNDING, SECOND};
 use super::{
     Invocation, OutputAccess, TranscodeError, Transcoder, in_background, input_args, words,
 };
@@ -23,7 +23,7 @@ pub(super) const FRAMES_MAX: usize = 4_000_000;
 /// The decoders that may read a file which our parsers have not checked. An AVI file could name hundreds of others.
 const DECODERS: &str = "h264,hevc,vp8,vp9,libvpx,libvpx-vp9,libdav1d,libaom-av1,mpeg1video,mpeg2video,mpeg4,msmpeg4,\
     msmpeg4v2,h263,mjpeg,gif,prores,dnxhd,dvvideo,rawvideo,qtrle,aac,aac_latm,ac3,eac3,mp2,mp2float,mp3,mp3float,\
-    opus,libopus,vorbis,flac,alac,amrnb,amrwb,adpcm_ima_wav,adpcm_ima_qt,adpcm_ms,pcm_u8,pcm_s8,pcm_s16le,pcm_s16be,\
+    dca,wmav2,opus,libopus,vorbis,flac,alac,amrnb,amrwb,adpcm_ima_wav,adpcm_ima_qt,adpcm_ms,pcm_u8,pcm_s8,pcm_s16le,pcm_s16be,\
     pcm_s24le,pcm_s24be,pcm_s32le,pcm_s32be,pcm_f32le,pcm_f32be,pcm_alaw,pcm_mulaw,pcm_bluray";
 
 /// The size, in pixels as displayed, and the duration of a video.
@@ -53,6 +53,10 @@ pub(super) struct Source<'a> {
     /// The index and the description of each audio stream that is heard.
     pub(super) audio: Vec<(u32, String)>,
     pub(super) first: Frame,
+    /// The picture is turned by a quarter before any filter sees it.
+    pub(super) is_sideways: bool,
+    /// Of the video stream and of each audio stream; see [`crate::mp4::pauses_us`].
+    pauses: Vec<Vec<Range<i64>>>,
     pub(super) has_alpha: bool,
 }
 
@@ -61,6 +65,7 @@ struct Description {
     video: Option<String>,
     audio: Vec<(u32, String)>,
     has_alpha: bool,
+    is_sideways: bool,
     /// What follows describes the output.
     is_complete: bool,
     first: Option<Frame>,
@@ -107,6 +112,7 @@ impl Description {
         let line = Some(line.trim_start()).filter(|_| !self.is_complete)?;
         self.has_alpha |=
             line.to_ascii_lowercase().starts_with("alpha_mode") && line.ends_with('1');
+        self.is_sideways |= line.contains("rotation of") && line.ends_with("90.00 degrees");
         let stream = line.strip_prefix("Stream #0:")?;
         if let Some((_, video)) = stream
             .split_once(": Video: ")
@@ -114,9 +120,11 @@ impl Description {
         {
             self.video.get_or_insert_with(|| video.to_owned());
         }
-        let (_, audio) = stream
-            .split_once(": Audio: ")
-            .filter(|_| !line.contains(" 0 channels"))?;
+        let (_, audio) = stream.split_once(": Audio: ")?;
+        // A transport stream may declare a stream without packets. One with another codec looks the same, and must fail.
+        if audio.contains(" 0 channels") && DECODERS.split(',').any(|it| audio.starts_with(it)) {
+            return None;
+        }
         let index = stream
             .split(|it: char| !it.is_ascii_digit())
             .next()?
@@ -176,6 +184,24 @@ impl Source<'_> {
         open_args(&self.input, &format!("{decoder} {options}"))
     }
 
+    fn pauses(&self, stream: usize) -> &[Range<i64>] {
+        self.pauses.get(stream).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns an expression that is not zero during a stream's pauses, which begin and end later by `offsets`.
+    pub(super) fn is_paused(&self, stream: usize, offsets: [i64; 2]) -> String {
+        let term = |it: &Range<i64>| {
+            format!(
+                "+between(t*{SECOND},{},{})",
+                it.start + offsets[0],
+                it.end + offsets[1]
+            )
+        };
+        self.pauses(stream)
+            .iter()
+            .fold("0".to_owned(), |sum, it| sum + &term(it))
+    }
+
     /// Returns when the source ends.
     pub(super) fn end(&self, packets: &Packets) -> Result<i64, TranscodeError> {
         // Some recorders give the last frame no duration.
@@ -203,6 +229,17 @@ impl Source<'_> {
             .filter(|_| matches!(self.input.kind().demuxer(), "avi" | "mpegts"));
         first.map_or(0, |packet| self.first.time - packet)
     }
+}
+
+async fn pauses(path: &Path, input: &Input) -> Result<Vec<Vec<Range<i64>>>, TranscodeError> {
+    if input.kind().is_matroska() || matches!(input, Input::Unparsed { .. }) {
+        return Ok(Vec::new());
+    }
+    let path = path.to_owned();
+    let pauses = in_background(move || crate::mp4::pauses_us(&path)).await?;
+    pauses.ok_or_else(|| {
+        TranscodeError::mismatch("an editor has changed its speed without encoding it")
+    })
 }
 
 pub(super) fn open_args(input: &Input, options: &str) -> String {
@@ -282,7 +319,10 @@ impl Transcoder {
             .filter(|it| input.kind().demuxer() == "mov" && is_default(it))
             .count();
         audio.truncate(mixed.max(1));
+        let pauses = pauses(path, &input).await?;
         Ok(Source {
+            is_sideways: found.is_sideways,
+            pauses,
             path,
             input,
             video,
@@ -309,7 +349,10 @@ impl Transcoder {
         );
         let (invocation, output) = match sound.filter(|_| !audio.is_empty()) {
             Some((span, layout, file)) => {
-                let args = format!("{listing} {audio} {}", extraction_args(span, layout));
+                // A packet that begins before a pause can reach into it.
+                let muted =
+                    (1..=source.audio.len()).map(|it| source.is_paused(it, [-SECOND / 20, 0]));
+                let args = format!("{listing} {audio} {}", extraction_args(span, layout, muted));
                 (invocation(&args, OutputAccess::ByPath), file)
             }
             None => (invocation(&listing, OutputAccess::None), source.path),
@@ -327,6 +370,12 @@ impl Transcoder {
         .await?;
         packets.frames.sort_unstable();
         packets.frames.dedup();
+        packets.frames.retain(|time| {
+            !source
+                .pauses(0)
+                .iter()
+                .any(|it| it.contains(&(time + ROUNDING)))
+        });
         Ok(packets)
     }
 }

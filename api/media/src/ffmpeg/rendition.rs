@@ -10,7 +10,7 @@ use super::filters::{ROUNDED, source_colors};
 use super::ladder::{self, AUDIO_KBPS, Codec, DEFAULT_HEIGHT_MAX, Encoder};
 use super::probe::{self, Dimensions, FRAMES_MAX, Frame, Packets, SHOW_FRAMES, Source, TIME_MAX};
 use super::sound::{self, Loudness};
-use super::timeline::{RateLimit, SECOND, Timeline, VARIABLE_RATE};
+use super::timeline::{ROUNDING, RateLimit, SECOND, Timeline, VARIABLE_RATE};
 use super::tone_map::{TableFile, Transfer};
 use super::{
     Invocation, OUTPUT, OutputAccess, ScratchFile, TranscodeError, Transcoder, in_background,
@@ -96,15 +96,19 @@ impl Plan<'_> {
     fn picture_filters(&self) -> String {
         const BT709: &str = "out_color_matrix=bt709:out_range=tv";
         let ((width, height), (source, is_interlaced)) = (self.size(), self.picture);
-        let deinterlace = if is_interlaced {
-            "bwdif=mode=0:deint=interlaced,"
-        } else {
-            ""
+        let paused = self.source.is_paused(0, [self.shift - ROUNDING; 2]);
+        let deinterlace = match (is_interlaced, self.source.is_sideways) {
+            (false, _) => "",
+            (true, false) => "bwdif=mode=0:deint=interlaced,",
+            (true, true) => "transpose,bwdif=mode=0:deint=interlaced,transpose,",
         };
-        let flatten = if self.source.has_alpha {
-            "format=gbrap,premultiply=inplace=1,"
-        } else {
-            ""
+        // Players show a transparent video on black, and GIFs are drawn for white pages.
+        let flatten = match (self.source.has_alpha, self.source.video.starts_with("gif")) {
+            (false, _) => "",
+            (true, false) => "format=gbrap,premultiply=inplace=1,",
+            (true, true) => {
+                "format=gbrap,lutrgb=negval:negval:negval,premultiply=inplace=1,lutrgb=negval:negval:negval,"
+            }
         };
         let colors = match &self.table {
             Some(table) => format!("{},scale={BT709}", table.filters()),
@@ -117,7 +121,7 @@ impl Plan<'_> {
             format!("'if(gt({share},0.99),{side},2*max(1,round({side}*{share}/2)))'")
         };
         format!(
-            "{deinterlace}{},{flatten}scale=w={}:h={}:{ROUNDED}:{colors},format=yuv420p,\
+            "select='not({paused})',{deinterlace}{},{flatten}scale=w={}:h={}:{ROUNDED}:{colors},format=yuv420p,\
              setparams=range=tv:colorspace=bt709:color_primaries=bt709:color_trc=bt709:field_mode=prog,\
              pad={width}:{height}:-1:-1,setsar=1,sidedata=delete",
             self.timeline.rate_filter("0"),

@@ -47,11 +47,19 @@ impl Loudness {
 }
 
 /// Returns the output options that write the part `span_us` of the audio streams with their times, and measure it.
-pub(super) fn extraction_args(span_us: &Range<i64>, layout: &str) -> String {
+/// Each stream is silent while its expression in `muted` is not zero.
+pub(super) fn extraction_args(
+    span_us: &Range<i64>,
+    layout: &str,
+    muted: impl Iterator<Item = String>,
+) -> String {
     let Range { start, end } = span_us;
+    let filters = muted.enumerate().map(|(stream, muted)| format!(
+        "-filter:a:{stream} volume=0:enable='{muted}',aresample=48000:async=1,aformat=channel_layouts={layout},\
+             atrim=start={start}us:end={end}us,{METER} "));
+    let filters: String = filters.collect();
     format!(
-        "-af aresample=48000:async=1,aformat=channel_layouts={layout},atrim=start={start}us:end={end}us,{METER} \
-         -c:a flac -sample_fmt s16 -compression_level 0 -frame_size 480 -map_metadata -1 -map_chapters -1 \
+        "{filters} -c:a flac -sample_fmt s16 -compression_level 0 -frame_size 480 -map_metadata -1 -map_chapters -1 \
          -max_muxing_queue_size 65536 -f matroska -y {OUTPUT}"
     )
 }

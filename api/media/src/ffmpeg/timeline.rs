@@ -9,7 +9,7 @@ use std::ops::Range;
 
 pub(super) const SECOND: i64 = 1_000_000;
 /// Containers and clients round times to milliseconds.
-const ROUNDING: i64 = 1_000;
+pub(super) const ROUNDING: i64 = 1_000;
 /// If the first frame follows within this time, the video begins with it.
 const LEAD_MAX: i64 = 100_000;
 const PAUSE: i64 = SECOND / 2 + ROUNDING;

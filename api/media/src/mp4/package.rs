@@ -15,11 +15,10 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::boxes::{FourCc, children};
-use super::outline::Outline;
 use super::remux::moov_writer::{MP4_TYPE, part};
 use super::sample_table::Sample;
 use super::track::Track;
-use super::{kept_tracks, tracks};
+use super::{kept_tracks, read_moov, tracks};
 use crate::clean::SampleCopier;
 use crate::clip::Layout;
 use crate::{InvalidVideo, VideoLimits};
@@ -116,11 +115,6 @@ pub(crate) fn package(
         init_start: start,
         index: index_start..index_start + index.len() as u64,
     })
-}
-
-fn read_moov(file: &mut File) -> Result<Vec<u8>, InvalidVideo> {
-    let limits = VideoLimits::default();
-    Outline::read(file, &limits)?.moov(file, &limits)
 }
 
 impl<'a> Samples<'a> {

@@ -1,8 +1,12 @@
 //! How players present a track: the matrices that rotate it, and the edit list that selects a part of it.
 
+use std::ops::Range;
+
 use super::boxes::{ByteReader, child, list};
 use crate::InvalidVideo;
 use crate::movie::Orientation;
+
+const PAUSES_MAX: usize = 64;
 
 /// What the movie header says for all tracks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -99,7 +103,7 @@ impl Matrix {
 }
 
 /// The part of a track that players show.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct EditList {
     /// Where players begin, in the track's timescale. `None` without an edit list: at the first picture.
     pub(super) begins: Option<i64>,
@@ -109,6 +113,10 @@ pub(super) struct EditList {
     shown_ms: u64,
     /// The number of edits that show something.
     parts: u32,
+    /// When nothing is shown after the first part, in milliseconds. Only the first [`PAUSES_MAX`] are listed.
+    pub(super) pauses_ms: Vec<Range<u64>>,
+    /// It changes the speed, freezes a frame, or has too many pauses.
+    pub(super) is_complex: bool,
 }
 
 impl EditList {
@@ -121,7 +129,7 @@ impl EditList {
         let (version, _) = reader.version_and_flags()?;
         let mut edits = ByteReader::new(list(&mut reader, if version == 0 { 12 } else { 20 })?);
         let (mut begins, mut delay, mut shown) = (None, 0_u64, 0_u64);
-        let mut parts = 0;
+        let (mut parts, mut end, mut pauses, mut is_complex) = (0, 0_u64, Vec::new(), false);
         while !edits.rest().is_empty() {
             let duration = edits.u32_or_u64(version)?;
             let from = if version == 0 {
@@ -129,15 +137,22 @@ impl EditList {
             } else {
                 edits.u64()?.cast_signed()
             };
-            // Speed.
-            edits.u32()?;
+            let (speed, start) = (edits.u32()?, end);
+            end = end.saturating_add(duration);
             // A negative start means a pause.
             if from >= 0 {
-                shown = shown.saturating_add(duration);
+                shown = end.saturating_sub(delay);
+                // Some writers leave the speed of their only edit near 0. Players ignore that.
+                let is_unset = speed <= 1 && parts == 0 && edits.rest().is_empty();
+                is_complex |= speed.abs_diff(1 << 16) > 1 << 8 && !is_unset;
                 begins = begins.or(Some(from));
                 parts += 1;
             } else if begins.is_none() {
-                delay = delay.saturating_add(duration);
+                delay = end;
+            } else if pauses.len() < PAUSES_MAX {
+                pauses.push(start..end);
+            } else {
+                is_complex = true;
             }
         }
         let is_known = movie_header.timescale > 0;
@@ -153,11 +168,16 @@ impl EditList {
             delay_ms: known_ms(delay),
             shown_ms: known_ms(shown),
             parts,
+            pauses_ms: pauses
+                .iter()
+                .map(|it| known_ms(it.start)..known_ms(it.end))
+                .collect(),
+            is_complex,
         })
     }
 
     /// Returns how long players show a track of which `left_ms` remain from its beginning.
-    pub(super) fn duration_ms(self, left_ms: u64) -> u64 {
+    pub(super) fn duration_ms(&self, left_ms: u64) -> u64 {
         match self.shown_ms {
             // Live recorders don't know the duration and write 0.
             0 => left_ms,
@@ -169,7 +189,7 @@ impl EditList {
 
     /// Returns whether players omit the time `first` or `last`, in ticks of `timescale`. A list of several parts is
     /// assumed to omit something.
-    pub(super) fn omits(self, first: i64, last: i64, timescale: u32) -> bool {
+    pub(super) fn omits(&self, first: i64, last: i64, timescale: u32) -> bool {
         let Some(begins) = self.begins else {
             return false;
         };
@@ -177,7 +197,10 @@ impl EditList {
             last.saturating_sub(begins).try_into().unwrap_or(0),
             timescale,
         );
-        self.parts > 1 || first < begins || (1..=last_ms).contains(&self.shown_ms)
+        self.parts > 1
+            || self.is_complex
+            || first < begins
+            || (1..=last_ms).contains(&self.shown_ms)
     }
 }
 

@@ -233,6 +233,29 @@ async fn removed_parts_are_gone(case: Case) {
     }
 }
 
+async fn edits_that_ffmpeg_misreads_reveal_nothing(case: Case) {
+    // The second edit becomes a pause, or gets half the speed.
+    for (field, value) in [(24, u32::MAX), (28, 1 << 15)] {
+        case.run(&format!(
+            "{} {TONE} -t 4 {H264} -bf 0 -video_track_timescale 48000 -f mov in",
+            counter(10)
+        ));
+        case.edit(|bytes| {
+            set_edits(bytes, &[(2_000, 3_000), (0, 1_000), (3_000, 4_000)]);
+            for at in boxes(bytes, b"elst") {
+                bytes[at + field..][..4].copy_from_slice(&value.to_be_bytes());
+            }
+        });
+        assert_eq!(
+            case.attempt(Target::default()).await.is_ok(),
+            value == u32::MAX
+        );
+    }
+    let mut frames = case.frames("out");
+    frames.dedup();
+    assert_eq!((frames, &*case.sound()), (numbers(20..40), "##..##"));
+}
+
 async fn the_sound_is_what_the_author_heard(case: Case) {
     // The flag that enables each audio track, and their alternate group.
     for (flags, group, sound) in [
@@ -310,6 +333,9 @@ async fn the_picture_is_what_the_author_saw(case: Case) {
     case.transcode().await;
     assert!(case.corner("out", "field=0")[2].abs_diff(case.corner("out", "field=1")[2]) < 5);
 
+    case.run("-f lavfi -i color=black@0:64x64:d=0.2,format=rgba,split[a][b];[a]palettegen[p];[b][p]paletteuse -f gif in");
+    case.transcode().await;
+    assert!(case.corner("out", "null")[0] > 230);
     for codec in ["libvpx -auto-alt-ref 0", "libvpx-vp9"] {
         case.run(&format!(
             "-f lavfi -i color=lime@0:64x64:d=0.2,format=yuva420p -c:v {codec} -f webm in"
@@ -328,6 +354,7 @@ async fn other_formats_are_converted(case: Case) {
         "-c:v h263 -g 1 -s 128x96 -c:a aac -f 3gp",
         "-c:v prores -c:a pcm_s24le -f mov",
         "-pix_fmt gray -f gif",
+        &format!("{H264} -c:a dca -strict -2 -f mpegts"),
     ] {
         case.run(&format!("{} {TONE} -t 1 {format} in", counter(25)));
         let made = case.transcode().await;
@@ -431,6 +458,7 @@ checks!(
     frames_keep_their_times,
     pauses_are_filled,
     removed_parts_are_gone,
+    edits_that_ffmpeg_misreads_reveal_nothing,
     the_sound_is_what_the_author_heard,
     the_picture_is_what_the_author_saw,
     other_formats_are_converted,
