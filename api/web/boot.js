@@ -29,12 +29,17 @@
       ?? available.find((it) => it.split("-")[0] === tag?.split("-")[0]);
     return preferred.map(match).find(Boolean) ?? "en";
   };
+  // In an inline script, WebKit (GTK 2.50) resolves a relative import without the <base> of a share page.
+  const folder = new URL("app/{version}/", document.baseURI);
+  const importModule = (name) => import(folder + name);
+  let scheduler;
   const startApp = () => {
     if (modules.length === 0) return;
     // Fills the browser's cache, which saves the app a round trip. The app repeats a failed request.
     const language = matchLanguage([kept("language"), ...navigator.languages]);
     fetch(`app/{version}/locales/${language}.json`).then((response) => response.blob()).catch(() => {});
-    for (const module of modules.splice(0)) import(`./app/{version}/${module}`);
+    const loading = Promise.all(modules.splice(0).map(importModule));
+    scheduler?.shareLink(loading);
     if (isFeed) globalThis.firstRequest ??= requestFirst();
     // They must follow the page's own style sheets.
     const parsed = new Promise((resolve) => (document.body ? resolve(null) : addEventListener("DOMContentLoaded", resolve)));
@@ -54,7 +59,7 @@
   // After a failure, the app repeats the request with failover.
   const requestFirst = () => ({ path, body: load(path + query).catch(() => null) });
   const play = async (found) => {
-    const loading = modules.filter((name) => name.startsWith("playback/")).map((name) => import(`./app/{version}/${name}`));
+    const loading = modules.filter((name) => name.startsWith("playback/")).map(importModule);
     const first = await found;
     if (first.labels?.includes("sensitive")) return startApp();
     // The scheduler begins with this request, but is a round trip away.
@@ -64,7 +69,7 @@
       const response = fetch(smallest.url, { headers, cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS) });
       globalThis.firstIndex = { url: smallest.url, response: response.catch(() => null) };
     }
-    const scheduler = (await Promise.all(loading)).find((module) => module.schedule);
+    scheduler = (await Promise.all(loading)).find((module) => module.schedule);
     // The app is there already, and has players of its own.
     if (modules.length === 0) return;
     scheduler.options.quality = kept("quality");

@@ -11,6 +11,7 @@ import { decoded, query, route } from "./lib/route.js";
 import { siteName } from "./lib/site.js";
 import { useStore } from "./lib/store.js";
 import { language, locale, t, textsLoaded } from "./lib/texts.js";
+import { shareLink, untilBuffered } from "./playback/scheduler.js";
 import { html } from "./ui/html.js";
 import { Later, loadPages } from "./ui/later.js";
 import { Modal } from "./ui/modal.js";
@@ -18,8 +19,8 @@ import { Navigation, unread } from "./ui/navigation.js";
 import { Notice } from "./ui/notice.js";
 import "./ui/theme.js";
 
-/** At the latest then, the other pages load, even if no video plays. */
-const PAGES_AFTER_MS = 4_000;
+/** The other pages load after this time, once the first videos have filled their buffers. */
+const PAGES_AFTER_MS = 2_000;
 
 /** The component and the title of each page, by the first part of its route. */
 const PAGES = new Map([
@@ -94,5 +95,4 @@ function skipToMain(event) {
 
 Promise.all([textsLoaded, stylesLoaded]).then(() => render(html`<${App} />`, document.getElementById("app")));
 
-document.addEventListener("playing", loadPages, { capture: true, once: true });
-setTimeout(loadPages, PAGES_AFTER_MS);
+setTimeout(() => untilBuffered().then(() => shareLink(loadPages())), PAGES_AFTER_MS);

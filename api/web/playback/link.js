@@ -2,8 +2,10 @@
 
 /** Until there is a measurement: enough for the smallest rendition only. */
 const INITIAL_RATE = 60_000;
-/** Of two averages. The lower one counts, so the estimate falls quickly and rises slowly. */
+/** Of two geometric averages. The lower one counts, so the estimate falls quickly and rises slowly. */
 const HALF_LIVES = [0.4, 1.5];
+/** Silence counts as this. */
+const RATE_MIN = 20_000;
 const SAMPLE_S = 0.3;
 /** Less data measures the latency rather than the rate. */
 const SAMPLE_BYTES = 16_000;
@@ -12,7 +14,9 @@ const UNSTEADY_S = 30;
 const LOW_RATE = 250_000;
 
 export class Link {
-  #averages = HALF_LIVES.map((halfLife) => ({ halfLife, bytes: INITIAL_RATE / 1_000, seconds: 1 / 1_000 }));
+  #averages = HALF_LIVES.map((halfLife) => ({ halfLife, sum: 0, weight: 0 }));
+  /** The number of downloads that compete, and that are not measured. */
+  rivals = 0;
   #latencies = [];
   #requests = 0;
   /** The sample in progress. `wasIdle`: it includes the wait for a first byte. */
@@ -20,7 +24,11 @@ export class Link {
   #fellAt = -Infinity;
 
   get rate() {
-    return Math.max(1, Math.min(...this.#averages.map(({ bytes, seconds }) => bytes / seconds)));
+    return Math.min(...this.#rates);
+  }
+
+  get #rates() {
+    return this.#averages.map(({ sum, weight }) => (weight ? Math.exp(sum / weight) : INITIAL_RATE));
   }
 
   get latency() {
@@ -51,11 +59,13 @@ export class Link {
 
   /** Records a finished measurement. */
   add(bytes, seconds) {
+    const rate = Math.max(bytes / Math.max(seconds, 0.001), RATE_MIN);
+    if (this.rivals > 0 && rate < this.rate) return;
     for (const average of this.#averages) {
       // A fast link is rarely busy, and must still forget.
       const kept = 0.5 ** (Math.max(seconds, bytes >= SAMPLE_BYTES ? SAMPLE_S : 0) / average.halfLife);
-      average.bytes = average.bytes * kept + bytes;
-      average.seconds = average.seconds * kept + seconds;
+      average.sum = average.sum * kept + (1 - kept) * Math.log(rate);
+      average.weight = average.weight * kept + (1 - kept);
     }
   }
 
@@ -66,7 +76,7 @@ export class Link {
 
   #close(now) {
     this.add(this.#sample.bytes, this.#elapsed(now));
-    const [quick, slow] = this.#averages.map(({ bytes, seconds }) => bytes / seconds);
+    const [quick, slow] = this.#rates;
     if (quick < Math.min(slow / 2, LOW_RATE)) this.#fellAt = now;
     this.#sample = { start: now, bytes: 0, wasIdle: false };
   }

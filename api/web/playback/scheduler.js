@@ -9,6 +9,8 @@ const TICK_MS = 100;
 /** A request that gets no data for this long has failed. */
 const TIMEOUT_S = 8;
 const BACKOFF_MAX_S = 3;
+/** An aborted response still drains from the network's buffers, so requests are small unless latency forbids it. */
+const REQUEST_BYTES = 200_000;
 
 const now = () => performance.now() / 1_000;
 /** What the app tells the scheduler, and wants to know. */
@@ -52,6 +54,20 @@ export function plainSource(video) {
   return chooseSource(sourcesOf(video), conditions());
 }
 
+/** Waits until the current video can spare the link for a while, for ten seconds at most. */
+export async function untilBuffered() {
+  const isBusy = () => wanted.some((it) => it?.request) || wanted[0]?.gap.ahead < 3.5;
+  for (let ticks = 0; ticks < 100 && isBusy(); ticks++) await new Promise((done) => setTimeout(done, TICK_MS));
+}
+
+/** Until `loading` settles, for three seconds at most, a low rate is not taken for that of the link. */
+export async function shareLink(loading) {
+  const meter = link;
+  meter.rivals += 1;
+  await Promise.race([Promise.allSettled([loading]), new Promise((done) => setTimeout(done, 3_000))]);
+  meter.rivals -= 1;
+}
+
 export function release(stream) {
   stream.close();
   for (const [id, known] of streams) if (known === stream) streams.delete(id);
@@ -86,7 +102,7 @@ export function silenceOf({ request }) {
 function tick() {
   link.received(0, now());
   for (const stream of wanted) if (stream?.request) supervise(stream);
-  if (wanted[0]?.element?.readyState < HTMLMediaElement.HAVE_FUTURE_DATA) wanted[0].checkEviction();
+  if (wanted[0]?.element?.readyState < HTMLMediaElement.HAVE_FUTURE_DATA) wanted[0].recover();
   sendNext();
 }
 
@@ -126,7 +142,7 @@ function sendNext() {
 async function send(stream) {
   const { gap } = stream;
   const source = gap.source ?? chooseSource(stream.sources, conditions(), gap.ahead);
-  const fragments = source.groups ? stream.nextFragments(source) : [];
+  const fragments = source.groups ? stream.nextFragments(source, Math.max(REQUEST_BYTES, 3 * link.rate * link.latency)) : [];
   const [offset, end] = source.groups
     ? [fragments[0].offset, fragments.at(-1).offset + fragments.at(-1).bytes]
     : [parseInt(source.init_range), Number(source.index_range.split("-")[1]) + 1];

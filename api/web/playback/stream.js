@@ -7,6 +7,7 @@
 export const MediaSourceClass = globalThis.ManagedMediaSource ?? globalThis.MediaSource;
 /** A request covers at least this much, except at the end of a group. */
 const REQUEST_S = 0.85;
+const HOLE_MAX_S = 0.5;
 
 export const typeOf = ({ codecs }) => `video/mp4; codecs="${codecs}"`;
 
@@ -66,9 +67,9 @@ export class Stream {
   }
 
   /** Returns the fragments of `source` to request for the gap. */
-  nextFragments(source) {
+  nextFragments(source, bytesMax) {
     const { number, count, ahead } = this.gap;
-    const rest = source.groups[number].slice(count);
+    const rest = source.groups[number].slice(count).filter((it, at, all) => at === 0 || it.offset + it.bytes - all[0].offset <= bytesMax);
     // With an empty buffer, a second request would cost a round trip too many.
     const isUrgent = this.element?.paused === false && ahead < 0.5;
     const end = rest[0].start + REQUEST_S;
@@ -113,11 +114,15 @@ export class Stream {
     this.#enqueue(() => { if (this.position > start - 0.3) this.element.currentTime = this.position; });
   }
 
-  /** Notices that the browser has evicted the data at the position. Call this while the element waits. */
-  checkEviction() {
-    if (!this.#buffer || this.#buffer.updating || this.#queue.length > 0 || this.request) return;
+  /** Skips a small hole, and notices data that the browser has evicted. Call this while the element waits. */
+  recover() {
+    if (!this.#buffer || this.#buffer.updating || this.#queue.length > 0) return;
     const { buffered } = this.element;
-    const has = (time) => Array.from(buffered, (_, at) => at).some((at) => buffered.start(at) <= time && time <= buffered.end(at));
+    const ranges = Array.from(buffered, (_, at) => [buffered.start(at), buffered.end(at)]);
+    // GStreamer 1.22 shows reordered frames two frames late, so WebKitGTK has no picture at 0 when it loops.
+    const next = ranges.find(([start]) => start > this.position && start < this.position + HOLE_MAX_S);
+    if (next && this.gap.ahead > HOLE_MAX_S) this.element.currentTime = next[0] + 0.001;
+    const has = (time) => ranges.some(([start, end]) => start <= time && time <= end);
     const lost = this.#groups.filter(({ isLoaded, start, end }) => isLoaded && end - start > 0.6 && !has((start + end) / 2));
     for (const group of lost) group.isLoaded = false;
     if (lost.length > 0 && ++this.#evictions > 5) this.failure = "unsupported";

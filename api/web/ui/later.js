@@ -1,4 +1,4 @@
-// Loads the pages that the first screen does not need. They load as soon as a video plays: earlier would delay the
+// Loads the pages that the first screen does not need. They load a few seconds after it: earlier would delay the
 // video, and later the node that serves them might be down.
 import { useEffect, useState } from "preact/hooks";
 
