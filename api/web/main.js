@@ -3,6 +3,7 @@ import { render } from "preact";
 import { useEffect } from "preact/hooks";
 
 import { Feed } from "./feed/feed.js";
+import { pauseAll } from "./feed/players.js";
 import { Tabs } from "./feed/tabs.js";
 import { FEEDS, startingWith } from "./feed/videos.js";
 import { loginRequest } from "./lib/account.js";
@@ -44,6 +45,8 @@ function App() {
   const parts = useStore(route);
   const isLoggingIn = useStore(loginRequest) !== null;
   useStore(locale);
+  // The route may have changed since boot.js started a video.
+  useEffect(() => { if (PAGES.has(parts[0])) pauseAll(); }, []);
   useEffect(() => { document.documentElement.lang = language(); });
   return html`
     <${Title} parts=${parts} />

@@ -97,7 +97,7 @@ export function Feed({ list, onWatch, children }) {
               `}
             </article>
           `)}
-          <${End} list=${list} key=${`end ${videos.length}`} />
+          <${End} list=${list} isDistant=${place < videos.length - 1} key=${`end ${videos.length}`} />
         </div>
         ${videos.length > 0 && html`
           <${SoundButton} />
@@ -110,13 +110,14 @@ export function Feed({ list, onWatch, children }) {
 }
 
 /** What follows the last video. */
-function End({ list }) {
+function End({ list, isDistant }) {
   // Without recommendations, only the newest videos tell whether the site has any.
   useStore(newest.changes);
   useEffect(() => {
     if (list === forYou && list.isEmpty && newest.videos.length === 0) newest.refresh();
   }, [list, list.videos]);
-  if (!list.isComplete && !list.failure) {
+  // From far above, the Tab key would jump to its buttons.
+  if (isDistant || (!list.isComplete && !list.failure)) {
     return html`<article class="end" aria-label=${t("loading")}><div class="spinner"></div></article>`;
   }
   if (list.failure?.isNotFound && list.videos.length === 0) {

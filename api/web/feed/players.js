@@ -16,7 +16,7 @@ const PREFETCH_BYTES_MAX = 8_000_000;
 const SAMPLE = { bytes: 50_000, ms: 2_000 };
 /** A stream that has its data, but does not play for this long, is replaced by a plain file. */
 const STUCK_MS = 5_000;
-const RETRY_MS = 5_000;
+const RETRY_MS = 3_000;
 const FORMAT = "videoFormat";
 export const GONE = "videoGone";
 export const UNREACHABLE = "videoUnreachable";
@@ -113,6 +113,14 @@ class Player {
     this.#resumeAt = null;
   }
 
+  /** Moves to a `part` of the video, from 0 to 1, also before it has been played. */
+  seek(part) {
+    this.open();
+    this.element.currentTime = part * (this.element.duration || this.video?.duration_ms / 1_000 || 0);
+    isActive = true;
+    loadNext();
+  }
+
   /** Pauses. A plain file would go on loading, so it is unloaded until it plays again. */
   stop() {
     const { buffered, duration, paused } = this.element;
@@ -186,9 +194,17 @@ class Player {
     const [{ stream, element }, now] = [this, performance.now()];
     const isStill = element.currentTime === this.#progress.position && !element.paused && element.playbackRate > 0;
     if (!isStill || !this.isAhead) this.#progress = { position: element.currentTime, at: now };
-    if (stream?.failure === "gone") this.state.value = GONE;
-    else if (stream && (stream.failure || now - this.#progress.at > STUCK_MS)) this.reload(true);
-    else if (!stream && this.state.value === UNREACHABLE && now - this.#dataAt > RETRY_MS) this.retry();
+    if (stream?.failure === "gone") {
+      // The buffer plays out, and a paused video stays paused.
+      if (this.state.value !== "loading" && !(this.state.value === "playing" && stream.gap.ahead < 0.5)) return;
+      [this.#source, this.#dataAt] = [stream.sources[0], now];
+      this.#unload();
+      this.state.value = GONE;
+    } else if (stream && (stream.failure || now - this.#progress.at > STUCK_MS)) {
+      this.reload(true);
+    } else if (!stream && this.state.value === UNREACHABLE && now - this.#dataAt > RETRY_MS) {
+      this.retry();
+    }
   }
 
   get #isLoading() {
@@ -301,7 +317,8 @@ export function pauseAll() {
   beginView(null);
   [isActive, interrupted] = [false, null];
   for (const player of players) player.stop();
-  loadNext();
+  scheduler.schedule([]);
+  document.getElementById("first").replaceChildren();
 }
 
 /** Changes the sound for all players. Call this in a tap: phones then let each of them play with sound. */
@@ -311,10 +328,12 @@ export function setSound(isOn) {
   for (const { element } of players) {
     element.muted = !isOn;
     if (!isOn || element === current?.element) continue;
-    if (element.src) element.play().then(() => element !== current?.element && element.pause()).catch(() => {});
+    // The call alone grants the permission.
+    if (element.src) element.play().catch(() => {});
     else element.load();
+    element.pause();
   }
-  if (isOn) current?.play();
+  if (isOn && current?.element.paused === false) current.play();
 }
 
 /** Tells the scheduler what to load. It cannot hold back a plain file, so that waits for the current video. */
@@ -352,8 +371,6 @@ currentNode.subscribe(() => {
     else player.reload(true);
   }
 });
-
-addEventListener("online", () => isActive && !current.stream && current.state.value === UNREACHABLE && current.retry());
 
 document.addEventListener("visibilitychange", () => {
   if (!document.hidden) interrupted?.play();

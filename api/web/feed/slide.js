@@ -70,7 +70,7 @@ export function Slide({ video, player, screen, isCurrent, reason }) {
           : html`<${State} name=${isCurrent ? state : "playing"} video=${video} player=${player} />`}
         <${Caption} video=${video} reason=${reason} />
         <${Actions} video=${video} reason=${reason} />
-        ${isCurrent && !hasVeil && html`<${Timeline} media=${player.element} />`}
+        ${isCurrent && !hasVeil && html`<${Timeline} player=${player} />`}
       </div>
       ${hearts}
     </div>
@@ -87,11 +87,13 @@ function useRenewal(video, player, isCurrent) {
     let isOver = false;
     // The host changes with the node that responds.
     const file = (url) => url.replace(/^.*?\/media\//, "");
-    reloadVideo(video).then(() => {
+    reloadVideo(video).then((result) => {
       if (isOver) return;
       const urls = [video.play_url, ...(video.sources ?? []).map(({ url }) => url)];
-      if (urls.map(file).includes(file(player.url))) setFinal(true);
-      else player.retry();
+      if (!urls.map(file).includes(file(player.url))) return player.retry();
+      // Unless the video itself is gone, the player keeps trying.
+      if (!result.isNotFound && !isWithheld(video)) player.state.value = UNREACHABLE;
+      setFinal(true);
     });
     return () => {
       isOver = true;

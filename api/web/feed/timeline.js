@@ -4,7 +4,8 @@ import { useLayoutEffect, useRef } from "preact/hooks";
 import { t } from "../lib/texts.js";
 import { html } from "../ui/html.js";
 
-export function Timeline({ media }) {
+export function Timeline({ player }) {
+  const media = player.element;
   const line = useRef(null);
   const slider = useRef(null);
   useLayoutEffect(() => {
@@ -18,9 +19,7 @@ export function Timeline({ media }) {
     media.addEventListener("timeupdate", show);
     return () => media.removeEventListener("timeupdate", show);
   }, [media]);
-  const seek = (event) => {
-    if (media.duration) media.currentTime = event.target.value * media.duration;
-  };
+  const seek = (event) => player.seek(event.target.value);
   return html`
     <div class="timeline" ref=${line}>
       <input type="range" min="0" max="1" step="0.01" aria-label=${t("position")} ref=${slider} onInput=${seek} />

@@ -31,7 +31,7 @@ export function isPublic(video) {
   return video.audience === "public" && !STATUSES[video.status] && !video.author.private;
 }
 
-/** Loads a video again, because signed media URLs expire. After a failure, the record is unchanged. */
+/** Loads a video again, because signed media URLs expire. Returns the record, or the failure. */
 export function reloadVideo(video) {
-  return read(`videos/${video.id}`).then(cacheVideo, () => {});
+  return read(`videos/${video.id}`).then(cacheVideo, (failure) => failure);
 }

@@ -6,7 +6,7 @@
 const SHARES = [0.6, 0.8];
 const SAFE_S = 2.5;
 /** Below this, nothing may compete with the current video. */
-const URGENT_S = 1.7;
+export const URGENT_S = 1.7;
 const SAVER_HEIGHT = 360;
 
 const heightOf = ({ width, height }) => Math.min(width, height) || 0;

@@ -2,12 +2,14 @@
 //
 // boot.js loads this folder before the app, so it imports nothing else.
 import { Link } from "./link.js";
-import { chooseSource, chooseVideo, shouldAbandon, sourcesOf } from "./policy.js";
+import { URGENT_S, chooseSource, chooseVideo, shouldAbandon, sourcesOf } from "./policy.js";
 import { MediaSourceClass, Stream, typeOf } from "./stream.js";
 
 const TICK_MS = 100;
 /** A request that gets no data for this long has failed. */
 const TIMEOUT_S = 8;
+/** That of a later video gives up sooner, because it would distort the measurement, and then pauses. */
+const PREFETCH = { timeoutS: 1.5, pauseS: 3 };
 const BACKOFF_MAX_S = 3;
 /** An aborted response still drains from the network's buffers, so requests are small unless latency forbids it. */
 const REQUEST_BYTES = 200_000;
@@ -108,7 +110,7 @@ function tick() {
 
 function supervise(stream) {
   const { request, gap: { number, count, ahead } } = stream;
-  if (silenceOf(stream) > TIMEOUT_S) return request.abort("timeout");
+  if (silenceOf(stream) > (stream === wanted[0] ? TIMEOUT_S : PREFETCH.timeoutS + link.latency)) return request.abort("timeout");
   if (request.fragments.length === 0) return;
   // The viewer has moved elsewhere in the video.
   if (number !== request.number) return request.abort();
@@ -124,19 +126,19 @@ function supervise(stream) {
   }
 }
 
-/** Sends a request if the link would otherwise be idle when its response begins. */
+/** Sends a request if it is urgent, or if the link would otherwise be idle when its response begins. */
 function sendNext() {
   const isWatched = !document.hidden || document.pictureInPictureElement;
   if (wanted.length === 0 || !isWatched || now() < retryAt) return;
   const outstanding = wanted.reduce((sum, it) => sum + (it?.request ? it.request.end - it.request.offset : 0), 0);
-  if (outstanding > link.rate * link.latency) return;
-  const states = wanted.map((it) => {
-    if (!it || it.failure) return { position: 0, ahead: Infinity };
+  const states = wanted.map((it, at) => {
+    if (!it || it.failure || (at > 0 && now() < it.prefetchAt)) return { position: 0, ahead: Infinity };
     const requested = it.request?.fragments.reduce((sum, { start, end }) => sum + end - start, 0) ?? 0;
     return { position: it.position, ahead: it.gap.ahead + requested, isPending: Boolean(it.request) };
   });
   const stream = wanted[chooseVideo(states, conditions())];
-  if (stream) send(stream);
+  const isUrgent = stream === wanted[0] && states[0].ahead < URGENT_S;
+  if (stream && (isUrgent || outstanding <= link.rate * link.latency)) send(stream);
 }
 
 async function send(stream) {
@@ -154,7 +156,10 @@ async function send(stream) {
     await receive(stream, url, controller.signal);
     errors = 0;
   } catch {
-    if (!controller.signal.aborted || controller.signal.reason === "timeout") {
+    const hasFailed = !controller.signal.aborted || controller.signal.reason === "timeout";
+    if (hasFailed && stream !== wanted[0]) {
+      stream.prefetchAt = now() + PREFETCH.pauseS;
+    } else if (hasFailed) {
       retryAt = now() + Math.min(BACKOFF_MAX_S, 0.05 * 2 ** ++errors);
       options.onError(url, errors);
     }

@@ -27,6 +27,8 @@ export class Stream {
   element = null;
   /** The request in progress; see scheduler.js. */
   request = null;
+  /** After a failed request, it is not loaded in advance before this time. */
+  prefetchAt = 0;
   /** `null`, or why it cannot continue: "gone" for a URL that has stopped working, or "unsupported". */
   failure = null;
   /** The start and end of each group, and whether it `isLoaded`. Empty until the first index has arrived. */
@@ -38,7 +40,8 @@ export class Stream {
   #buffer = null;
   /** Operations that wait for the buffer. */
   #queue = [];
-  #evictions = 0;
+  /** The positions at which evicted data was last noticed. */
+  #evictions = [];
 
   /** Each of `sources` gets its `init` segment and `groups` once they are loaded. */
   constructor(sources) {
@@ -125,7 +128,10 @@ export class Stream {
     const has = (time) => ranges.some(([start, end]) => start <= time && time <= end);
     const lost = this.#groups.filter(({ isLoaded, start, end }) => isLoaded && end - start > 0.6 && !has((start + end) / 2));
     for (const group of lost) group.isLoaded = false;
-    if (lost.length > 0 && ++this.#evictions > 5) this.failure = "unsupported";
+    if (lost.length === 0) return;
+    // If the browser drops the same data again and again, it does not accept it.
+    this.#evictions = [...this.#evictions.filter((it) => it === this.position), this.position];
+    if (this.#evictions.length > 5) this.failure = "unsupported";
   }
 
   attach(element) {
