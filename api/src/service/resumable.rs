@@ -25,7 +25,8 @@ const PIECE_BYTES: usize = 4 << 20;
 /// returns, its old request must have nothing left to store.
 const SILENCE: Duration = Duration::from_secs(1);
 /// A larger upload is read back only when it is published. Files without a picture are rarely larger.
-const CHECKED_BYTES_MAX: u64 = 32 << 20;
+/// One that is shorter than any header is not worth a temporary file.
+const CHECKED_BYTES: std::ops::RangeInclusive<u64> = 8..=32 << 20;
 
 /// An unfinished upload of the caller.
 pub(crate) struct Resumable<'a> {
@@ -133,7 +134,8 @@ impl<'a> Resumable<'a> {
 
     /// Ends a complete upload that cannot become a video, so that its sender learns it before writing a title.
     pub(crate) async fn reject_if_invalid(&self) -> Result<(), ApiError> {
-        if self.state.length != Some(self.state.offset()) || self.state.offset() > CHECKED_BYTES_MAX
+        if self.state.length != Some(self.state.offset())
+            || !CHECKED_BYTES.contains(&self.state.offset())
         {
             return Ok(());
         }

@@ -75,8 +75,9 @@ export class Link {
   }
 
   #close(now) {
+    const [, slow] = this.#rates;
     this.add(this.#sample.bytes, this.#elapsed(now));
-    const [quick, slow] = this.#rates;
+    const [quick] = this.#rates;
     if (quick < Math.min(slow / 2, LOW_RATE)) this.#fellAt = now;
     this.#sample = { start: now, bytes: 0, wasIdle: false };
   }
