@@ -365,7 +365,7 @@ impl Transcoder {
             loudness: Loudness::SILENT,
         };
         self.run_job(&invocation, [source.path, output], |line| {
-            _ = packets.read_line(line)
+            _ = packets.read_line(line);
         })
         .await?;
         packets.frames.sort_unstable();

@@ -336,7 +336,7 @@ fn finish(tx: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
     }
     match (task, result, &mut record.media) {
         (Task::Cover, JobResult::Cover(cover), _) => {
-            ladder::set_cover(tx, video, &mut record, cover)?
+            ladder::set_cover(tx, video, &mut record, cover)?;
         }
         (Task::Thumbnail, JobResult::Cover(file), Some(media)) => {
             media::attach(tx, video, media.thumbnail.insert(file))?;
@@ -350,7 +350,7 @@ fn finish(tx: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
             ladder::add(tx, video, media, renditions)?;
         }
         (_, JobResult::Failed(reason), Some(media)) if is_awaited => {
-            media.status = Status::Failed(reason)
+            media.status = Status::Failed(reason);
         }
         (Task::Fingerprint, JobResult::Fingerprint(it), _) => {
             tx.db.put(&key::FingerprintOf { video }, &it);

@@ -43,16 +43,6 @@ impl Oracle {
                 }
                 return Some(reply);
             }
-            Operation::PublishVideo(it) => {
-                let reply = run(self, it.video.clone().into());
-                if let (Ok(_), Some(media)) = (
-                    &reply,
-                    self.videos.last_mut().and_then(|it| it.media.as_mut()),
-                ) {
-                    media.is_current = media.original.need == model::video::media::Need::Nothing;
-                }
-                return Some(reply);
-            }
             Operation::EditTitle(it) => run(
                 self,
                 model::video::EditVideo::title(it.video, it.title.clone()).into(),

@@ -31,6 +31,18 @@ impl Oracle {
                 self.uploads.remove(&(me, it.upload));
                 Ok(Reply::Done)
             }),
+            Operation::PublishVideo(it) => {
+                let mut publish = command.clone();
+                publish.operation = it.video.clone().into();
+                let reply = self.act(&publish, now, time);
+                if let (Ok(_), Some(media)) = (
+                    &reply,
+                    self.videos.last_mut().and_then(|it| it.media.as_mut()),
+                ) {
+                    media.is_current = media.original.need == model::video::media::Need::Nothing;
+                }
+                reply
+            }
             Operation::PublishUpload(it) => actor.and_then(|me| {
                 let known = self.uploads.get(&(me, it.upload));
                 let known = known.filter(|it| it.expires > now);
