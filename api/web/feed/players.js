@@ -384,7 +384,7 @@ setInterval(() => {
   if (!isActive || document.hidden) return;
   current.check();
   if (!players.some((it) => it.isStarving && (it === current || it.stream)) || nodes.length === 1) return;
-  // A dead node refuses connections, which is an error. A dead machine says nothing at all: then this asks the next.
+  // A stopped node rejects connections, but an unreachable host sends no response. This probe then fails over.
   probe ??= withFailover((node, signal) => fetch(`${node}healthz`, { signal, cache: "no-store" }))
     .catch(() => {})
     .then(() => { probe = null; });
