@@ -19,8 +19,10 @@ struct Case {
     transcoder: Transcoder,
 }
 
+/// Each half of the picture is an octal digit. Lossy encoding shifts a level by far less than the 28 between two.
 fn counter(rate: u32) -> String {
-    format!("-f lavfi -i color=black:64x64:r={rate},geq=20+5*mod(N\\,{CYCLE}):128:128")
+    let digit = format!("if(lt(X,32),floor(mod(N,{CYCLE})/8),mod(N,8))").replace(',', "\\,");
+    format!("-f lavfi -i color=black:64x64:r={rate},geq=20+28*{digit}:128:128")
 }
 
 fn numbers(frames: impl Iterator<Item = usize>) -> Vec<usize> {
@@ -90,10 +92,13 @@ impl Case {
     }
 
     fn frames(&self, file: &str) -> Vec<usize> {
-        self.corner(file, "null")
-            .iter()
-            .map(|it| usize::from(it.saturating_sub(18)) / 5)
-            .collect()
+        let halves = "-vf extractplanes=y,scale=2:1:flags=area:in_range=pc:out_range=pc -fps_mode passthrough";
+        let levels = self.run(&format!(
+            "-ignore_editlist 1 -i {file} {halves} -f rawvideo -"
+        ));
+        let digit = |level: u8| usize::from(level.saturating_sub(6)) / 28;
+        let frames = levels.chunks(2);
+        frames.map(|it| 8 * digit(it[0]) + digit(it[1])).collect()
     }
 
     /// Returns a character for the middle of each half second: `#` for sound, `.` for silence.
