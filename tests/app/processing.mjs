@@ -8,6 +8,13 @@ import { lookAt } from "./screens.mjs";
 
 const HEVC = new URL("../fixtures/hevc.mp4", import.meta.url).pathname;
 
+/** Runs in the page: returns whether the top left corner of `video` is white, or `null` while it seeks. */
+function showsWhite(video) {
+  const canvas = document.createElement("canvas").getContext("2d");
+  canvas.drawImage(video, 0, 0);
+  return video.seeking ? null : canvas.getImageData(8, 8, 1, 1).data[0] > 128;
+}
+
 export async function processingStory({ browser, home, out, sample, step }) {
   const ada = await Person.arrive(browser, `${home.url}/#/upload`, PHONE, loggedIn(await register(home.url, "ada")));
   const newest = async () => (await sample.lin.call("GET", "feeds/latest")).items;
@@ -43,10 +50,14 @@ export async function processingStory({ browser, home, out, sample, step }) {
     // The top left corner is white before 1 s and from 3 s on.
     ffmpeg("-f lavfi -i testsrc2=180x320:r=25:d=4,drawbox=w=32:h=32:c=black:t=fill,drawbox=w=32:h=32:c=white:t=fill:enable=lt(t\\,1)+gte(t\\,3) -bf 0 whole.mp4");
     ffmpeg("-ss 1 -i whole.mp4 -t 2 -c copy edited.mp4");
-    await ada.page.locator("input[type=file]").setInputFiles(`${out}/whole.mp4`);
+    // As in a part of a live stream, its times do not begin at 0.
+    ffmpeg("-i whole.mp4 -c copy -output_ts_offset 2 -movflags frag_keyframe+frag_discont+delay_moov late.mp4");
+    await ada.page.locator("input[type=file]").setInputFiles(`${out}/late.mp4`);
     await ada.page.getByLabel("Title").fill("Trimmed");
-    await ada.field("Start").fill("1000");
-    await ada.field("End").fill("3000");
+    for (const [handle, ms, isWhite] of [["Start", 900, true], ["Start", 1000, false], ["End", 3100, true], ["End", 3000, false]]) {
+      await ada.field(handle).fill(`${ms}`);
+      await until(() => ada.page.locator(".preview video").evaluate(showsWhite), (it) => it === isWhite);
+    }
     await ada.sees("2.00s selected");
     await lookAt(ada, "trim", out);
     await ada.button("Post").click();

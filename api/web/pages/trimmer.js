@@ -9,16 +9,19 @@ const PART_MIN_MS = 200;
 const FRAMES = 8;
 const FRAME_PX = 96;
 
-/** `preview` is the <video> element with the file. `trim` has the API's fields, each only if it cuts something. */
-export function Trimmer({ preview, durationMs, trim, onChange, disabled }) {
+/**
+ * `preview` is the <video> element with the file, and `origin` its `currentTime` at the file's beginning. `trim` has the
+ * API's fields, each only if it cuts something.
+ */
+export function Trimmer({ preview, origin, durationMs, trim, onChange, disabled }) {
   const max = Math.ceil(durationMs / STEP_MS) * STEP_MS;
   const { trim_start_ms: start = 0, trim_end_ms: end = max } = trim;
   const strip = useRef(null);
-  useEffect(() => drawFrames(strip.current, preview.src, durationMs), [preview.src]);
+  useEffect(() => drawFrames(strip.current, preview.src, origin, durationMs), [preview.src]);
   useEffect(() => {
     const keepWithin = () => {
-      const ms = preview.currentTime * 1_000;
-      if (!preview.paused && (ms < start - STEP_MS || ms >= end)) preview.currentTime = start / 1_000;
+      const ms = (preview.currentTime - origin) * 1_000;
+      if (!preview.paused && (ms < start - STEP_MS || ms >= end)) preview.currentTime = origin + start / 1_000;
     };
     // `timeupdate` would come up to 250 ms after the end.
     const timer = setInterval(keepWithin, 30);
@@ -29,7 +32,7 @@ export function Trimmer({ preview, durationMs, trim, onChange, disabled }) {
     const [from, to] = isStart ? [ms, end] : [start, ms];
     target.value = ms;
     preview.pause();
-    preview.currentTime = (isStart ? ms : ms - 1) / 1_000;
+    preview.currentTime = origin + (isStart ? ms : ms - 1) / 1_000;
     onChange({ ...(from > 0 && { trim_start_ms: from }), ...(to < max && { trim_end_ms: to }) });
   };
   const handle = (isStart, value) => html`
@@ -55,14 +58,14 @@ function seconds(ms) {
 }
 
 /** Draws evenly spaced frames side by side. Returns a function that cancels it. */
-function drawFrames(canvas, src, durationMs) {
+function drawFrames(canvas, src, origin, durationMs) {
   const video = Object.assign(document.createElement("video"), { muted: true, playsInline: true, src });
   let drawn = 0;
   const stop = () => {
     video.removeAttribute("src");
     video.load();
   };
-  const seek = () => { video.currentTime = ((drawn + 0.5) * durationMs) / FRAMES / 1_000; };
+  const seek = () => { video.currentTime = origin + ((drawn + 0.5) * durationMs) / FRAMES / 1_000; };
   video.addEventListener("loadedmetadata", seek);
   video.addEventListener("seeked", () => {
     const side = Math.min(video.videoWidth, video.videoHeight);

@@ -93,10 +93,17 @@ function chooseFirst([file]) {
 function Preview(current) {
   const { file, step, trim } = current;
   const [measured, setMeasured] = useState(null);
+  const timeline = useMemo(() => ({ origin: null }), [file]);
   const measure = ({ target }) => {
+    // Chromium keeps the times of a file that does not begin at 0. Only a video that has not played shows that.
+    if (timeline.origin === null) {
+      timeline.origin = target.currentTime;
+      target.play().catch(() => {});
+    }
+    const { origin } = timeline;
     // A browser's recording has no duration until its end has been read.
     if (target.duration === Infinity) target.currentTime = 1e6;
-    else setMeasured({ file, preview: target, durationMs: target.duration * 1_000 });
+    else setMeasured({ file, preview: target, origin, durationMs: (target.duration - origin) * 1_000 });
   };
   const url = useMemo(() => URL.createObjectURL(file), [file]);
   const [isUnknown, setUnknown] = useState(false);
@@ -110,7 +117,7 @@ function Preview(current) {
     <div class="preview picked">
       ${isUnknown
         ? html`<div class="no-picture" role="img" aria-label=${t("noPreview")}><${Icon} name="film" /></div>`
-        : html`<video src=${url} muted autoplay loop playsinline ...${controls} onError=${() => setUnknown(true)}
+        : html`<video src=${url} muted loop playsinline ...${controls} onError=${() => setUnknown(true)}
             onDurationChange=${measure} onLoadedData=${({ target }) => setUnknown(target.videoWidth === 0)}></video>`}
       <div class="details">
         <b class="file">${file.name}</b>
