@@ -206,6 +206,7 @@ export class Person {
 
 /** Returns a `prepare` function for `Person.arrive` that logs in with the session of an API client. */
 export function loggedIn({ id, name, token }) {
-  const store = (account) => localStorage.setItem("yin.account", account);
+  // Firefox also runs this in the empty first page, which has no storage.
+  const store = (account) => location.host && localStorage.setItem("yin.account", account);
   return (context) => context.addInitScript(store, JSON.stringify({ id, name, token }));
 }
