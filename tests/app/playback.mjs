@@ -54,6 +54,13 @@ function recordRequests() {
   };
 }
 
+/** A script that holds the video near its start until `release()`. Otherwise a slow test finds all of it loaded. */
+const HOLD = `{
+  const hold = ({ target }) => { if (target.currentTime > 0.5) target.playbackRate = 0; };
+  addEventListener("timeupdate", hold, true);
+  globalThis.release = (video) => { removeEventListener("timeupdate", hold, true); video.playbackRate = 1; };
+}`;
+
 export async function playbackStory({ browser, home, second, out, sample, step }) {
   const video = await publishLadder(sample.noa, out, { audience: "unlisted" });
   const { pathname, search } = new URL(video.share_url);
@@ -77,7 +84,7 @@ export async function playbackStory({ browser, home, second, out, sample, step }
   });
 
   await step("a hidden page pauses, and playback continues with a new URL when the old one expires", async () => {
-    await arrive(home.url);
+    await arrive(home.url, HOLD);
     await reaches((it) => it.currentTime > 0.5);
     for (const value of [true, false]) {
       await guest.page.evaluate((value) => {
@@ -90,7 +97,7 @@ export async function playbackStory({ browser, home, second, out, sample, step }
       const sources = video.sources.map((it) => ({ ...it, url: `${it.url}&renewed` }));
       await route.fulfill({ headers: { "Access-Control-Allow-Origin": "*" }, json: { ...video, sources } });
     });
-    await element().evaluate((it) => { [globalThis.expire, it.currentTime] = [true, 10]; });
+    await element().evaluate((it) => { [globalThis.expire, it.currentTime] = [true, 10]; release(it); });
     await reaches((it) => it.currentTime > 10.3);
     assert.ok((await ranges()).some((it) => it.includes("&renewed")));
   });
@@ -104,7 +111,9 @@ export async function playbackStory({ browser, home, second, out, sample, step }
   });
 
   await step("each kind of rendition plays from its URL, and AV1 is used where it is efficient", async () => {
-    const { sources } = await until(() => sample.noa.call("GET", `videos/${video.id}`), (it) => it.sources.at(-1).kind === "av1");
+    // AV1 is encoded at the lowest priority, so it gets only the CPU time that is left.
+    await element().evaluate((it) => it.pause());
+    const { sources } = await until(() => sample.noa.call("GET", `videos/${video.id}`), (it) => it.sources.at(-1).kind === "av1", 300);
     for (const { url } of sources.slice(1)) {
       await element().evaluate((it, src) => Object.assign(it, { src, currentTime: 9 }).play(), url);
       await reaches((it) => it.currentTime > 9.2 && it.videoWidth > 0 && (it.mozHasAudio || it.webkitAudioDecodedByteCount > 0));
@@ -124,13 +133,13 @@ export async function playbackStory({ browser, home, second, out, sample, step }
     mbits = 0.4;
     await reaches((it) => it.videoWidth === 240 && it.currentTime > 4 && it.src.startsWith("blob:"));
     mbits = 20;
-    await arrive(`http://127.0.0.1:${link.port}`, throughLink);
+    await arrive(`http://127.0.0.1:${link.port}`, throughLink + HOLD);
     await reaches((it) => it.currentTime > 0.2);
-    await element().evaluate((it) => { [globalThis.isOffline, it.currentTime] = [true, 15]; });
+    await element().evaluate((it) => { [globalThis.isOffline, it.currentTime] = [true, 15]; release(it); });
     await guest.button("Try again").waitFor();
     await guest.page.evaluate(() => { globalThis.isOffline = false; });
     await reaches((it) => it.currentTime > 15.2);
-    await arrive(second.url);
+    await arrive(second.url, HOLD);
     link.close();
   });
 
@@ -138,6 +147,7 @@ export async function playbackStory({ browser, home, second, out, sample, step }
     await reaches((it) => it.currentTime > 0.2);
     const before = await element().evaluate((it) => it.src);
     process.kill(second.pid, "SIGKILL");
+    await element().evaluate((it) => release(it));
     await reaches((it) => it.currentTime > 7);
     assert.equal(await element().evaluate((it) => it.src), before);
     assert.ok(!(await ranges()).at(-1).startsWith(second.url));

@@ -78,11 +78,11 @@ function clientOf(node, { user, token }) {
 }
 
 /** Returns the first result of `get` that passes `test`. */
-export async function until(get, test) {
+export async function until(get, test, seconds = 90) {
   for (let tries = 0; ; tries++) {
     const value = await get();
     if (test(value)) return value;
-    assert.ok(tries < 450, `waited in vain for ${test}`);
+    assert.ok(tries < 5 * seconds, `waited in vain for ${test}`);
     await sleep(200);
   }
 }
