@@ -46,7 +46,7 @@ pub use crate::service::app::{Load, NodeParts};
 pub use crate::service::health::{Health, Readiness, ReadyFor};
 pub use crate::service::role::service_token;
 pub use crate::service::views::ViewRecorder;
-pub use crate::service::{codes, import, logins, names, processing, search};
+pub use crate::service::{codes, import, logins, names, operator, processing, search};
 pub use crate::upload::{UploadSpace, sweeper};
 
 /// Returns the router for all HTTP requests of a node; serve it with [`serve`].

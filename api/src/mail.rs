@@ -171,8 +171,15 @@ impl Mailer {
         self.recipients.count(&mailbox(to))
     }
 
-    /// Mails `code` for the account `name`, and returns whether the server accepted the mail.
-    pub(crate) async fn send(&self, kind: MailKind, to: Address, name: &str, code: &str) -> bool {
+    /// Mails `code` for the account `name` on the site named `site`, and returns whether the server accepted the mail.
+    pub(crate) async fn send(
+        &self,
+        site: &str,
+        kind: MailKind,
+        to: Address,
+        name: &str,
+        code: &str,
+    ) -> bool {
         let (subject, purpose, lifetime) = match kind {
             MailKind::VerifyEmail => (
                 "Confirm your email address",
@@ -183,16 +190,16 @@ impl Mailer {
         };
         let link = link(&self.public_url, kind, name, code);
         let text = format!(
-            "Open this link to {purpose} for your account at {site}:\n\n{link}\n\nOr enter this code in the \
+            "Open this link to {purpose} for your account at {site} ({url}):\n\n{link}\n\nOr enter this code in the \
              app: {code}\n\nIt is valid for {lifetime}. If you did not request it, ignore this mail.\n",
-            site = self.public_url
+            url = self.public_url
         );
-        self.deliver(to, subject, text).await
+        self.deliver(site, to, subject, text).await
     }
 
-    /// Mails an alert about the account `name`, and returns whether the server accepted the mail.
-    pub async fn send_alert(&self, mail: &Mail, name: &str) -> bool {
-        let site = self.public_url.trim_end_matches('/');
+    /// Mails an alert about the account `name` on the site named `site`, and returns whether the server accepted it.
+    pub async fn send_alert(&self, site: &str, mail: &Mail, name: &str) -> bool {
+        let url = self.public_url.trim_end_matches('/');
         let subject = match mail.alert {
             Alert::PasswordChanged => "Your password was changed",
             Alert::PasswordReset => "Your password was reset with a code",
@@ -200,21 +207,29 @@ impl Mailer {
             Alert::EmailRequested => "A change of your email address was requested",
             Alert::EmailChanged => "Your email address was changed or removed",
             Alert::UrgentReport => "An urgent report awaits a moderator",
+            Alert::SiteWarning => "The server has a new warning",
+            Alert::ResetLinkCreated => "An admin has created a link that resets your password",
         };
         let advice = match mail.alert {
-            Alert::UrgentReport => format!("Review it here:\n\n{site}/#/moderation"),
+            Alert::UrgentReport => format!("Review it here:\n\n{url}/#/moderation"),
+            Alert::SiteWarning => format!("Read it here:\n\n{url}/#/admin"),
+            Alert::ResetLinkCreated => format!(
+                "If you did not ask for it, secure the account, which cancels the link:\n\n{url}/#/settings/secure"
+            ),
             _ => format!(
-                "If this was not you, secure the account:\n\n{site}/#/settings/secure\n\n{LOCKED_OUT}"
+                "If this was not you, secure the account:\n\n{url}/#/settings/secure\n\n{LOCKED_OUT}"
             ),
         };
-        let text = format!("{subject}. This concerns the account @{name}.\n\n{advice}\n");
+        let text = format!("{subject}. This concerns the account @{name} at {site}.\n\n{advice}\n");
         match mail.address.parse() {
-            Ok(to) => self.deliver(to, subject, text).await,
+            Ok(to) => self.deliver(site, to, subject, text).await,
             Err(_) => false,
         }
     }
 
-    async fn deliver(&self, to: Address, subject: &str, text: String) -> bool {
+    async fn deliver(&self, site: &str, to: Address, subject: &str, text: String) -> bool {
+        let mut from = self.from.clone();
+        from.name.get_or_insert_with(|| site.to_owned());
         let sending = async {
             let message = Message::builder()
                 .message_id(Some(format!(
@@ -222,9 +237,9 @@ impl Mailer {
                     rand::random::<u128>(),
                     self.from.email.domain()
                 )))
-                .from(self.from.clone())
+                .from(from)
                 .to(to.clone().into())
-                .subject(subject)
+                .subject(format!("{site}: {subject}"))
                 .header(ContentType::TEXT_PLAIN)
                 .body(text);
             let message = message.map_err(|error| error.to_string())?;

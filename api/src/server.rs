@@ -12,6 +12,7 @@ pub(crate) mod probe;
 pub(crate) mod routes;
 pub(crate) mod serve;
 pub(crate) mod share;
+pub(crate) mod site;
 pub(crate) mod starting;
 pub(crate) mod streamed;
 pub(crate) mod tls_socket;

@@ -123,11 +123,22 @@ impl Uploads {
 
     /// Re-encodes an uploaded image as an avatar, and stores it in the bucket, next to the covers.
     pub(crate) async fn store_avatar(&self, image: &[u8]) -> Result<BlobRef, ApiError> {
+        video::put(self, &self.square(image, None).await?, Duration::ZERO).await
+    }
+
+    /// Re-encodes an image as an avatar, or as an icon that is `icon_side` pixels wide.
+    pub(crate) async fn square(
+        &self,
+        image: &[u8],
+        icon_side: Option<u64>,
+    ) -> Result<picture::Cover, ApiError> {
         self.check_space(image.len() as u64)?;
         let (input, output) = (self.spool.scratch()?, self.spool.scratch()?);
         tokio::fs::write(&input, image).await?;
-        let avatar = self.parts.pictures.make_avatar(&input, &output).await?;
-        video::put(self, &avatar, Duration::ZERO).await
+        self.parts
+            .pictures
+            .make_avatar(&input, &output, icon_side)
+            .await
     }
 
     /// Waits until this user may upload, from any address.

@@ -3,6 +3,7 @@
 //! There is one file of handlers and types per resource. `docs/reference/v1.md` describes the conventions.
 mod account;
 mod action;
+mod admin;
 mod call;
 mod comment;
 mod conversation;
@@ -151,6 +152,14 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Read,   Moderator, routes!(spam::list_accounts)),
     endpoint(Read,   Moderator, routes!(spam::list_user_comments)),
     endpoint(Write,  Moderator, routes!(spam::create_bulk_action)),
+    endpoint(Read,   Admin,    routes!(admin::get_health)),
+    endpoint(Write,  Admin,    routes!(admin::retry_jobs)),
+    endpoint(Read,   Admin,    routes!(admin::list_settings)),
+    endpoint(Write,  Admin,    routes!(admin::update_setting)),
+    endpoint(Read,   Admin,    routes!(admin::list_setting_changes)),
+    endpoint(Upload, Admin,    routes!(admin::set_icon)),
+    endpoint(Write,  Admin,    routes!(admin::delete_icon)),
+    endpoint(Login,  Admin,    routes!(admin::create_reset_link)),
     endpoint(Read,   Required, routes!(conversation::list_conversations)),
     endpoint(Read,   Required, routes!(conversation::list_messages)),
     endpoint(Write,  Required, routes!(conversation::send_message)),

@@ -98,10 +98,12 @@
   const theme = kept("theme");
   if (theme) document.documentElement.dataset.theme = theme;
 
-  // The share pages /v/ID and /@NAME become routes of the app.
+  // The share pages /v/ID and /@NAME, and the site's texts, become routes of the app.
   const [, sharedVideo, sharedName] = location.pathname.match(/\/(?:v\/([^/]+)|@([^/]+))$/) ?? [];
   if (sharedVideo) history.replaceState(null, "", `./#/video/${sharedVideo}${location.search}`);
   if (sharedName) history.replaceState(null, "", `./#/name/${sharedName}`);
+  const [, text] = location.pathname.match(/\/(about|terms|privacy)$/) ?? [];
+  if (text && !sharedVideo) history.replaceState(null, "", `./#/about${text === "about" ? "" : `/${text}`}`);
 
   const [, video, search = ""] = location.hash.match(/^#\/video\/(\d+)(\?.*)?$/) ?? [];
   const key = new URLSearchParams(search).get("key");

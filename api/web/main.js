@@ -39,6 +39,7 @@ const PAGES = new Map([
   ["signup", ["SignUp", "register"]],
   ["about", ["About", "about"]],
   ["moderation", ["Moderation", "moderation"]],
+  ["admin", ["Admin", "administration"]],
 ]);
 
 function App() {

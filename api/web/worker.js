@@ -18,7 +18,7 @@ function show({ kind, actor_name, actor_count = 1, text, url, tag }) {
   const route = new URL(url, HOME).hash;
   // Otherwise only the first message of a conversation would alert.
   const renotify = kind === "message";
-  const options = { body, tag, renotify, icon: "icons/icon-192.png", data: { route } };
+  const options = { body, tag, renotify, icon: `${HOME}static/site/icon-96.png`, data: { route } };
   return worker.registration.showNotification(title, options);
 }
 

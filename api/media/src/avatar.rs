@@ -1,8 +1,9 @@
-//! Re-encodes an uploaded image as an avatar. Runs in the sandboxed child process; see [`crate::worker`].
+//! Re-encodes an uploaded image as an avatar, or as the site's icon. Runs in the sandboxed child process; see [`crate::worker`].
 use std::io::{BufRead, Seek};
 
 use image::codecs::jpeg::JpegEncoder;
-use image::imageops::FilterType;
+use image::codecs::png::{self, CompressionType, PngEncoder};
+use image::imageops::{self, FilterType};
 use image::metadata::Orientation;
 use image::{DynamicImage, ImageDecoder, ImageError, ImageReader, Rgb, RgbImage};
 use serde::{Deserialize, Serialize};
@@ -39,6 +40,27 @@ impl From<ImageError> for InvalidImage {
 /// Returns the centre square of an image as an upright JPEG without metadata. Transparent areas become
 /// white. Of an animation, the first frame is used.
 pub(crate) fn encode(input: impl BufRead + Seek) -> Result<Vec<u8>, InvalidImage> {
+    let mut jpeg = Vec::new();
+    JpegEncoder::new_with_quality(&mut jpeg, JPEG_QUALITY)
+        .encode_image(&square(input, AVATAR_SIDE_MAX)?)?;
+    Ok(jpeg)
+}
+
+/// Like [`encode`], but returns a PNG file whose width and height are exactly `side` pixels. Browsers install an app
+/// only with such an icon.
+pub(crate) fn encode_icon(input: impl BufRead + Seek, side: u32) -> Result<Vec<u8>, InvalidImage> {
+    let icon = imageops::resize(&square(input, side)?, side, side, FilterType::Triangle);
+    let mut png = Vec::new();
+    let encoder = PngEncoder::new_with_quality(
+        &mut png,
+        CompressionType::Default,
+        png::FilterType::Adaptive,
+    );
+    icon.write_with_encoder(encoder)?;
+    Ok(png)
+}
+
+fn square(input: impl BufRead + Seek, side_max: u32) -> Result<RgbImage, InvalidImage> {
     let reader = ImageReader::new(input).with_guessed_format();
     let mut decoder = reader.map_err(ImageError::from)?.into_decoder()?;
     if decoder.total_bytes() > DECODED_BYTES_MAX {
@@ -55,17 +77,15 @@ pub(crate) fn encode(input: impl BufRead + Seek) -> Result<Vec<u8>, InvalidImage
     let mut square = image.crop_imm((width - side) / 2, (height - side) / 2, side, side);
     drop(image);
     // The fast filter first: the better one would take seconds for a large photo.
-    if side > 2 * AVATAR_SIDE_MAX {
-        square = square.thumbnail_exact(2 * AVATAR_SIDE_MAX, 2 * AVATAR_SIDE_MAX);
+    if side > 2 * side_max {
+        square = square.thumbnail_exact(2 * side_max, 2 * side_max);
     }
     square.apply_orientation(orientation);
     let mut square = DynamicImage::from(on_white(square));
-    if side > AVATAR_SIDE_MAX {
-        square = square.resize_exact(AVATAR_SIDE_MAX, AVATAR_SIDE_MAX, FilterType::Triangle);
+    if side > side_max {
+        square = square.resize_exact(side_max, side_max, FilterType::Triangle);
     }
-    let mut jpeg = Vec::new();
-    JpegEncoder::new_with_quality(&mut jpeg, JPEG_QUALITY).encode_image(&square.into_rgb8())?;
-    Ok(jpeg)
+    Ok(square.into_rgb8())
 }
 
 fn on_white(image: DynamicImage) -> RgbImage {

@@ -25,6 +25,8 @@ use crate::{
 
 /// Tells the child that its input is an image.
 const AVATAR: &str = "--avatar";
+/// The same for an icon. Its size follows.
+const ICON: &str = "--icon";
 /// The exit code of a child that could not do its work (`EX_OSERR`). It differs from ffmpeg's codes.
 pub(crate) const EXIT_CHILD_FAILED: u8 = 71;
 
@@ -152,14 +154,19 @@ impl CoverWorker {
         Ok(CoverReport::Clip { clip, cover })
     }
 
-    /// Re-encodes the image `input` as a square JPEG without metadata at `output`. Both paths must be
-    /// absolute. The inner error rejects the image; the outer one is a failure of the child.
+    /// Re-encodes the image `input` as a square JPEG without metadata at `output`, or as a PNG file with the
+    /// width and height `icon_side`. Both paths must be absolute. The inner error rejects the image; the outer one is a failure of the child.
     pub async fn make_avatar(
         &self,
         input: &Path,
         output: &Path,
+        icon_side: Option<u64>,
     ) -> Result<Result<(), InvalidImage>, CoverWorkerError> {
-        let args = [&self.args[..], &[AVATAR.into()]].concat();
+        let mut args = self.args.clone();
+        match icon_side {
+            Some(side) => args.extend([ICON.into(), side.to_string().into()]),
+            None => args.push(AVATAR.into()),
+        }
         run(&self.program, &args, [input, output], self.timeout).await
     }
 }
@@ -209,7 +216,7 @@ async fn run<T: DeserializeOwned>(
     })
 }
 
-/// The `main` of the child. Arguments: `[--avatar | --ffmpeg <invocation>] <in> <out>`.
+/// The `main` of the child. Arguments: `[--avatar | --icon <side> | --ffmpeg <invocation>] <in> <out>`.
 ///
 /// Prints a [`CoverReport`] on standard output and succeeds, even if the report rejects the file. Fails with
 /// a line on standard error if it could not read the file.
@@ -217,7 +224,14 @@ pub fn child_main(args: impl Iterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.collect();
     let done = match &args[..] {
         [input, output] => decode(Path::new(input), Path::new(output)),
-        [flag, input, output] if flag == AVATAR => avatar(Path::new(input), Path::new(output)),
+        [flag, input, output] if flag == AVATAR => {
+            avatar(Path::new(input), Path::new(output), None)
+        }
+        [flag, side, input, output] if flag == ICON => side
+            .to_string_lossy()
+            .parse()
+            .map_err(std::io::Error::other)
+            .and_then(|side| avatar(Path::new(input), Path::new(output), Some(side))),
         [flag, invocation, input, output] if flag == ffmpeg::FLAG => {
             ffmpeg::exec(invocation, Path::new(input), Path::new(output))
         }
@@ -269,11 +283,15 @@ fn decode(input: &Path, output: &Path) -> std::io::Result<()> {
     print_report(&report)
 }
 
-fn avatar(input: &Path, output: &Path) -> std::io::Result<()> {
+fn avatar(input: &Path, output: &Path, icon_side: Option<u32>) -> std::io::Result<()> {
     let (input, mut output) = enter_sandbox(input, output)?;
-    let encoded = crate::avatar::encode(std::io::BufReader::new(input));
-    if let Ok(jpeg) = &encoded {
-        output.write_all(jpeg)?;
+    let input = std::io::BufReader::new(input);
+    let encoded = match icon_side {
+        Some(side) => crate::avatar::encode_icon(input, side),
+        None => crate::avatar::encode(input),
+    };
+    if let Ok(file) = &encoded {
+        output.write_all(file)?;
     }
     print_report(&encoded.map(drop))
 }

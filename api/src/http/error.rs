@@ -102,6 +102,8 @@ codes! {
     3047 OwnCase               200 403 "you cannot decide about yourself: leave it to another admin or to the operator";
     3048 SubjectChanged        200 409 "the content or its reports have changed since you loaded them: review them again";
     3049 LongerSuspension      200 409 "the user is already suspended for longer: lift that suspension first";
+    3050 SettingNotFound       200 404 "no such community setting: the others are changed with `yin config set`";
+    3051 SettingChanged        200 409 "the setting has changed since you loaded it: load it again";
     3060 StorageQuota          200 403 "this video would exceed your storage quota: delete videos or upload a smaller one";
     3061 DailyQuota            200 429 "you have reached a daily quota: retry after 00:00 UTC";
     3062 RepeatedComment       200 429 "identical comments count as spam: write another text, or retry after 00:00 UTC";

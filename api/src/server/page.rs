@@ -14,13 +14,16 @@ use http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
 use http::request::Parts;
+use model::moderation::admin::ICON_SIDES;
 use rust_embed::Embed;
 use sha2::{Digest, Sha256};
 
 use crate::http::address::Origin;
 use crate::http::base_url::BaseUrl;
 use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::http::response::escape_html;
 use crate::service::app::App;
+use crate::service::identity::Identity;
 
 #[derive(Embed)]
 #[folder = "web"]
@@ -32,8 +35,9 @@ const NOT_SERVED: [&str; 4] = ["README.md", "boot.js", "index.html", "types.d.ts
 const CHARSET: &str = r#"<meta charset="utf-8">"#;
 
 /// A URL with [`Page::version`] never gets another content.
-const IMMUTABLE: HeaderValue = HeaderValue::from_static("public, max-age=31536000, immutable");
-const ALWAYS_REVALIDATE: HeaderValue = HeaderValue::from_static("no-cache");
+pub(super) const IMMUTABLE: HeaderValue =
+    HeaderValue::from_static("public, max-age=31536000, immutable");
+pub(super) const ALWAYS_REVALIDATE: HeaderValue = HeaderValue::from_static("no-cache");
 const NOSNIFF: HeaderValue = HeaderValue::from_static("nosniff");
 
 /// The page as it was last loaded.
@@ -77,9 +81,68 @@ impl Page {
     }
 }
 
-/// Returns the web app's page with the HTML `tags` in its head. The page has relative URLs, so one that is served
-/// below `/` needs `root`, the relative URL of `/`.
-pub(crate) fn render(app: &App, head: &Parts, root: Option<&str>, tags: &str) -> HandlerResult {
+/// What distinguishes a page for clients that run no scripts. The default is the home page.
+#[derive(Default)]
+pub(crate) struct Content {
+    /// As plain text, without the site's name.
+    pub(crate) title: Option<String>,
+    /// As plain text. Default: that of the site.
+    pub(crate) description: Option<String>,
+    /// HTML for the head.
+    pub(crate) tags: Vec<String>,
+    /// HTML for the body.
+    pub(crate) body: Option<String>,
+}
+
+impl Content {
+    /// Adds an Open Graph property, named without `og:`, unless its value is empty.
+    pub(crate) fn property(&mut self, name: &str, value: &str) {
+        if !value.is_empty() {
+            let value = escape_html(value);
+            self.tags
+                .push(format!(r#"<meta property="og:{name}" content="{value}">"#));
+        }
+    }
+
+    /// Adds a `<meta>` element.
+    pub(crate) fn meta(&mut self, name: &str, value: &str) {
+        let value = escape_html(value);
+        self.tags
+            .push(format!(r#"<meta name="{name}" content="{value}">"#));
+    }
+
+    fn into_head(mut self, site: &Identity, version: &str) -> String {
+        let title = self.title.take();
+        self.property("title", title.as_ref().unwrap_or(&site.name));
+        self.property("site_name", &site.name);
+        if let Some(text) = self.description.take().or_else(|| site.description.clone()) {
+            self.meta("description", &text);
+            self.property("description", &text);
+        }
+        // The app shows these before it has loaded `/v1/site`.
+        let [small, large] = ICON_SIDES.map(|side| site.icon_path(side));
+        let shown = serde_json::json!({"name": site.name, "color": site.color, "icon_url": small});
+        self.meta("yin-site", &shown.to_string());
+        let title = title.map_or_else(|| site.name.clone(), |it| format!("{it} · {}", site.name));
+        format!(
+            "<title>{}</title>\n<link rel=\"icon\" href=\"{}\">\n<link rel=\"apple-touch-icon\" href=\"{}\">\n{}",
+            escape_html(&title),
+            small.unwrap_or_else(|| format!("app/{version}/icons/icon.svg")),
+            large.unwrap_or_else(|| format!("app/{version}/icons/icon-180.png")),
+            self.tags.join("\n")
+        )
+    }
+}
+
+/// Returns the web app's page. The page has relative URLs, so one that is served below `/` needs `root`, the relative
+/// URL of `/`.
+pub(crate) fn render(
+    app: &App,
+    head: &Parts,
+    root: Option<&str>,
+    site: &Identity,
+    mut content: Content,
+) -> HandlerResult {
     if cfg!(debug_assertions) {
         PAGE.store(Page::load());
     }
@@ -100,7 +163,14 @@ pub(crate) fn render(app: &App, head: &Parts, root: Option<&str>, tags: &str) ->
         policy = policy.replace("base-uri 'none'", "base-uri 'self'");
         html = html.replacen(CHARSET, &format!("{CHARSET}\n<base href=\"{root}\">"), 1);
     }
-    let html = html.replacen("{tags}", tags, 1);
+    // From the end to the start, because the inserted texts may contain placeholders.
+    let body = content.body.take();
+    let html = html.replacen(
+        "{body}",
+        body.as_deref().unwrap_or("This page needs JavaScript."),
+        1,
+    );
+    let html = html.replacen("{tags}", &content.into_head(site, &page.version), 1);
     let policy = HeaderValue::try_from(policy).map_err(|error| {
         tracing::error!(%error, "a node's URL is not a valid header value");
         ApiError::from(Code::Internal)
@@ -177,7 +247,11 @@ fn policy(scripts: &str, nodes: &[String], media: &BaseUrl) -> String {
     )
 }
 
-fn file_response(name: &str, body: impl IntoResponse, cache_control: HeaderValue) -> Response {
+pub(super) fn file_response(
+    name: &str,
+    body: impl IntoResponse,
+    cache_control: HeaderValue,
+) -> Response {
     let mut response = body.into_response();
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type(name)));

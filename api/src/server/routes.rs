@@ -14,7 +14,7 @@ use crate::http::response::Unbuffered;
 use crate::http::route::RouteClass::{File, Health, Read};
 use crate::http::route::{self, Route, Row, Tag, row};
 use crate::server::middleware::Middleware;
-use crate::server::{files, health, nearest, page, probe, share};
+use crate::server::{files, health, nearest, page, probe, share, site};
 use crate::service::app::App;
 use crate::{douyin, v1};
 
@@ -28,6 +28,11 @@ fn own_routes() -> Vec<Row<App>> {
         row(File, Method::GET,  "/",                      share::home).tag(Tag::Page),
         row(File, Method::GET,  "/v/{id}",                share::video).tag(Tag::Page),
         row(File, Method::GET,  "/@{name}",               share::profile).tag(Tag::Page),
+        row(File, Method::GET,  "/about",                 site::text).tag(Tag::Page),
+        row(File, Method::GET,  "/terms",                 site::text).tag(Tag::Page),
+        row(File, Method::GET,  "/privacy",               site::text).tag(Tag::Page),
+        row(File, Method::GET,  "/manifest.webmanifest",  site::manifest),
+        row(File, Method::GET,  "/static/site/{file}",    site::icon),
         row(File, Method::GET,  "/app/{version}/{*file}", page::file),
         row(File, Method::GET,  "/media/{kind}/{file}",   files::media).tag(Tag::Media),
         row(File, Method::GET,  "/static/{kind}/{file}",  files::picture),

@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
+use http::StatusCode;
 use http::request::Parts;
 use model::account::user::Profile;
 use model::id::VideoId;
@@ -12,23 +13,24 @@ use model::video::{self, VideoItem};
 use crate::delivery::url;
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::response::escape_html;
-use crate::server::page;
+use crate::server::page::{self, Content};
+use crate::server::site;
 use crate::service::app::App;
 use crate::service::call::Call;
+use crate::service::identity::Identity;
 use crate::service::media_access::MediaUrls;
 use crate::service::{ranking, user};
 use crate::v1::source::sources;
-
-/// Open Graph properties without their prefix `og:`, and their unescaped values.
-type Tags = Vec<(&'static str, String)>;
 
 /// The home page does not wait longer for its first video. The app then requests it.
 const FIRST_VIDEO_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// `GET /`
 pub(crate) async fn home(State(app): State<App>, head: Parts) -> HandlerResult {
+    let mut content = Content::default();
     let first = async {
         let call = admit(&app, &head).ok()?;
+        site::describe(&call, "", &mut content).await.ok()?;
         let (reader, mut walk) = (call.read_locally().await.ok()?, ranking::Walk::default());
         let (ranked, _) = ranking::page(&app, &reader, true, &mut walk, 1)
             .await
@@ -40,7 +42,8 @@ pub(crate) async fn home(State(app): State<App>, head: Parts) -> HandlerResult {
         )
     };
     let first = tokio::time::timeout(FIRST_VIDEO_TIMEOUT, first).await;
-    page::render(&app, &head, None, &first.ok().flatten().unwrap_or_default())
+    content.tags.extend(first.ok().flatten());
+    respond(&app, &head, None, Ok(content)).await
 }
 
 /// Returns the tag from which `boot.js` plays a guest's first video, unless that needs a warning.
@@ -68,8 +71,7 @@ pub(crate) async fn video(
     id: Result<Path<u64>, PathRejection>,
     head: Parts,
 ) -> HandlerResult {
-    let mut first = None;
-    let tags = async {
+    let content = async {
         let Path(id) = id.map_err(|_| Code::VideoNotFound)?;
         let call = admit(&app, &head)?;
         let mut query = head.uri.query().unwrap_or_default().split('&');
@@ -80,24 +82,23 @@ pub(crate) async fn video(
         });
         let (reader, item) = found.await?.ok_or(Code::VideoNotFound)?;
         let urls = MediaUrls::of(&call, &reader.view, None, std::slice::from_ref(&item))?;
-        first = first_video(&app, &urls, &item);
-        // Link previews cannot blur a picture.
-        let shown = |kind, file| match item.access.labels.is_sensitive {
-            true => String::new(),
-            false => urls.url(kind, &item, file),
+        let mut content = Content {
+            title: Some(item.title.clone()),
+            description: Some(label(&item.author)),
+            tags: Vec::from_iter(first_video(&app, &urls, &item)),
+            body: None,
         };
-        Ok(vec![
-            ("type", "video.other".to_owned()),
-            ("title", item.title.clone()),
-            ("description", label(&item.author)),
-            ("url", url::video_page(call.site(), &item)),
-            ("image", shown("cover", &item.cover)),
-            ("video", shown("video", item.playable())),
-            ("video:type", item.playable().content_type.clone()),
-        ])
+        content.property("type", "video.other");
+        content.property("url", &url::video_page(call.site(), &item));
+        // Link previews cannot blur a picture.
+        if !item.access.labels.is_sensitive {
+            content.property("image", &urls.url("cover", &item, &item.cover));
+            content.property("video", &urls.url("video", &item, item.playable()));
+            content.property("video:type", &item.playable().content_type);
+        }
+        Ok(content)
     };
-    let tags = tags.await;
-    respond(&app, &head, Some("../"), tags, first)
+    respond(&app, &head, Some("../"), content.await).await
 }
 
 /// `GET /@{name}`
@@ -106,25 +107,27 @@ pub(crate) async fn profile(
     name: Result<Path<String>, PathRejection>,
     head: Parts,
 ) -> HandlerResult {
-    let tags = async {
+    let content = async {
         let Path(name) = name.map_err(|_| Code::UserNotFound)?;
         let call = admit(&app, &head)?;
         let found = call.find(call.read_locally().await?, |view, _| {
             user::named(view, None, &name)
         });
         let (_, profile) = found.await?.ok_or(Code::UserNotFound)?;
-        Ok(vec![
-            ("type", "profile".to_owned()),
-            ("title", label(&profile)),
-            ("url", url::user_page(call.site(), &profile.name)),
-            ("image", url::avatar(call.base(), &profile)),
-            ("description", profile.bio),
-        ])
+        let mut content = Content {
+            title: Some(label(&profile)),
+            description: Some(profile.bio.clone()).filter(|it| !it.is_empty()),
+            ..Content::default()
+        };
+        content.property("type", "profile");
+        content.property("url", &url::user_page(call.site(), &profile.name));
+        content.property("image", &url::avatar(call.base(), &profile));
+        Ok(content)
     };
-    respond(&app, &head, None, tags.await, None)
+    respond(&app, &head, None, content.await).await
 }
 
-fn admit(app: &App, head: &Parts) -> Result<Call, ApiError> {
+pub(super) fn admit(app: &App, head: &Parts) -> Result<Call, ApiError> {
     let mut call = Call::of_head(app, head)?;
     call.take_slot()?;
     Ok(call)
@@ -138,28 +141,18 @@ fn label(profile: &Profile) -> String {
 }
 
 /// After an error, responds with its status and the app without tags: the app explains it, or tries another node.
-fn respond(
+pub(super) async fn respond(
     app: &App,
     head: &Parts,
     root: Option<&str>,
-    tags: Result<Tags, ApiError>,
-    first_video: Option<String>,
+    content: Result<Content, ApiError>,
 ) -> HandlerResult {
-    let shown = tags.iter().flatten().filter(|(_, value)| !value.is_empty());
-    let shown = shown.map(|(name, value)| {
-        format!(
-            r#"<meta property="og:{name}" content="{}">"#,
-            escape_html(value)
-        )
-    });
-    let mut response = page::render(
-        app,
-        head,
-        root,
-        &shown.chain(first_video).collect::<Vec<_>>().join("\n"),
-    )?;
-    if let Err(error) = tags {
-        *response.status_mut() = error.code.status();
-    }
+    let status = content
+        .as_ref()
+        .map_or_else(|it| it.code.status(), |_| StatusCode::OK);
+    // A node that cannot read its state still serves the app, which then uses another node.
+    let site = Identity::of(app).await.unwrap_or_default();
+    let mut response = page::render(app, head, root, &site, content.unwrap_or_default())?;
+    *response.status_mut() = status;
     Ok(response)
 }

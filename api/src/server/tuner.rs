@@ -1,4 +1,6 @@
 //! Validates options, and gives the node access to a running API.
+use std::sync::Arc;
+
 use crate::http::recent_requests::RecentRequests;
 use crate::limits::rejections::Rejections;
 use crate::options::{InvalidSetting, Options};
@@ -6,6 +8,7 @@ use crate::server::routes;
 use crate::service::app::App;
 use crate::service::health::Health;
 use crate::service::import::Importer;
+use crate::service::operator::Operator;
 use crate::service::processing::MediaProcessor;
 use crate::service::search::Searcher;
 use crate::service::views::ViewRecorder;
@@ -35,6 +38,11 @@ impl Tuner {
     /// [`InvalidSetting`] when one is not valid. Then the old ones stay.
     pub fn set(&self, options: Options) -> Result<(), InvalidSetting> {
         self.0.set_options(options)
+    }
+
+    /// Enables the admin area for as long as the caller keeps `operator`. Only the first call has an effect.
+    pub fn set_operator(&self, operator: &Arc<dyn Operator>) {
+        self.0.operator.get_or_init(|| Arc::downgrade(operator));
     }
 
     /// Returns the health checks of this API.
@@ -87,7 +95,7 @@ impl Tuner {
 
     /// Returns the search index, for connecting it with those of other nodes.
     #[must_use]
-    pub fn searcher(&self) -> &std::sync::Arc<Searcher> {
+    pub fn searcher(&self) -> &Arc<Searcher> {
         &self.0.search
     }
 }

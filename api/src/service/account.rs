@@ -18,6 +18,7 @@ use crate::mail::{MailKind, Mailer};
 use crate::service::app::App;
 use crate::service::call::Call;
 use crate::service::codes;
+use crate::service::identity::Identity;
 use crate::service::logins::{self, PendingLogin};
 use crate::service::session::Caller;
 use crate::service::text::Input;
@@ -133,7 +134,13 @@ pub(crate) async fn set_email(
     let written = set(verified_hash, Some((text.to_owned(), codes::hash(&code)))).await?;
     let name = name_of(&call.read_locally().await?.view, caller.user)?;
     if !mailer
-        .send(MailKind::VerifyEmail, address, &name, &code)
+        .send(
+            &Identity::of(&call.app).await?.name,
+            MailKind::VerifyEmail,
+            address,
+            &name,
+            &code,
+        )
         .await
     {
         return Err(Code::MailFailed.into());
@@ -208,7 +215,13 @@ async fn mail_reset_code(app: &App, mailer: &Mailer, name: &str) -> Result<(), A
         tracing::debug!(user = user.0, %rejection, "no password reset mail is sent");
     } else {
         mailer
-            .send(MailKind::ResetPassword, address, &name, &code)
+            .send(
+                &Identity::of(app).await?.name,
+                MailKind::ResetPassword,
+                address,
+                &name,
+                &code,
+            )
             .await;
     }
     Ok(())

@@ -2,8 +2,8 @@
 use std::net::IpAddr;
 use std::ops::Deref;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 
 use arc_swap::{ArcSwap, Guard};
 use axum::extract::Request;
@@ -39,6 +39,7 @@ use crate::service::health::Health;
 use crate::service::listeners::Listeners;
 use crate::service::live_options::{LiveOptions, ParsedOptions};
 use crate::service::logins::Logins;
+use crate::service::operator::Operator;
 use crate::service::password::Hasher;
 use crate::service::search::Searcher;
 use crate::service::views::Views;
@@ -168,6 +169,8 @@ pub(crate) struct AppState {
     pub(crate) health: Health,
     pub(crate) listeners: Listeners,
     pub(crate) failures: LogThrottle,
+    /// Weak, because it refers to this API.
+    pub(crate) operator: OnceLock<Weak<dyn Operator>>,
     proxy_hints: ProxyHints,
 }
 
@@ -225,6 +228,7 @@ impl App {
             health: Health::new(&options, &parts),
             listeners: Listeners::default(),
             failures: LogThrottle::default(),
+            operator: OnceLock::new(),
             proxy_hints: ProxyHints::default(),
             live: ArcSwap::from_pointee(LiveOptions::new(options, cdn, routes)?),
             parts,

@@ -136,13 +136,22 @@ impl Pictures {
     }
 
     /// Re-encodes the image at `input` as an avatar, using `output` as scratch space.
-    pub(crate) async fn make_avatar(&self, input: &Path, output: &Path) -> Result<Cover, ApiError> {
+    pub(crate) async fn make_avatar(
+        &self,
+        input: &Path,
+        output: &Path,
+        icon_side: Option<u64>,
+    ) -> Result<Cover, ApiError> {
         let waiting = QueueTimer::start(COVERS);
         let slot = time::timeout(self.wait, self.turns.acquire()).await;
         drop(waiting);
         let _slot = slot.map_err(|_| ApiError::after(Code::Overloaded, self.wait))?;
         let rejected = |reason: String| ApiError::invalid(Code::NotAnImage, "body", reason);
-        match self.cover_worker.make_avatar(input, output).await {
+        match self
+            .cover_worker
+            .make_avatar(input, output, icon_side)
+            .await
+        {
             Ok(Ok(())) => Ok(read_cover(output).await?),
             Ok(Err(invalid)) => Err(rejected(invalid.to_string())),
             // The decoder exceeded its limits of time or memory.

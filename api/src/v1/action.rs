@@ -26,7 +26,8 @@ const DURATION_MS_MAX: u64 = 3650 * 24 * 60 * 60 * 1000;
 pub(super) struct Action {
     #[schema(value_type = String)]
     id: Id,
-    /// Known values: those of a new action, and `set_role`.
+    /// Known values: those of a new action, and `set_role`, `reset_link`, `retry_jobs`, and `change_setting`,
+    /// whose `reason` is the name of the setting.
     kind: &'static str,
     target: Target,
     reason: String,
@@ -243,7 +244,7 @@ pub(super) async fn create_action(call: V1Call) -> HandlerResult {
 
 /// Read the audit log
 ///
-/// Entries about yourself are omitted.
+/// Decisions about yourself are omitted.
 #[utoipa::path(
     get, path = "/v1/moderation/actions", tag = "moderation",
     params(("user_id" = Option<String>, Query, nullable = false, description = "Only actions about this user."), Paging),

@@ -65,7 +65,7 @@ struct ProfileUpdate {
 #[derive(ToSchema)]
 #[schema(value_type = String, format = Binary)]
 #[expect(dead_code, reason = "only describes the body")]
-struct Image(Vec<u8>);
+pub(super) struct Image(Vec<u8>);
 
 fn respond(call: &V1Call, reader: &Reader, caller: Caller) -> HandlerResult {
     let profile =

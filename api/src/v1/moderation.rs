@@ -120,6 +120,8 @@ struct Standing {
     role: &'static str,
     suspended: bool,
     legal_hold: bool,
+    /// The size of the uploaded videos, as for the storage quota.
+    stored_bytes: u64,
 }
 
 /// The size of the site, and the lengths of the queues up to 10,000. On a large site the size may be minutes old.
@@ -257,6 +259,7 @@ pub(super) async fn get_standing(call: V1Call) -> HandlerResult {
         role: standing.role.name(),
         suspended: standing.state == UserState::Suspended,
         legal_hold: reader.viewer() != Some(user) && view.has(&key::LegalHold { user })?,
+        stored_bytes: model::account::quota::stored_bytes(view, user)?,
     }))
 }
 

@@ -2,18 +2,21 @@
 use model::account::quota::{self, Daily};
 use model::cluster::site;
 use model::engine::level;
+use model::moderation::admin::ICON_SIDES;
 use model::time;
 use model::video::job;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::http::error::HandlerResult;
+use crate::service::identity::Identity;
 use crate::service::user::PASSWORD_CHARACTERS_MIN;
 use crate::v1::call::{V1Call, ok};
 
 /// The features, each with the feature level that it needs.
 const FEATURES: &[(&str, u32)] = &[
     ("accounts", level::UNSET),
+    ("admin", level::V0_10),
     ("conversations", level::UNSET),
     ("deletion", level::UNSET),
     ("discovery", level::UNSET),
@@ -32,6 +35,17 @@ const FEATURES: &[(&str, u32)] = &[
 #[derive(Serialize, ToSchema)]
 struct Site {
     name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    description: Option<String>,
+    /// For buttons and links, such as `#1a73e8`. It may lack contrast.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    color: Option<String>,
+    /// A PNG file, 96 pixels wide and high. Absent if the site has no icon of its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    icon_url: Option<String>,
     /// The rules, as plain text. Show them at sign-up.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -59,7 +73,7 @@ struct Site {
     max_duration_ms: Option<u64>,
     /// The minimum number of characters in a new password.
     min_password_length: u64,
-    /// The available features. Known values: `accounts`, `conversations`, `conversion`, `deletion`, `discovery`, `email`,
+    /// The available features. Known values: `accounts`, `admin`, `conversations`, `conversion`, `deletion`, `discovery`, `email`,
     /// `moderation`, `notifications`, `privacy`, `push`, `replies`, `resumable_uploads`, `search`, `transcoding`,
     /// `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
@@ -123,9 +137,15 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
     let features = FEATURES
         .iter()
         .filter(|(name, needed)| level >= *needed && (has_mail || *name != "email"));
-    let text = |spec| site::value(&view, spec).map(|it| it.as_deref().map(unescape));
+    let text = |spec| site::lines(&view, spec);
+    let identity = Identity::read(&view)?;
     Ok(ok(&Site {
-        name: site::value(&view, &site::NAME)?.unwrap_or_default(),
+        icon_url: identity
+            .icon_path(ICON_SIDES[0])
+            .map(|path| format!("{}/{path}", call.site().as_str())),
+        name: identity.name,
+        description: identity.description,
+        color: identity.color,
         rules: text(&site::RULES)?,
         privacy: text(&site::PRIVACY)?,
         contact: text(&site::CONTACT)?,
@@ -146,10 +166,4 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
             .chain(can_convert.then_some("conversion"))
             .collect(),
     }))
-}
-
-/// Decodes `\n` and `\\`, with which a text of several lines is stored as a setting.
-fn unescape(text: &str) -> String {
-    let parts = text.split("\\\\").map(|part| part.replace("\\n", "\n"));
-    parts.collect::<Vec<_>>().join("\\")
 }

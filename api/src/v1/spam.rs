@@ -1,7 +1,7 @@
 //! The moderators' tools against a wave of spam.
 use model::account::user;
 use model::id::{CommentId, UserId};
-use model::moderation::spam::{self, AccountItem, RemoveSpam, USERS_MAX};
+use model::moderation::spam::{self, AccountFilter, AccountItem, RemoveSpam, USERS_MAX};
 use model::privacy::visibility::Role;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -11,6 +11,7 @@ use crate::runtime;
 use crate::service::text;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::comment::Comment;
+use crate::v1::me::ROLES;
 use crate::v1::paging::{Paging, page};
 use crate::v1::report::TEXT_CHARACTERS_MAX;
 use crate::v1::scalar::{Id, Time, parse_id};
@@ -34,6 +35,8 @@ pub(super) struct Account {
     /// This and `open_cases` are counted up to 1,000.
     comment_count: u64,
     open_cases: u64,
+    /// The size of the uploaded videos, as for the storage quota.
+    stored_bytes: u64,
 }
 
 page!(AccountPage of Account);
@@ -102,6 +105,7 @@ impl Account {
             }),
             comment_count: item.comment_count,
             open_cases: item.open_cases,
+            stored_bytes: item.stored_bytes,
         }
     }
 }
@@ -125,23 +129,46 @@ impl BulkAction {
 /// List the accounts
 #[utoipa::path(
     get, path = "/v1/moderation/users", tag = "moderation",
-    params(("invite_id" = Option<String>, Query, nullable = false, description = "Only those from this invitation."), Paging),
+    params(
+        ("invite_id" = Option<String>, Query, nullable = false, description = "Only those from this invitation."),
+        ("q" = Option<String>, Query, nullable = false, description = "Only those whose name or display name contains this."),
+        ("role" = Option<String>, Query, nullable = false, description = "Only those with at least this role."),
+        Paging
+    ),
     responses((status = 200, description = "Newest first", body = AccountPage))
 )]
 pub(super) async fn list_accounts(call: V1Call) -> HandlerResult {
     let reader = call.read_as(Role::Moderator).await?;
     let paging = Paging::of(&call)?;
-    let invite = call
+    let invitation = call
         .query("invite_id")?
         .map(|id| parse_id("invite_id", id))
         .transpose()?;
-    let page = spam::accounts(
-        &reader.view,
+    let role = ROLES
+        .parse("role", call.query("role")?)?
+        .unwrap_or_default();
+    let text = call
+        .query("q")?
+        .unwrap_or_default()
+        .trim()
+        .trim_start_matches('@')
+        .to_owned();
+    let (view, viewer, after, limit) = (
+        reader.view.clone(),
         reader.viewer(),
-        invite,
         paging.after,
         paging.limit,
-    )?;
+    );
+    // A search may read many accounts.
+    let list = move || {
+        let filter = AccountFilter {
+            invitation,
+            text: &text,
+            role,
+        };
+        spam::accounts(&view, viewer, filter, after, limit)
+    };
+    let page = runtime::run(&call.app.parts.blocking, list).await??;
     let items = page.items.into_iter().map(|it| Account::new(&call, it));
     Ok(ok(&AccountPage {
         items: items.collect(),

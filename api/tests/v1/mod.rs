@@ -1,5 +1,6 @@
 //! The `/v1` API: one story per resource, and checks of all operations in the OpenAPI document.
 mod accounts;
+mod admin;
 mod conventions;
 mod cursors;
 mod deletion;

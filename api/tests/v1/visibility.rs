@@ -231,7 +231,7 @@ fn is_about_a_video(route: &str) -> bool {
 /// Returns the status and the body, without what differs between any two responses.
 fn outcome(got: &TestResponse) -> (u16, String) {
     let mut body: Value =
-        serde_json::from_str(&got.text).unwrap_or_else(|_| got.text.contains("og:").into());
+        serde_json::from_str(&got.text).unwrap_or_else(|_| got.text.contains("og:url").into());
     body.as_object_mut().map(|it| it.remove("request_id"));
     (got.status.as_u16(), body.to_string())
 }

@@ -14,7 +14,9 @@
 //   #/verify-email         likewise
 //   #/signup               invitations add ?invite=…
 //   #/moderation           the reports; also /review, /appeals, /manage, /log, /invites, /people, /user/5
-//   #/upload, #/me, #/about
+//   #/admin                health and a checklist; also /settings, /settings/site.name, /history
+//   #/about                /about leads here; also /terms and /privacy
+//   #/upload, #/me
 import { Store } from "./store.js";
 
 /** The parts of the address, such as `["user", "5"]`. */

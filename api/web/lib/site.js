@@ -1,18 +1,40 @@
-// The site's name, texts, limits and features: the response of /v1/site.
+// The site's name, look, texts, limits and features: the response of /v1/site.
 import { request } from "./server.js";
-import { Store, persistentStore } from "./store.js";
+import { Store } from "./store.js";
 
 const RELOAD_MS = 10_000;
+/** The relative luminances between which WCAG's contrast of 4.5 holds on the light and dark backgrounds. */
+const [DARK_ENOUGH, LIGHT_ENOUGH] = [0.15, 0.3];
 
 /** @type {Store<Schemas["Site"]>} `null` until it is loaded. */
 export const site = new Store(null);
-/** Kept, so that the menu has it before the site is loaded. */
-export const siteName = persistentStore("siteName", "yin");
+/** The page has these two and the colour, so that the menu has them before the site is loaded. */
+export const siteName = new Store("");
+export const siteIcon = new Store(null);
 
-/** Reloads the site. After a failure, the previous response stays. */
-export async function loadSite() {
-  site.value = await request("GET", "v1/site").catch(() => site.value);
-  if (site.value) siteName.value = site.value.name;
+/** Reloads the site. After a failure, the previous response stays. `isFresh`: it has every committed change. */
+export async function loadSite({ isFresh = false } = {}) {
+  site.value = await request("GET", "v1/site", { isFresh }).catch(() => site.value);
+  if (site.value) present(site.value);
+}
+
+function present({ name, icon_url = null, color = null }) {
+  siteName.value = name;
+  // Relative, because the page's policy may not allow the site's public address.
+  siteIcon.value = icon_url?.replace(/^.*(?=static\/)/, "");
+  const { style } = document.documentElement;
+  style.setProperty("--site-dark", color && blended(color, 0, (it) => it <= DARK_ENOUGH));
+  style.setProperty("--site-light", color && blended(color, 255, (it) => it >= LIGHT_ENOUGH));
+}
+
+/** Blends `color` with the grey level `goal` until its luminance `isLegible`. */
+function blended(color, goal, isLegible) {
+  const linear = (value) => (value <= 10 ? value / 3295 : ((value / 255 + 0.055) / 1.055) ** 2.4);
+  let rgb = color.match(/\w\w/g).map((digits) => parseInt(digits, 16));
+  while (!isLegible(0.2126 * linear(rgb[0]) + 0.7152 * linear(rgb[1]) + 0.0722 * linear(rgb[2]))) {
+    rgb = rgb.map((value) => value + (goal - value) * 0.03);
+  }
+  return `rgb(${rgb.map(Math.round)})`;
 }
 
 /** Retries until the site is loaded. */
@@ -21,4 +43,5 @@ async function load() {
   if (!site.value) setTimeout(load, RELOAD_MS);
 }
 
+present(JSON.parse(document.querySelector("meta[name=yin-site]").getAttribute("content")));
 load();

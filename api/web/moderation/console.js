@@ -54,12 +54,12 @@ function Console({ page, user }) {
       <${Subpage} title=${t("target.user")} parent="/moderation"><${UserPage} id=${user} me=${me} key=${user} /><//>
     `;
   }
-  if (!TOOLS.has(page)) return html`<${Tabs} page=${page} />`;
+  if (!TOOLS.has(page)) return html`<${Tabs} page=${page} isAdmin=${me.role === "admin"} />`;
   const [Tool, title] = TOOLS.get(page);
   return html`<${Subpage} title=${t(title)} parent="/moderation/manage"><${Tool} /><//>`;
 }
 
-function Tabs({ page }) {
+function Tabs({ page, isAdmin }) {
   const { counts, failure } = useStore(stats);
   useEffect(loadStats, []);
   // Deleted videos free their space a few seconds later.
@@ -83,12 +83,12 @@ function Tabs({ page }) {
       </div>
       ${QUEUES.has(page)
         ? html`<${Queue} queue=${page} onChange=${loadStats} />`
-        : html`<${Overview} counts=${counts} failure=${failure} />`}
+        : html`<${Overview} counts=${counts} failure=${failure} isAdmin=${isAdmin} />`}
     </div>
   `;
 }
 
-function Overview({ counts, failure }) {
+function Overview({ counts, failure, isAdmin }) {
   const tile = (name, format) => html`<li><b>${counts ? format(counts[name]) : "–"}</b>${t(`count.${name}`)}</li>`;
   return html`
     ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
@@ -97,6 +97,7 @@ function Overview({ counts, failure }) {
     `}
     <ul class="tiles">${tile("users", short)}${tile("videos", short)}${tile("stored_bytes", sizeOf)}</ul>
     <ul class="sheet menu">
+      ${isAdmin && html`<${LinkRow} to="admin" icon="settings" text=${t("administration")} />`}
       ${[...TOOLS].map(([name, [, title, icon]]) => html`
         <${LinkRow} to="moderation/${name}" icon=${icon} text=${t(title)} />
       `)}

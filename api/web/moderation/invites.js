@@ -62,7 +62,6 @@ function NewInvite({ onCreated }) {
   const [uses, setUses] = useState("1");
   const [days, setDays] = useState("7");
   const [url, setUrl] = useState(null);
-  const [copyText, setCopyText] = useState("copy");
   // No idempotency key: each attempt generates another code. The code of a lost response is known to nobody.
   const create = async ({ note }) => {
     const body = { uses: Number(uses), expires_in_ms: Number(days) * DAY_MS, note: note.trim() || undefined };
@@ -70,19 +69,7 @@ function NewInvite({ onCreated }) {
     onCreated(invite);
     setUrl(invite.url);
   };
-  if (url) {
-    return html`
-      <${Dialog} title=${t("inviteReady")} icon="mail" isSheet isSticky key="ready">
-        <p class="hint">${t("inviteOnce")}</p>
-        <p class="codes"><code>${url}</code></p>
-        <button class="button main" aria-live="polite" autofocus
-          onClick=${async () => setCopyText((await copy(url)) ? "codesCopied" : "notCopied")}>
-          <${Icon} name=${copyText === "codesCopied" ? "check" : "copy"} />${t(copyText)}
-        </button>
-        <button class="button cancel" onClick=${closeModal}>${t("done")}</button>
-      <//>
-    `;
-  }
+  if (url) return html`<${SecretLink} title=${t("inviteReady")} icon="mail" hint=${t("inviteOnce")} url=${url} />`;
   const options = (counts, text) => counts.map((count) => [`${count}`, t(text, { count })]);
   return html`
     <${Dialog} title=${t("newInvite")} isSheet>
@@ -91,6 +78,22 @@ function NewInvite({ onCreated }) {
         <${Select} label=${t("inviteUses")} value=${uses} options=${options(USES, "peopleCount")} onChange=${setUses} />
         <${Select} label=${t("validFor")} value=${days} options=${options(DAYS, "days")} onChange=${setDays} />
       <//>
+    <//>
+  `;
+}
+
+/** Shows a link that cannot be shown again. */
+export function SecretLink({ title, icon, hint, url }) {
+  const [copyText, setCopyText] = useState("copy");
+  return html`
+    <${Dialog} title=${title} icon=${icon} isSheet isSticky>
+      <p class="hint">${hint}</p>
+      <p class="codes"><code>${url}</code></p>
+      <button class="button main" aria-live="polite" autofocus
+        onClick=${async () => setCopyText((await copy(url)) ? "codesCopied" : "notCopied")}>
+        <${Icon} name=${copyText === "codesCopied" ? "check" : "copy"} />${t(copyText)}
+      </button>
+      <button class="button cancel" onClick=${closeModal}>${t("done")}</button>
     <//>
   `;
 }

@@ -24,9 +24,11 @@ export function Log({ user }) {
   return html`
     <ul class="cards">
       ${actions.items.map((action) => html`
-        <${ActionCard} key=${action.id} action=${action} title=${titleOf(action)} byline=${html`
+        <${ActionCard} key=${action.id} action=${withoutSetting(action)} title=${titleOf(action)} byline=${html`
           <p class="parties">
-            <${UserLink} id=${action.target.user_id} />
+            ${action.kind === "change_setting"
+              ? html`<span>${term("setting", action.reason)}</span>`
+              : html`<${UserLink} id=${action.target.user_id} />`}
             <span>${t("decidedBy")}</span>
             ${action.moderator_id
               ? html`<${UserLink} id=${action.moderator_id} />`
@@ -77,6 +79,11 @@ export function History({ user }) {
       ${!actions.isComplete && html`<${ListEnd} ...${actions} />`}
     </div>
   `;
+}
+
+/** The reason of a changed setting is its name, which the byline shows. */
+function withoutSetting(action) {
+  return action.kind === "change_setting" ? { ...action, reason: "" } : action;
 }
 
 function titleOf({ kind, role, target, action_id }) {

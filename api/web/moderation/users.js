@@ -3,37 +3,51 @@ import { useState } from "preact/hooks";
 
 import { VideoLink } from "./action.js";
 import { accountKinds, showDecision } from "./decision.js";
+import { SecretLink } from "./invites.js";
 import { Log } from "./log.js";
 import { Queue } from "./queue.js";
-import { call, read } from "../lib/account.js";
+import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { loadMe } from "../lib/me.js";
 import { cacheUser } from "../lib/records.js";
-import { go } from "../lib/route.js";
-import { Failure } from "../lib/server.js";
-import { t } from "../lib/texts.js";
+import { sizeOf, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
-import { Form, NameField } from "../ui/form.js";
+import { Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
-import { ListEnd, usePages, useResource } from "../ui/lists.js";
+import { Empty, ListEnd, usePages, useResource } from "../ui/lists.js";
 import { confirmFirst, showMenu } from "../ui/menu.js";
+import { modal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 import { PersonRow } from "../ui/person.js";
+import { SearchField } from "../ui/search_field.js";
 
-const USER_NOT_FOUND = 3001;
 const ROLES = { user: "person", moderator: "shield", admin: "key" };
 
 export function FindUser() {
-  const find = async ({ name }) => {
-    const { items: [user] } = await read("users", { name: name.trim().replace(/^@/, "") });
-    if (!user) throw new Failure({ status: 404, code: USER_NOT_FOUND });
-    go(`/moderation/user/${user.id}`);
-  };
+  const [q, setQ] = useState("");
+  const [isStaff, setStaff] = useState(false);
   return html`
-    <${Form} action=${t("find")} onSubmit=${find}>
-      <p class="hint">${t("findHint")}</p>
-      <${NameField} autocomplete="off" />
-    <//>
+    <div class="stack">
+      <${SearchField} label=${t("findUsers")} value=${q} onSearch=${setQ} />
+      <div class="switches"><${Switch} label=${t("staffOnly")} isOn=${isStaff} onChange=${setStaff} /></div>
+      <${Found} key="${isStaff} ${q}" query=${{ q, role: isStaff && "moderator" }} />
+    </div>
+  `;
+}
+
+function Found({ query }) {
+  const accounts = usePages("moderation/users", undefined, query);
+  if (accounts.isEmpty) return html`<${Empty} icon="people" title=${t("noUsersFound")} />`;
+  return html`
+    <ul class="rows flush">
+      ${accounts.items.map(({ id, user, role, stored_bytes }) => html`
+        <${PersonRow} key=${id} user=${user} to="moderation/user/${id}" detail=${sizeOf(stored_bytes)}>
+          ${user.suspended && html`<span class="status is-upheld">${t("suspendedTag")}</span>`}
+          ${role !== "user" && html`<span class="status">${term("role", role)}</span>`}
+        <//>
+      `)}
+    </ul>
+    <${ListEnd} ...${accounts} />
   `;
 }
 
@@ -73,7 +87,7 @@ function Account({ id, isAdmin, onDone }) {
   const profile = useResource(`users/${id}`, cacheUser);
   if (!standing.value) return html`<${ListEnd} ...${standing} />`;
   if (!profile.value && !profile.failure?.isNotFound) return html`<${ListEnd} ...${profile} />`;
-  const { role, suspended, legal_hold } = standing.value;
+  const { role, suspended, legal_hold, stored_bytes } = standing.value;
   // A deleted account has no profile, but its data can still be held.
   const user = profile.value ?? { id, name: "", bio: "" };
   const [first, ...others] = [
@@ -86,7 +100,7 @@ function Account({ id, isAdmin, onDone }) {
   const decide = (kinds) => () => showDecision({ target: { user_id: id }, user, kinds, onDone });
   return html`
     <ul class="rows flush">
-      <${PersonRow} user=${user} detail=${t(`role.${role}`)}>
+      <${PersonRow} user=${user} detail="${t(`role.${role}`)} · ${sizeOf(stored_bytes)}">
         ${legal_hold && html`<span class="status is-open">${t("underLegalHold")}</span>`}
         ${suspended && html`<span class="status is-upheld">${t("suspendedTag")}</span>`}
       <//>
@@ -98,8 +112,19 @@ function Account({ id, isAdmin, onDone }) {
         ${others.length > 0 && button("otherDecision", decide(others))}
       `}
       ${isAdmin && user.name && button("changeRole", () => chooseRole({ ...user, role }, onDone))}
+      ${isAdmin && user.name && role === "user" && button("resetLink", () => offerResetLink(user, onDone))}
     </div>
   `;
+}
+
+function offerResetLink(user, onDone) {
+  // No idempotency key: each attempt generates another code, which replaces the earlier one.
+  const run = async () => {
+    const { url } = await call("POST", `admin/users/${user.id}/reset-link`);
+    modal.value = html`<${SecretLink} title=${t("resetLink")} icon="key" hint=${t("resetLinkOnce", user)} url=${url} />`;
+    onDone();
+  };
+  confirmFirst({ title: t("resetLink"), text: t("resetLinkHint", user), action: t("createInvite"), run });
 }
 
 function chooseRole(user, onDone) {

@@ -13,18 +13,21 @@ const SECTIONS = ["rules", "privacy", "contact"];
 /** A web or email address, without the punctuation that ends a sentence. */
 const ADDRESS = /(https?:\/\/[!-~]*[\w/]|[\w.+-]+@[\w-]+(?:\.[\w-]+)+)/;
 
-export function About() {
+/** `id` limits it to one text: `terms` or `privacy`. */
+export function About({ id }) {
   const loaded = useStore(site);
   useEffect(() => { loadSite(); }, []);
-  const sections = SECTIONS.filter((name) => loaded?.[name]);
+  const only = { terms: "rules", privacy: "privacy" }[id];
+  const sections = (only ? [only, "contact"] : SECTIONS).filter((name) => loaded?.[name]);
   return html`
-    <${Subpage} title=${t("about")} parent="/settings">
+    <${Subpage} title=${t("about")} parent=${only ? "/about" : "/settings"}>
       ${!loaded && html`<${ListEnd} failure=${{}} more=${loadSite} />`}
       ${loaded && html`
         <div class="stack site">
           <span class="sign"><${Icon} name="logo" /></span>
           <h2>${loaded.name}</h2>
-          ${sections.length === 0 && html`<p class="hint">${t("noSiteTexts")}</p>`}
+          ${loaded.description && html`<p>${loaded.description}</p>`}
+          ${(only ? !loaded[only] : sections.length === 0) && html`<p class="hint">${t("noSiteTexts")}</p>`}
         </div>
       `}
       ${sections.map((name) => html`

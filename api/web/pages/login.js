@@ -21,7 +21,7 @@ const signUpTitle = (name) => (isForAdmin() ? t("createAdmin") : t("join", { nam
 export function SignUp() {
   const name = useStore(siteName);
   const start = async () => {
-    const next = isForAdmin() ? "/moderation/manage" : "/";
+    const next = isForAdmin() ? "/admin" : "/";
     if (await isLoggedIn()) go(next, { isReplacing: true });
   };
   useEffect(() => { start(); }, []);

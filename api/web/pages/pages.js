@@ -2,6 +2,7 @@
 import "../lib/nearest.js";
 import "../lib/unread.js";
 
+export { Admin } from "../admin/overview.js";
 export { Moderation } from "../moderation/console.js";
 export { About } from "./about.js";
 export { Comments } from "./comments.js";

@@ -119,6 +119,7 @@ function Account({ name }) {
           <${Icon} name="forward" />
         </a>
       </li>
+      ${me?.role === "admin" && html`<${LinkRow} to="admin" icon="settings" text=${t("administration")} />`}
       <${Entry} to="privacy" icon="eye" value=${me?.privacy?.private && t("privacy.private")} />
       <${Entry} to="notifications" icon="bell" />
       <${Entry} to="history" icon="sparkle" />

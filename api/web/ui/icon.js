@@ -1,5 +1,7 @@
 // The icons, drawn for this app on a grid of 24 by 24.
 import { html } from "./html.js";
+import { siteIcon } from "../lib/site.js";
+import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 
 const OUTLINES = {
@@ -61,6 +63,15 @@ const SHAPES = {
 };
 
 export function Icon({ name }) {
+  return name === "logo" ? html`<${Logo} />` : html`<${Drawing} name=${name} />`;
+}
+
+function Logo() {
+  const url = useStore(siteIcon);
+  return url ? html`<img class="logo" src=${url} alt="" loading="lazy" fetchpriority="low" />` : html`<${Drawing} name="logo" />`;
+}
+
+function Drawing({ name }) {
   const kind = name in SHAPES ? "shape" : "outline";
   return html`
     <svg class="icon ${kind}" viewBox="0 0 24 24" aria-hidden="true">

@@ -31,7 +31,7 @@ export function Navigation() {
         ${t("inbox")}
       <//>
       ${useStore(isModerator) && html`
-        <${Entry} icon="shield" to="moderation" isHere=${page === "moderation"}>${t("moderation")}<//>
+        <${Entry} icon="shield" to="moderation" isHere=${page === "moderation" || page === "admin"}>${t("moderation")}<//>
       `}
       <${Entry} icon="person" to=${own ? `user/${own}` : "me"} isHere=${isOwn || page === "me"}>${t("me")}<//>
       <${Entry} icon="settings" to="settings" isHere=${page === "settings"}>${t("settings")}<//>

@@ -204,11 +204,8 @@ async fn as_of(data: &Path, revision: u64) -> Result<BTreeMap<String, String>> {
 
 async fn set(flags: &ConfigSetArgs) -> Result<()> {
     let mut value = flags.value.clone().unwrap_or_default();
-    // A value is one line, so the lines of these texts are stored with `\n` between them, and `\` as `\\`.
-    if [site::RULES.name, site::PRIVACY.name, site::CONTACT.name].contains(&flags.name.as_str()) {
-        let escaped = value.trim().replace('\\', "\\\\");
-        let lines: Vec<&str> = escaped.lines().collect();
-        value = lines.join("\\n").replace('\t', "    ");
+    if site::has_lines(&flags.name) {
+        value = site::escape(&value);
     }
     if !flags.default && value.trim().is_empty() {
         bail!("specify a value, or `--default` to remove the cluster value");

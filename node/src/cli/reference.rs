@@ -6,7 +6,7 @@ use expect_test::expect_file;
 
 use crate::cli::{Cli, help};
 use crate::config::cluster_options::ClusterOptions;
-use crate::config::cluster_settings::{SETTINGS, specs};
+use crate::config::cluster_settings::{COMMUNITY, SETTINGS, specs};
 
 const CLI_HEAD: &str = "\
 # Command-line reference
@@ -23,8 +23,8 @@ const SETTINGS_HEAD: &str = "\
 
 These settings are replicated and [changed with `yin config`](../guides/cluster-settings.md). A cluster value overrides the same setting in the [node configuration](configuration.md). The default applies if neither sets it.
 
-| Setting | Default | Unit | Allowed values | Description |
-|---|---|---|---|---|
+| Setting | Default | Unit | Allowed values | Description | In the [admin area](../guides/admin-area.md) |
+|---|---|---|---|---|---|
 ";
 
 /// Returns the documented subcommands of `parent`.
@@ -133,6 +133,7 @@ fn the_cluster_settings_page_is_current() {
     let defaults = ClusterOptions::of_program();
     let mut specs: Vec<_> = specs().collect();
     specs.sort_by_key(|spec| spec.name);
+    let is_community = |name| COMMUNITY.iter().any(|(_, names)| names.contains(&name));
     let mut page = SETTINGS_HEAD.to_owned();
     for spec in specs {
         let default = match SETTINGS.iter().find(|row| row.spec.name == spec.name) {
@@ -140,12 +141,13 @@ fn the_cluster_settings_page_is_current() {
             None => spec.default.unwrap_or_default().to_owned(),
         };
         page.push_str(&format!(
-            "| `{}` | {} | {} | {} | {} |\n",
+            "| `{}` | {} | {} | {} | {} | {} |\n",
             spec.name,
             code(&default),
             spec.unit,
             cell(&spec.kind.range()),
-            cell(spec.purpose)
+            cell(spec.purpose),
+            if is_community(spec.name) { "yes" } else { "" }
         ));
     }
     expect_file!["../../../docs/reference/cluster-settings.md"].assert_eq(&page);

@@ -289,6 +289,7 @@ pub(crate) mod tests {
                 SettingKind::Number { min, .. } => min.to_string(),
                 SettingKind::Choice(choices) => choices[0].to_string(),
                 SettingKind::Rate { .. } => "7/77".to_owned(),
+                SettingKind::Color => "#000000".to_owned(),
                 SettingKind::Word(words) => words[0].to_owned(),
                 SettingKind::Text { .. } => match row.spec.name {
                     "api.cdn_url" => "https://cdn.example".to_owned(),

@@ -18,6 +18,23 @@ pub(crate) const PUBLIC_PRESET: [(&str, &str); 9] = [
     ("api.limits.register_per_address", "1/100"),
 ];
 
+/// The settings that admins may read and change in the browser, by section of the form. All others need `yin config`.
+///
+/// An admin is not an operator: never list a secret, or a setting that names a path, a program or an address. Every
+/// value of a listed setting's kind must be usable.
+#[rustfmt::skip]
+pub(crate) const COMMUNITY: [(&str, &[&str]); 5] = [
+    ("identity", &["site.name", "site.description", "site.color"]),
+    ("texts", &["site.rules", "site.privacy", "site.contact"]),
+    ("access", &["registration", "review", "chat.friends_only", "names.reserved", "names.confusable"]),
+    ("quotas", &[
+        "quota.stored_bytes", "api.upload.bytes_max", "api.upload.duration_s_max", "quota.uploads_per_day",
+        "quota.comments_per_day", "quota.identical_comments_per_day", "quota.conversations_per_day",
+        "quota.new_account_actions_per_day",
+    ]),
+    ("words", &["api.words.list", "api.words.titles", "api.words.comments", "api.words.messages", "api.words.names"]),
+];
+
 /// One setting, and how it takes effect.
 pub(crate) struct SettingRow {
     pub(crate) spec: SettingSpec,
@@ -431,6 +448,17 @@ pub(crate) fn unknown(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn community_settings_exist_and_their_texts_are_no_paths_or_secrets() {
+        for name in COMMUNITY.iter().flat_map(|(_, names)| *names) {
+            let spec = specs().find(|spec| spec.name == *name).expect(name);
+            let is_text = matches!(spec.kind, SettingKind::Text { .. });
+            let is_prose =
+                name.starts_with("site.") || ["names.reserved", "api.words.list"].contains(name);
+            assert!(!is_text || is_prose, "{name}");
+        }
+    }
 
     #[test]
     fn names_are_sorted_and_each_is_there_once() {

@@ -38,7 +38,9 @@ fn json(kind: SettingKind, value: String) -> Value {
             let number = |text: &str| text.parse::<u32>().expect("a checked rate has numbers");
             serde_json::json!({ "per_second": number(rate), "burst": number(burst) })
         }
-        SettingKind::Text { .. } | SettingKind::Word(_) => Value::String(value),
+        SettingKind::Text { .. } | SettingKind::Word(_) | SettingKind::Color => {
+            Value::String(value)
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use jobs::{Job, Progress, Spec};
 use model::account::alert::{self, AckMail};
 use model::account::user;
+use model::cluster::site;
 use raft::interface::Consistency;
 use raft::replica::Replica;
 
@@ -49,10 +50,11 @@ impl Job for MailAlerts {
         };
         let has_expired = mail.created.0 + LIFETIME_MS < model::time::log_time(&view)?.0;
         let profile = user::profile(&view, Some(ack.user), ack.user)?;
+        let site = site::value(&view, &site::NAME)?.unwrap_or_default();
         drop(view);
         self.previous = Some(ack.clone());
         let is_settled = match (&self.mailer, profile) {
-            (Some(mailer), Some(it)) => mailer.send_alert(&mail, &it.name).await,
+            (Some(mailer), Some(it)) => mailer.send_alert(&site, &mail, &it.name).await,
             (_, profile) => profile.is_none(),
         };
         if is_settled || has_expired {

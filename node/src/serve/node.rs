@@ -276,7 +276,7 @@ impl RunningNode {
             self.services.admission.network.clone(),
             self.gossip.members(),
         );
-        self.spawn_jobs(config, http_address, &http_api);
+        self.spawn_jobs(config, http_address, &http_api, &http.admin_state);
         let http_stop = CancellationToken::new();
         let mut serving = self.tasks.tracker.spawn(api::serve(
             http.listener,

@@ -5,6 +5,7 @@
 //!
 //! The order of all variants in these modules is a stored format: append only.
 pub mod action;
+pub mod admin;
 pub mod case;
 pub mod copies;
 mod decide;

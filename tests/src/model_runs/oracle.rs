@@ -2,6 +2,7 @@
 //! indexes or counters. It shares only types with the model, and predicts the reply to every command.
 mod abuse;
 mod accounts;
+mod admin;
 mod cluster;
 mod decisions;
 mod deletion;
@@ -255,6 +256,7 @@ impl Oracle {
             Operation::ReadNotifications(_) | Operation::SetNotifications(_) => {
                 actor.map(|_| Reply::Done)
             }
+            Operation::Administer(it) => self.administer(it, actor?, (now, request_time)),
             Operation::Import(it) => Ok(self.import(it, stamp)),
             Operation::RetireBlob(it) => Ok(self.retire(&it.key)),
             Operation::Sweep(it) => Ok(self.sweep(it.limit, now, request_time)),

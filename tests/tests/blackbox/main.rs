@@ -50,6 +50,7 @@ mod http {
 
 mod operations {
     pub(crate) mod admin;
+    pub(crate) mod admin_area;
     pub(crate) mod alerts;
     pub(crate) mod bench;
     pub(crate) mod collectors;

@@ -29,7 +29,7 @@ const EXPORTED: &[(&str, &str)] = &[
 const EXEMPT: &[(&str, &str)] = &[
     ("names no user", "ViewProgress Watermarks ClusterIdentity Member Joining Configured ConfiguredAt BucketKnown Renewed CurrentTimeline \
         Backups OwnBackup BlobHolds Transcoding RetiredBlob ReplacedBlob FeedRevision FeedTraffic Moderated \
-        Invited NamesIndexed VideosCounted WebhookOf Erasure"),
+        Invited NamesIndexed VideosCounted WebhookOf Erasure IconTag IconFile Warned"),
     ("an index or a count of exported data", "UserCount UserByName Session Expiry UsedAvatar Feed UsedBlob Favorite \
         ReplyTo Follows Friend ConversationOf NameForm SizeOf InForce SuspensionEnd Staff"),
     ("an unfinished upload, which expires", "UploadOf UploadExpiry"),

@@ -4,7 +4,7 @@
 //! The page polls one JSON document ([`overview`]), which its node assembles from the reports of all nodes
 //! ([`report`]).
 mod files;
-mod overview;
+pub(crate) mod overview;
 pub(crate) mod report;
 
 use axum::Router;

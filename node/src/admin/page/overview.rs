@@ -100,11 +100,11 @@ struct OverviewResponse<'a> {
 
 /// Something that needs an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-struct WarningInfo {
+pub(crate) struct WarningInfo {
     /// Commands in it are enclosed in backquotes.
-    text: String,
+    pub(crate) text: String,
     /// The nodes that it is about; empty if it is about the cluster.
-    nodes: Vec<u64>,
+    pub(crate) nodes: Vec<u64>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -242,7 +242,10 @@ async fn gather<'a>(
 }
 
 /// Merges the queried node's warnings with those that each node reports about itself.
-fn warnings(of_requested: &[String], parts: &BTreeMap<u64, PageReport>) -> Vec<WarningInfo> {
+pub(crate) fn warnings(
+    of_requested: &[String],
+    parts: &BTreeMap<u64, PageReport>,
+) -> Vec<WarningInfo> {
     let of_requested = of_requested.iter().map(|text| WarningInfo {
         text: text.clone(),
         nodes: Vec::new(),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::Https;
+use api::operator::Operator;
 use api::runtime::SystemRandom;
 use jobs::Job;
 use jobs::media::MediaJobs;
@@ -15,7 +16,8 @@ use model::moderation::outbox::Hook;
 use raft::leader_placement::LeaderPlacement;
 
 use super::RunningNode;
-use crate::admin::context::AdminContext;
+use crate::admin::area::AdminArea;
+use crate::admin::context::{AdminContext, AdminState};
 use crate::admin::{community, erasure, media};
 use crate::backup::job::BackupJob;
 use crate::backup::scrub::Scrub;
@@ -111,10 +113,27 @@ impl RunningNode {
         }
     }
 
-    pub(super) fn spawn_jobs(&self, config: &Config, http: SocketAddr, http_api: &HttpApi) {
+    pub(super) fn spawn_jobs(
+        &self,
+        config: &Config,
+        http: SocketAddr,
+        http_api: &HttpApi,
+        state: &AdminState,
+    ) {
         let (tasks, stop) = (&self.tasks.tracker, &self.tasks.stop);
-        self.runner
-            .spawn(self.jobs(config, http, http_api), tasks, stop);
+        let mut jobs = self.jobs(config, http, http_api);
+        if let Some(admin) = state.running().cloned() {
+            let area = Arc::new(AdminArea {
+                state: state.clone(),
+                admin,
+            });
+            // The job keeps the area until the node stops.
+            http_api
+                .tuner
+                .set_operator(&(area.clone() as Arc<dyn Operator>));
+            jobs.push(area.job());
+        }
+        self.runner.spawn(jobs, tasks, stop);
         // Backups have their own scheduler, and their health is replicated.
         let backups = self.tasks.backups.clone();
         tasks.spawn(backups.run(self.backup_job(), stop.clone()));

@@ -28,6 +28,10 @@ pub enum Alert {
     EmailChanged,
     /// For staff.
     UrgentReport,
+    /// For admins: `yin status` has a new warning.
+    SiteWarning,
+    /// An admin has created a link that resets the password.
+    ResetLinkCreated,
 }
 
 /// A queued mail. A later one with the same alert and address replaces it.
@@ -54,13 +58,15 @@ impl Mail {
 }
 
 impl Alert {
-    const NAMED: [(&str, Self); 6] = [
+    const NAMED: [(&str, Self); 8] = [
         ("password_changed", Self::PasswordChanged),
         ("password_reset", Self::PasswordReset),
         ("recovery_codes_changed", Self::RecoveryCodesChanged),
         ("email_requested", Self::EmailRequested),
         ("email_changed", Self::EmailChanged),
         ("urgent_report", Self::UrgentReport),
+        ("site_warning", Self::SiteWarning),
+        ("reset_link_created", Self::ResetLinkCreated),
     ];
 
     /// Returns the name in the API.
@@ -84,8 +90,8 @@ impl Alert {
             return Ok(());
         }
         notification::add(tx, user, Kind::Alert.about(None, self as u64), None)?;
-        // Anybody can file reports, so their mails have the rate of the notification.
-        let is_due = self != Self::UrgentReport
+        // Reports and warnings can come in bursts, so their mails have the rate of the notification.
+        let is_due = !matches!(self, Self::UrgentReport | Self::SiteWarning)
             || matches!(tx.events.last(), Some(Event::Notified { is_new: true, .. }));
         if is_due && let Some(address) = account::recovery(&tx.db, user)?.email {
             let mail = Mail {

@@ -20,6 +20,7 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Fault, Rejection};
 use crate::id::NodeId;
+use crate::page::Page;
 
 /// The longest value of a setting.
 pub const VALUE_BYTES_MAX: usize = 64 << 10;
@@ -62,6 +63,8 @@ pub enum SettingKind {
     Text { bytes_max: usize },
     /// One of these words.
     Word(&'static [&'static str]),
+    /// An RGB colour, for example `#1a73e8`.
+    Color,
 }
 
 /// One row of a table of settings.
@@ -139,6 +142,11 @@ impl SettingKind {
             // The spelling of release 0.9.0.
             Self::Word(_) if value == "refuse" => self.check("reject"),
             Self::Word(words) => words.contains(&value).then(|| value.to_owned()),
+            Self::Color => {
+                let digits = value.strip_prefix('#')?;
+                let is_color = digits.len() == 6 && digits.bytes().all(|it| it.is_ascii_hexdigit());
+                is_color.then(|| value.to_ascii_lowercase())
+            }
         }
     }
 
@@ -148,6 +156,7 @@ impl SettingKind {
     pub fn range(self) -> String {
         match self {
             Self::Switch => "true or false".to_owned(),
+            Self::Color => "a colour such as #1a73e8".to_owned(),
             Self::Number { min, max } => format!("{min} to {max}"),
             Self::Choice(choices) => {
                 let texts: Vec<String> = choices.iter().map(u64::to_string).collect();
@@ -235,6 +244,25 @@ pub fn latest_that(
         }
     }
     Ok(None)
+}
+
+/// Returns the changes of the settings that `is_shown` accepts by their stored names, latest first. The sort key is
+/// the revision, which comes with each change.
+pub fn changes(
+    view: &impl View,
+    is_shown: impl Fn(&str) -> bool,
+    after: Option<u64>,
+    limit: usize,
+) -> Result<Page<(u64, record::SettingChange)>, Fault> {
+    let after = after.map(|it| key::ConfiguredAt {
+        revision: Newest(it),
+    });
+    let listed = view.list((), after.as_ref());
+    let entries = listed.map(|entry| entry.map(|(key, it)| (key.revision.0, (key.revision.0, it))));
+    Page::collect(entries, limit, |mut batch| {
+        batch.retain(|(_, change)| is_shown(&change.name));
+        Ok(batch)
+    })
 }
 
 /// Reads one of the settings in [`APPLIED`].
@@ -357,6 +385,8 @@ mod tests {
             (text, "a\nb", None),
             (text, "longer", None),
             (text, "", None),
+            (SettingKind::Color, "#1A73e8", Some("#1a73e8")),
+            (SettingKind::Color, "#fff;}a", None),
             (SettingKind::Word(&["pass", "mask"]), " mask ", Some("mask")),
             (SettingKind::Word(&["pass", "mask"]), "hide", None),
         ] {

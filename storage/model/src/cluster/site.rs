@@ -72,6 +72,19 @@ pub const NAME: SettingSpec = SettingSpec {
     default: Some("yin"),
     ..text("site.name", 100, "The name of the site.")
 };
+pub const DESCRIPTION: SettingSpec = text(
+    "site.description",
+    500,
+    "What the site is about, for search engines, link previews and the installed app.",
+);
+pub const COLOR: SettingSpec = SettingSpec {
+    kind: SettingKind::Color,
+    ..text(
+        "site.color",
+        0,
+        "The colour of buttons and links. The web app adjusts it for contrast.",
+    )
+};
 pub const CONTACT: SettingSpec = text(
     "site.contact",
     1_000,
@@ -88,7 +101,7 @@ pub const PRIVACY: SettingSpec = text(
     "The privacy policy of the site, as plain text of several lines.",
 );
 
-pub static SETTINGS: [SettingSpec; 14] = [
+pub static SETTINGS: [SettingSpec; 16] = [
     REGISTRATION,
     CONFUSABLE_NAMES,
     RESERVED_NAMES,
@@ -100,6 +113,8 @@ pub static SETTINGS: [SettingSpec; 14] = [
     NEW_ACCOUNT_ACTIONS,
     AV1_VIEWS,
     NAME,
+    DESCRIPTION,
+    COLOR,
     CONTACT,
     RULES,
     PRIVACY,
@@ -111,6 +126,31 @@ pub fn value(view: &impl View, spec: &SettingSpec) -> Result<Option<String>, Fau
     let stored = view.read(&key::Configured { name })?;
     let valid = stored.and_then(|setting| spec.kind.check(&setting.value));
     Ok(valid.or_else(|| spec.default.map(str::to_owned)))
+}
+
+/// Returns whether the setting `name` is a text of several lines, which is stored as [`escape`] returns it.
+#[must_use]
+pub fn has_lines(name: &str) -> bool {
+    [RULES.name, PRIVACY.name, CONTACT.name].contains(&name)
+}
+
+/// Encodes a text as one line: a line break becomes `\n`, a backslash `\\`, and a tab four spaces.
+#[must_use]
+pub fn escape(text: &str) -> String {
+    let escaped = text.trim().replace('\\', "\\\\").replace('\t', "    ");
+    escaped.lines().collect::<Vec<_>>().join("\\n")
+}
+
+/// Decodes the result of [`escape`].
+#[must_use]
+pub fn unescape(line: &str) -> String {
+    let parts = line.split("\\\\").map(|part| part.replace("\\n", "\n"));
+    parts.collect::<Vec<_>>().join("\\")
+}
+
+/// Like [`value`], for a setting that [`has_lines`].
+pub fn lines(view: &impl View, spec: &SettingSpec) -> Result<Option<String>, Fault> {
+    Ok(value(view, spec)?.as_deref().map(unescape))
 }
 
 /// Returns the limit that one of the `quota.` settings sets; `None` if there is none.

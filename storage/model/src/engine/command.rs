@@ -9,6 +9,7 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::Rejection;
 use crate::id::{CommentId, MessageId, NodeId, UserId, VideoId};
+use crate::moderation::admin::Administer;
 use crate::social::comment::PostedComment;
 use crate::time::Timestamp;
 
@@ -198,6 +199,8 @@ commands! {
     AckMail in account::alert [since V0_10],
     PublishVideo in video [since V0_10],
     QueueJobs in video::ladder [since V0_10],
+    Administer in moderation::admin [since V0_10],
+    ReportWarnings in moderation::admin [since V0_10],
 }
 
 impl Operation {
@@ -236,7 +239,7 @@ impl Operation {
             // Privacy and moderation.
             | O::EditVideo(_) | O::SetPrivacy(_) | O::SetBlock(_) | O::RemoveFollower(_) | O::UnsubscribePush(_)
             | O::FileReport(_) | O::Decide(_) | O::WithdrawInvitation(_) | O::SetWebhook(_)
-            | O::DecideUnchanged(_) | O::RemoveSpam(_) | O::SecureAccount(_)
+            | O::DecideUnchanged(_) | O::RemoveSpam(_) | O::SecureAccount(_) | O::ReportWarnings(_)
             // Without these, webhooks and push messages would be sent again and again.
             | O::AckEvents(_) | O::SettlePushes(_) | O::AckMail(_)
             // Settings, certificates, clocks, membership and backups.
@@ -244,6 +247,7 @@ impl Operation {
             | O::RaiseLevel(_) | O::Bootstrap(_) | O::CreateJoinToken(_) | O::WithdrawJoinToken(_) | O::RetireNode(_)
             | O::ReportBackup(_) | O::ReportErasure(_) | O::StartTimeline(_) => true,
             O::CreateInvitation(it) => it.is_operator,
+            O::Administer(it) => !matches!(it, Administer::Icon(Some(_)) | Administer::RetryJobs(_)),
             O::SetAvatar(it) => it.image.is_none(),
             other => other.inner().is_some_and(Self::is_essential),
         }

@@ -444,6 +444,14 @@ keys! {
     /// The HTTPS certificate, and the sealed keys of it and of the ACME account.
     0xd4 Acme {} => AcmeState;
 
+    // The admin area, from level 11 on.
+    /// A hash of the files of the site's icon; absent: the built-in icon.
+    0xd5 IconTag {} => u64;
+    /// The site's icon as a PNG file, by its width in pixels.
+    0xd6 IconFile { side: u64 } => Vec<u8>;
+    /// The warnings that admins were alerted to.
+    0xd7 Warned {} => crate::moderation::admin::Warnings;
+
     /// A moderator or an admin who is not deleted. This key and the following ones exist from level 11 on.
     0xe0 Staff { user: UserId } => ();
     /// An open case, by the user whom it is about.

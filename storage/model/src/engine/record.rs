@@ -115,6 +115,9 @@ records! {
     // Automatic HTTPS.
     crate::cluster::acme::AcmeState,
 
+    // The admin area.
+    Vec<u8>, crate::moderation::admin::Warnings,
+
     // Views and feeds.
     crate::video::viewing::Batch, crate::video::viewing::Preferences, crate::video::viewing::Progress,
 

@@ -39,6 +39,11 @@ pub enum Measure {
     /// Closes a case or an appeal without a change.
     Dismiss,
     SetRole(Role),
+    /// This and the following ones only record an [`Administer`](super::admin::Administer). The target of a changed
+    /// setting is the admin, and the reason is its name.
+    ChangeSetting,
+    RetryJobs,
+    ResetLink,
 }
 
 /// An entry of the audit log.
@@ -112,6 +117,9 @@ impl Measure {
             Self::ReleaseHold => "release_hold",
             Self::Dismiss => "dismiss",
             Self::SetRole(_) => "set_role",
+            Self::ChangeSetting => "change_setting",
+            Self::RetryJobs => "retry_jobs",
+            Self::ResetLink => "reset_link",
         }
     }
 
@@ -135,6 +143,7 @@ impl Measure {
             Self::ResetAvatar | Self::ResetBio | Self::ResetDisplayName => true,
             Self::Restore | Self::Approve | Self::Unsuspend | Self::Dismiss => false,
             Self::LegalHold | Self::ReleaseHold | Self::SetRole(_) => false,
+            Self::ChangeSetting | Self::RetryJobs | Self::ResetLink => false,
         }
     }
 }
@@ -143,7 +152,10 @@ impl Action {
     /// Returns whether the affected user is notified.
     pub(crate) fn has_notice(&self) -> bool {
         match self.measure {
-            Measure::LegalHold | Measure::ReleaseHold => false,
+            Measure::LegalHold
+            | Measure::ReleaseHold
+            | Measure::ChangeSetting
+            | Measure::RetryJobs => false,
             Measure::Dismiss => self.appeal.is_some(),
             _ => true,
         }
@@ -188,7 +200,7 @@ pub fn get(view: &impl View, id: u64) -> Result<ActionItem, Fault> {
 
 /// Returns up to `limit` entries of the audit log, or of its part about `user`: latest first, after `after`.
 ///
-/// Entries about `viewer` are omitted, since they would reveal reports, legal holds and moderators.
+/// Decisions about `viewer` are omitted, since they would reveal reports, legal holds and moderators.
 pub fn audit_log(
     view: &impl View,
     viewer: Option<UserId>,
@@ -196,7 +208,12 @@ pub fn audit_log(
     after: Option<u64>,
     limit: usize,
 ) -> Result<Vec<ActionItem>, Fault> {
-    let is_shown = |item: &Result<ActionItem, Fault>| !matches!(item, Ok(it) if Some(it.action.target.user) == viewer);
+    let is_hidden = |it: &Action| {
+        Some(it.target.user) == viewer
+            && !matches!(it.measure, Measure::ChangeSetting | Measure::RetryJobs)
+    };
+    let is_shown =
+        |item: &Result<ActionItem, Fault>| !matches!(item, Ok(it) if is_hidden(&it.action));
     if let Some(user) = user {
         let listed = view.list_from::<key::ActionOn>(user, below::<key::ActionOn>(user, after));
         let items = listed.map(|entry| get(view, entry?.0.action.0));

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use super::action::Measure;
 use super::reversal::Prior;
 use super::{Subject, Target, enforce, named};
+use crate::account::quota;
 use crate::account::registration::UsedInvitation;
 use crate::account::user::{self, Profile};
 use crate::engine::command::Reply;
@@ -42,8 +43,21 @@ pub struct AccountItem {
     pub registered: Timestamp,
     pub invitation: Option<UsedInvitation>,
     pub comment_count: u64,
+    /// What counts against the storage quota, without unfinished uploads.
+    pub stored_bytes: u64,
     /// Zero for the viewer's own account.
     pub open_cases: u64,
+}
+
+/// Which accounts a list has. The default is all.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct AccountFilter<'a> {
+    /// The id of the invitation that they used.
+    pub invitation: Option<u64>,
+    /// A part of their name or display name, in any case.
+    pub text: &'a str,
+    /// Their lowest role.
+    pub role: Role,
 }
 
 /// Returns an account for the moderator `viewer`; `None` if it is missing or deleted.
@@ -65,15 +79,16 @@ pub fn account(
         registered: named(view, &key::UserById { user })?.registered,
         invitation: view.read(&key::InvitedWith { user })?,
         comment_count: count::<key::CommentBy>(view, user)?,
+        stored_bytes: quota::stored_bytes(view, user)?,
         open_cases: count::<key::OpenCaseOf>(view, user)? * u64::from(viewer != Some(user)),
     }))
 }
 
-/// Returns all accounts, or those that used `invitation`, newest first. The sort key is the number of the account.
+/// Returns the accounts that pass `filter`, newest first. The sort key is the number of the account.
 pub fn accounts(
     view: &impl View,
     viewer: Option<UserId>,
-    invitation: Option<u64>,
+    filter: AccountFilter<'_>,
     after: Option<u64>,
     limit: usize,
 ) -> Result<Page<AccountItem>, Fault> {
@@ -87,11 +102,16 @@ pub fn accounts(
             (end, user)
         }))
     });
+    let (invitation, text) = (filter.invitation, user::fold_name(filter.text));
     Page::collect(ids, limit, |users| {
         let mut items = Vec::new();
         for user in users {
-            if invitation.is_none()
-                || view.read(&key::InvitedWith { user })?.map(|it| it.id) == invitation
+            let record = named(view, &key::UserById { user })?;
+            let names = [record.name, record.display_name];
+            if record.standing.role >= filter.role
+                && names.iter().any(|it| user::fold_name(it).contains(&text))
+                && (invitation.is_none()
+                    || view.read(&key::InvitedWith { user })?.map(|it| it.id) == invitation)
             {
                 items.extend(account(view, viewer, user)?);
             }

@@ -1,4 +1,4 @@
-//! Checks invitations, stored bytes, daily counts and the queues of webhooks.
+//! Checks invitations, the icon, stored bytes, daily counts and the queues of webhooks.
 use super::Audit;
 use super::cursor::Cursor;
 use crate::account::quota::counted_size;
@@ -7,6 +7,7 @@ use crate::engine::key::{self, Key as _};
 use crate::engine::read::Read;
 use crate::engine::view::View;
 use crate::error::Fault;
+use crate::moderation::admin::icon_hash;
 use crate::moderation::outbox::{self, Hook};
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
@@ -23,6 +24,9 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let (key @ key::UsedToday { user }, _) = entry?;
         audit.expect_that(&key, &key::UserById { user }, "a user", |_| true)?;
     }
+    let (tag, hash) = (audit.view.read(&key::IconTag {})?, icon_hash(audit.view)?);
+    let [tag, hash] = [tag, hash].map(Option::unwrap_or_default);
+    audit.compare(|| "hash of the site's icon".to_owned(), &tag, &hash);
     stored_bytes(audit)?;
     queues(audit)
 }

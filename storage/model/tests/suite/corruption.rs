@@ -86,6 +86,7 @@ fn world() -> World {
     crate::moderation::populate(&mut world, users[0], videos[1]);
     crate::moderation::take_down(&mut world, videos[4]);
     world.run("", crate::acme::update(1));
+    crate::admin::add_data(&mut world, users[1]);
     crate::abuse::add_data(&mut world, users[1], videos[3]);
 
     world
@@ -246,6 +247,7 @@ const ALONE: &[&str] = &[
     "RetiredBlob",
     "Transcoding",
     "UsedKey",
+    "Warned",
     "VideosCounted",
 ];
 

@@ -127,6 +127,7 @@ fn records_are_encoded_as_before() {
     line(&mut out, "Upload", &crate::upload::record());
     line(&mut out, "AcmeState", &crate::acme::record(300));
     crate::abuse::records(&mut out);
+    crate::admin::records(&mut out);
     crate::ladder::records(&mut out);
     for row in TABLE {
         let has_line = out

@@ -7,6 +7,7 @@
 mod abuse;
 mod abuse_laws;
 mod acme;
+mod admin;
 mod corruption;
 mod deletion;
 mod erasure;

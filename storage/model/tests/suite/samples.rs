@@ -203,6 +203,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     );
     operations.extend(crate::abuse::operations());
     operations.extend(crate::ladder::operations());
+    operations.extend(crate::admin::operations());
     operations
 }
 

@@ -20,6 +20,7 @@ pub(in super::super) struct Site {
     pub(super) now: u64,
     pub(super) invitations: Vec<Invitation>,
     forms: BTreeSet<u64>,
+    pub(super) icon: Option<[Vec<u8>; 2]>,
     /// Each counted action: its user, its day, and the setting or the comment text that limits it.
     pub(super) actions: Vec<(UserId, u64, String)>,
 }
@@ -64,9 +65,10 @@ impl Oracle {
                 all.remove(index.ok_or(Rejection::InvitationNotFound)?);
                 Ok(Reply::Done)
             }),
-            Operation::CountVideos(_) | Operation::SetWebhook(_) | Operation::AckEvents(_) => {
-                Ok(Reply::Done)
-            }
+            Operation::CountVideos(_)
+            | Operation::ReportWarnings(_)
+            | Operation::SetWebhook(_)
+            | Operation::AckEvents(_) => Ok(Reply::Done),
             _ => return None,
         })
     }

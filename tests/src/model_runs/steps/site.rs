@@ -5,6 +5,7 @@ use model::account::registration::Register;
 use model::account::registration::{CreateInvitation, IndexNames, NameForms, WithdrawInvitation};
 use model::engine::command::Operation;
 use model::engine::compat::CountVideos;
+use model::moderation::admin::{Administer, ReportWarnings};
 use model::moderation::outbox::{AckEvents, Hook, SetWebhook, Target};
 use model::social::comment::AddComment;
 
@@ -27,7 +28,7 @@ impl Steps {
     pub(super) fn site_operation(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
         let (code, forms) = (CodeHash([[1, 2][rng.index(2)]; 32]), vec![rng.below(8)]);
         let (hook, flag) = (Hook::ALL[rng.index(2)], rng.in_thousand(800));
-        match rng.below(15) {
+        match rng.below(17) {
             0..3 => Register {
                 invitation: flag.then_some(code),
                 forms: NameForms {
@@ -71,10 +72,30 @@ impl Steps {
                 text: "0".to_owned(),
             }
             .into(),
+            12 | 13 => admin_operation(rng, oracle, code, flag),
             _ => {
                 let (name, value) = SETTINGS[rng.index(SETTINGS.len())];
                 change_setting(rng, oracle, name, value)
             }
         }
+    }
+}
+
+fn admin_operation(rng: &mut Rng, oracle: &Oracle, code: CodeHash, flag: bool) -> Operation {
+    let (name, value) = SETTINGS[rng.index(SETTINGS.len())];
+    match rng.below(6) {
+        0 => ReportWarnings {
+            topics: vec![rng.below(3)],
+        }
+        .into(),
+        1 => Administer::Icon(flag.then(|| [code.0.to_vec(), Vec::new()])).into(),
+        2 => Administer::RetryJobs(video(rng, oracle)).into(),
+        3 => Administer::ResetLink(user(rng, oracle), code).into(),
+        _ => Administer::Setting {
+            name: name.to_owned(),
+            value: value.to_owned(),
+            seen: flag.then(|| oracle.revision(name) + rng.below(2)),
+        }
+        .into(),
     }
 }

@@ -147,10 +147,11 @@ pub(super) fn visible_actors(
     }
     let is_shown = match group.topic.kind {
         Kind::Upload | Kind::Moderation => true,
-        Kind::Alert => {
-            Alert::of(group.topic) != Some(Alert::UrgentReport)
-                || role::effective(view, user)? > Role::User
-        }
+        Kind::Alert => match Alert::of(group.topic) {
+            Some(Alert::UrgentReport) => role::effective(view, user)? > Role::User,
+            Some(Alert::SiteWarning) => role::effective(view, user)? == Role::Admin,
+            _ => true,
+        },
         // Requests are accepted or declined, so the unnamed ones have probably gone too.
         Kind::FollowRequest => !actors.is_empty(),
         // A few hidden actors must not hide the many that are only counted.

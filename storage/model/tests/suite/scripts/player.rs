@@ -369,6 +369,7 @@ impl Player {
                     .or_else(|| {
                         super::deletion::operation(word, args, self.user(name), video, author)
                     })
+                    .or_else(|| crate::admin::operation(word, args, self.user(name), video))
                     .or_else(|| crate::site::operation(word, args, self.user(name)))
                     .or_else(|| {
                         let shared = self.video(args.option("video").unwrap_or_default());

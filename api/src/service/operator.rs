@@ -1,0 +1,49 @@
+//! What the admin area needs from the node that runs this API.
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use model::cluster::setting::SettingSpec;
+use model::time::Timestamp;
+
+use crate::http::error::{ApiError, Code};
+use crate::service::app::App;
+
+/// The node's knowledge about its cluster.
+#[async_trait]
+pub trait Operator: Send + Sync + 'static {
+    /// Returns the settings that admins may read and change, in the order in which they are shown.
+    fn settings(&self) -> Vec<CommunitySetting>;
+    /// Queries all nodes. Takes a few seconds if one does not respond.
+    async fn health(&self) -> SiteHealth;
+}
+
+/// A cluster setting that admins may change. Every value that its kind allows must be usable.
+#[derive(Clone, Debug)]
+pub struct CommunitySetting {
+    pub spec: SettingSpec,
+    /// The section of the form, for example `quotas`.
+    pub group: &'static str,
+    /// The value on this node while the cluster has none; empty if there is none.
+    pub default: String,
+}
+
+/// What `yin status` reports, for all nodes.
+#[derive(Clone, Debug, Default)]
+pub struct SiteHealth {
+    /// Each warning with the ids of the nodes that it is about; none if it is about the cluster.
+    pub warnings: Vec<(String, Vec<u64>)>,
+    /// The free space on this node's disk.
+    pub disk_free_bytes: u64,
+    /// When the latest complete backup was made.
+    pub last_backup: Option<Timestamp>,
+    /// Why this node cannot transcode, and what to do.
+    pub ffmpeg_problem: Option<String>,
+}
+
+impl App {
+    /// Fails with [`Code::Unavailable`] while the node starts or stops.
+    pub(crate) fn operator(&self) -> Result<Arc<dyn Operator>, ApiError> {
+        let operator = self.operator.get().and_then(std::sync::Weak::upgrade);
+        operator.ok_or_else(|| Code::Unavailable.into())
+    }
+}

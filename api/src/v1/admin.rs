@@ -1,0 +1,367 @@
+//! The admin area: health, community settings, the site's icon, and password reset links.
+use axum::extract::{Request, State};
+use model::account::{CODE_LIFETIME_MS, user};
+use model::cluster::setting::{self, SettingKind};
+use model::cluster::site;
+use model::engine::key;
+use model::engine::read::Read as _;
+use model::engine::view::View;
+use model::error::Fault;
+use model::id::{UserId, VideoId};
+use model::moderation::admin::{self, Administer, ICON_SIDES};
+use model::privacy::visibility::Role;
+use model::video::{job, ladder};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::service::codes;
+use crate::service::operator::CommunitySetting;
+use crate::service::profile::AVATAR_BYTES_MAX;
+use crate::v1::V1;
+use crate::v1::call::{V1Call, created, ok};
+use crate::v1::me::Image;
+use crate::v1::paging::{Paging, page};
+use crate::v1::scalar::{Id, Time};
+
+const FAILED_JOBS_MAX: usize = 100;
+
+/// The state of the cluster.
+#[derive(Serialize, ToSchema)]
+struct Health {
+    /// Those of `yin status`, from all nodes.
+    warnings: Vec<HealthWarning>,
+    /// Of the node that responds.
+    disk_free_bytes: u64,
+    /// Absent if there is no complete backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = DateTime, nullable = false)]
+    last_backup_at: Option<Time>,
+    /// At most 100.
+    failed_jobs: Vec<FailedJob>,
+    /// Why videos are not transcoded, and what to do. Absent if a node transcodes, or that is turned off.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    transcoding_problem: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct HealthWarning {
+    /// The problem and its remedy, in English. Commands are enclosed in backquotes.
+    text: String,
+    /// The nodes that it is about. Empty if it is about the cluster.
+    node_ids: Vec<String>,
+}
+
+/// A media job that is not repeated automatically.
+#[derive(Serialize, ToSchema)]
+struct FailedJob {
+    #[schema(value_type = String)]
+    video_id: Id,
+    task: &'static str,
+    reason: String,
+}
+
+/// A community setting. Values are strings, as in `yin config set`.
+#[derive(Serialize, ToSchema)]
+struct Setting {
+    name: &'static str,
+    /// Known values: `identity`, `texts`, `access`, `quotas`, `words`.
+    group: &'static str,
+    /// Known values: `switch` (`true` or `false`), `number`, `choice`, `color`, `text`, `lines` (a text with line
+    /// breaks), `list` (separated by commas or line breaks).
+    kind: &'static str,
+    /// What it does, in English.
+    purpose: &'static str,
+    /// The value in use. Empty if there is none.
+    value: String,
+    default: String,
+    /// The values of a `choice`.
+    choices: Vec<String>,
+    /// Of a `number`; may be empty.
+    unit: &'static str,
+    /// Of its latest change; 0 if there was none.
+    revision: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+struct SettingList {
+    items: Vec<Setting>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SettingUpdate {
+    /// An empty string restores the default.
+    value: String,
+    /// The `revision` that you saw. If it is not the latest, the request fails with `setting_changed`.
+    #[schema(nullable = false)]
+    revision: Option<u64>,
+}
+
+/// A change of a community setting. An empty value is the default. To undo it, send `old_value` with its `id` as the
+/// `revision`.
+#[derive(Serialize, ToSchema)]
+pub(super) struct SettingChange {
+    #[schema(value_type = String)]
+    id: Id,
+    name: String,
+    old_value: String,
+    value: String,
+    /// Absent for an operator.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, nullable = false)]
+    admin_id: Option<Id>,
+    #[schema(value_type = String, format = DateTime)]
+    created_at: Time,
+}
+
+page!(SettingChangePage of SettingChange);
+
+/// It is shown only once.
+#[derive(Serialize, ToSchema)]
+struct ResetLink {
+    url: String,
+    expires_in_ms: u64,
+}
+
+impl Setting {
+    fn read(view: &impl View, row: CommunitySetting) -> Result<Self, Fault> {
+        let CommunitySetting {
+            spec,
+            group,
+            default,
+        } = row;
+        let stored = view.read(&key::Configured {
+            name: spec.name.to_owned(),
+        })?;
+        let value = stored.as_ref().and_then(|it| spec.kind.check(&it.value));
+        let (kind, choices) = match spec.kind {
+            SettingKind::Switch => ("switch", Vec::new()),
+            SettingKind::Number { .. } => ("number", Vec::new()),
+            SettingKind::Color => ("color", Vec::new()),
+            SettingKind::Choice(all) => ("choice", all.iter().map(u64::to_string).collect()),
+            SettingKind::Word(all) => ("choice", all.iter().copied().map(str::to_owned).collect()),
+            SettingKind::Text { .. } if site::has_lines(spec.name) => ("lines", Vec::new()),
+            SettingKind::Text { .. } if is_list(spec.name) => ("list", Vec::new()),
+            SettingKind::Text { .. } | SettingKind::Rate { .. } => ("text", Vec::new()),
+        };
+        Ok(Self {
+            name: spec.name,
+            group,
+            kind,
+            purpose: spec.purpose,
+            value: shown(spec.name, value.as_ref().unwrap_or(&default)),
+            default,
+            choices,
+            unit: spec.unit,
+            revision: stored.map_or(0, |it| it.revision),
+        })
+    }
+}
+
+/// Get the warnings and failures that need attention
+#[utoipa::path(get, path = "/v1/admin/health", tag = "admin", responses((status = 200, description = "The health", body = Health)))]
+pub(super) async fn get_health(call: V1Call) -> HandlerResult {
+    let view = call.read_as(Role::Admin).await?.view;
+    let failures = ladder::failures(&view).take(FAILED_JOBS_MAX).map(|entry| {
+        entry.map(|(key, reason)| FailedJob {
+            video_id: Id(key.video.0),
+            task: key.task.name(),
+            reason,
+        })
+    });
+    let failed_jobs = failures.collect::<Result<_, _>>()?;
+    let has_transcoder = job::has_transcoder(&view, model::time::request_time(&view)?)?;
+    drop(view);
+    let health = call.app.operator()?.health().await;
+    let warnings = health
+        .warnings
+        .into_iter()
+        .map(|(text, nodes)| HealthWarning {
+            text,
+            node_ids: nodes.iter().map(u64::to_string).collect(),
+        });
+    Ok(ok(&Health {
+        warnings: warnings.collect(),
+        disk_free_bytes: health.disk_free_bytes,
+        last_backup_at: health.last_backup.map(Time),
+        failed_jobs,
+        transcoding_problem: health.ffmpeg_problem.filter(|_| !has_transcoder),
+    }))
+}
+
+/// Repeat the failed media jobs of a video
+#[utoipa::path(
+    post, path = "/v1/admin/videos/{id}/retry", tag = "admin",
+    responses((status = 204, description = "The video has no failed jobs now"))
+)]
+pub(super) async fn retry_jobs(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_as(Role::Admin).await?;
+    let retry = Administer::RetryJobs(call.id("id", VideoId)?);
+    call.write_and_respond(caller, retry).await
+}
+
+/// List the community settings
+///
+/// Other cluster settings can be read and changed only with `yin config`.
+#[utoipa::path(get, path = "/v1/admin/settings", tag = "admin", responses((status = 200, description = "All of them", body = SettingList)))]
+pub(super) async fn list_settings(call: V1Call) -> HandlerResult {
+    let view = call.read_as(Role::Admin).await?.view;
+    let rows = call.app.operator()?.settings().into_iter();
+    let items = rows
+        .map(|row| Setting::read(&view, row))
+        .collect::<Result<_, _>>()?;
+    Ok(ok(&SettingList { items }))
+}
+
+/// Change a community setting
+#[utoipa::path(
+    put, path = "/v1/admin/settings/{name}", tag = "admin", request_body = SettingUpdate,
+    responses((status = 200, description = "The setting", body = Setting))
+)]
+pub(super) async fn update_setting(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_as(Role::Admin).await?;
+    let name = call.path("name")?;
+    let SettingUpdate { value, revision } = call.json()?;
+    let mut rows = call.app.operator()?.settings().into_iter();
+    let row = rows
+        .find(|row| row.spec.name == name)
+        .ok_or(Code::SettingNotFound)?;
+    let change = Administer::Setting {
+        name: name.to_owned(),
+        value: stored_form(name, row.spec.kind, &value)?,
+        seen: revision,
+    };
+    let written = match call.write(Some(caller.token), change.into()).await {
+        Err(error) if error.code == Code::SubjectChanged => Err(Code::SettingChanged.into()),
+        result => result,
+    }?;
+    Ok(ok(&Setting::read(
+        &call.read_after(&written).await?.view,
+        row,
+    )?))
+}
+
+/// List the changes of community settings
+#[utoipa::path(
+    get, path = "/v1/admin/setting-changes", tag = "admin", params(Paging),
+    responses((status = 200, description = "Newest first", body = SettingChangePage))
+)]
+pub(super) async fn list_setting_changes(call: V1Call) -> HandlerResult {
+    let reader = call.read_as(Role::Admin).await?;
+    let paging = Paging::of(&call)?;
+    let rows = call.app.operator()?.settings();
+    let is_shown = |name: &str| rows.iter().any(|row| row.spec.name == name);
+    let page = setting::changes(&reader.view, is_shown, paging.after, paging.limit)?;
+    let next_cursor = paging.cursor(&reader, page.next);
+    let items = page.items.into_iter().map(|(revision, it)| SettingChange {
+        id: Id(revision),
+        old_value: shown(&it.name, &it.old.unwrap_or_default()),
+        value: shown(&it.name, &it.new),
+        admin_id: admin::author_id(&it.author).map(|id| Id(id.0)),
+        created_at: Time(it.changed),
+        name: it.name,
+    });
+    let items = items.collect();
+    Ok(ok(&SettingChangePage { items, next_cursor }))
+}
+
+/// Upload the site's icon
+///
+/// The image is cropped to a square and re-encoded. It should be at least 512 pixels wide.
+#[utoipa::path(
+    put, path = "/v1/admin/icon", tag = "admin",
+    request_body(content = inline(Image), content_type = "application/octet-stream"),
+    responses((status = 204, description = "The site has the icon"))
+)]
+pub(super) async fn set_icon(State(api): State<V1>, request: Request) -> HandlerResult {
+    let call = V1Call::receive(&api, request, AVATAR_BYTES_MAX).await?;
+    let caller = call.authenticate_as(Role::Admin).await?;
+    let mut files = [Vec::new(), Vec::new()];
+    for (file, side) in files.iter_mut().zip(ICON_SIDES) {
+        *file = call
+            .app
+            .uploads
+            .square(&call.body, Some(side))
+            .await?
+            .bytes
+            .to_vec();
+    }
+    call.write_and_respond(caller, Administer::Icon(Some(files)))
+        .await
+}
+
+/// Remove the site's icon
+#[utoipa::path(delete, path = "/v1/admin/icon", tag = "admin", responses((status = 204, description = "The site has the built-in icon")))]
+pub(super) async fn delete_icon(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_as(Role::Admin).await?;
+    call.write_and_respond(caller, Administer::Icon(None)).await
+}
+
+/// Create a link that resets a user's password
+///
+/// The user is alerted. Using the link ends all sessions, and removes the email address and the recovery codes. A
+/// moderator or an admin can get such a link only from `yin user reset-password`.
+#[utoipa::path(
+    post, path = "/v1/admin/users/{id}/reset-link", tag = "admin",
+    responses((status = 201, description = "The link, which replaces earlier ones", body = ResetLink))
+)]
+pub(super) async fn create_reset_link(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_as(Role::Admin).await?;
+    let (user, view) = (call.id("id", UserId)?, call.read_locally().await?.view);
+    let profile = user::profile(&view, Some(user), user)?.ok_or(Code::UserNotFound)?;
+    drop(view);
+    if profile.standing.role > Role::User {
+        let message =
+            "staff get a reset link only from the operator: run `yin user reset-password NAME`";
+        return Err(ApiError::new(Code::RoleRequired, message));
+    }
+    let code = codes::generate(&*call.app.parts.random);
+    let issue = Administer::ResetLink(user, codes::hash(&code));
+    call.write(Some(caller.token), issue.into()).await?;
+    Ok(created(&ResetLink {
+        url: codes::reset_link(call.site().as_str(), &profile.name, &code),
+        expires_in_ms: CODE_LIFETIME_MS,
+    }))
+}
+
+fn is_list(name: &str) -> bool {
+    [site::RESERVED_NAMES.name, "api.words.list"].contains(&name)
+}
+
+/// Validates a value that a person has entered.
+fn stored_form(name: &str, kind: SettingKind, value: &str) -> Result<String, ApiError> {
+    let line = match value.trim() {
+        "" => return Ok(String::new()),
+        text if site::has_lines(name) => site::escape(text),
+        text if is_list(name) => {
+            let items = text
+                .split(['\n', ',', '，'])
+                .map(str::trim)
+                .filter(|it| !it.is_empty());
+            items.collect::<Vec<_>>().join(", ")
+        }
+        text => text.to_owned(),
+    };
+    kind.check(&line).ok_or_else(|| {
+        let message = match kind {
+            SettingKind::Text { bytes_max } if line.len() > bytes_max => {
+                format!(
+                    "the text has {} bytes: shorten it to {bytes_max}",
+                    line.len()
+                )
+            }
+            _ => format!("the value must be {}", kind.range()),
+        };
+        ApiError::invalid(Code::ValueUnknown, "value", message)
+    })
+}
+
+/// The reverse of [`stored_form`].
+fn shown(name: &str, stored: &str) -> String {
+    match site::has_lines(name) {
+        true => site::unescape(stored),
+        false => stored.to_owned(),
+    }
+}

@@ -1,0 +1,137 @@
+// The admin area: the site's health, a checklist for a new site, and links to the other tools.
+import { useEffect } from "preact/hooks";
+
+import { SettingHistory, SiteSettings } from "./settings.js";
+import { account, call } from "../lib/account.js";
+import { newKey } from "../lib/keys.js";
+import { useEvents } from "../lib/live.js";
+import { useMe } from "../lib/me.js";
+import { loadSite, site } from "../lib/site.js";
+import { useStore } from "../lib/store.js";
+import { short, sizeOf, t } from "../lib/texts.js";
+import { moment } from "../lib/times.js";
+import { VideoLink } from "../moderation/action.js";
+import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
+import { Invitation } from "../ui/invitation.js";
+import { Empty, ListEnd, useResource } from "../ui/lists.js";
+import { LinkRow, attempt } from "../ui/menu.js";
+import { showNotice } from "../ui/notice.js";
+import { Subpage } from "../ui/subpage.js";
+
+/** The route, icon and title of each tool. */
+const TOOLS = [
+  ["admin/settings", "settings", "siteSettings"],
+  ["moderation/people", "people", "peopleAndRoles"],
+  ["moderation/invites", "mail", "invitations"],
+  ["admin/history", "clock", "settingHistory"],
+  ["moderation/log", "list", "auditLog"],
+];
+
+export function Admin({ id, tab }) {
+  const own = useStore(account);
+  if (!own) return html`<${Invitation} icon="shield" text=${t("logInToAdminister")} />`;
+  return html`<${Area} page=${id} setting=${tab} key=${own.token} />`;
+}
+
+function Area({ page, setting }) {
+  const { me, failure, reload } = useMe();
+  if (!me) return html`<div class="page"><${ListEnd} failure=${failure} more=${reload} /></div>`;
+  if (me.role !== "admin") return html`<div class="page"><${Empty} icon="lock" title=${t("adminsOnly")} /></div>`;
+  if (page === "settings") return html`<${Subpage} title=${t("siteSettings")} parent="/admin"><${SiteSettings} opened=${setting} /><//>`;
+  if (page === "history") return html`<${Subpage} title=${t("settingHistory")} parent="/admin"><${SettingHistory} /><//>`;
+  return html`<${Subpage} title=${t("administration")} parent="/moderation/manage"><${Overview} /><//>`;
+}
+
+function Overview() {
+  const health = useResource("admin/health");
+  const stats = useResource("moderation/stats");
+  useEffect(() => { loadSite(); }, []);
+  useEvents(["notification", "reset"], health.more);
+  const [{ value }, { value: counts }] = [health, stats];
+  const tile = (text, name) => html`<li><b>${text}</b>${t(`count.${name}`)}</li>`;
+  const failed = [health, stats].find((it) => it.failure);
+  // Without waiting for all nodes, so that the tools stay reachable while one is down.
+  return html`
+    <div class="admin">
+      <h2>${t("health")}</h2>
+      ${value && counts ? html`<${Health} health=${value} counts=${counts} />` : html`<${ListEnd} ...${failed ?? health} />`}
+      ${value?.failed_jobs.length > 0 && html`<${FailedJobs} jobs=${value.failed_jobs} onDone=${health.more} />`}
+      ${counts && html`<${Checklist} counts=${counts} />`}
+      <h2>${t("tab.manage")}</h2>
+      <ul class="sheet menu">${TOOLS.map(([to, icon, text]) => html`<${LinkRow} to=${to} icon=${icon} text=${t(text)} />`)}</ul>
+      ${value && counts && html`
+        <ul class="tiles">
+          ${tile(short(counts.users), "users")}${tile(sizeOf(counts.stored_bytes), "stored_bytes")}
+          ${tile(sizeOf(value.disk_free_bytes), "disk_free_bytes")}
+        </ul>
+      `}
+    </div>
+  `;
+}
+
+/** The server's warnings are in English. */
+function Health({ health: { warnings, transcoding_problem, last_backup_at }, counts }) {
+  const remedy = (text) => html`
+    <span lang="en">${text.replace(/^\w(?=[a-z]* )/, (it) => it.toUpperCase()).split("`").map((part, at) => (at % 2 ? html`<code>${part}</code>` : part))}</span>
+  `;
+  const titleOf = ({ text, node_ids }) => [
+    text.includes("low on disk space") && t(counts.disk === "full" ? "disk.full" : "disk.low"),
+    node_ids.length > 0 && t("onNodes", { ids: node_ids.join(", ") }),
+  ].filter(Boolean).join(" ");
+  const note = (content) => html`<p class="note"><${Icon} name="info" /><span>${content}</span></p>`;
+  return html`
+    ${warnings.length === 0 && html`<p class="healthy"><${Icon} name="check" />${t("noWarnings")}</p>`}
+    ${warnings.map((it) => html`<div class="warning"><${Icon} name="warning" /><p><b>${titleOf(it)}</b>${remedy(it.text)}</p></div>`)}
+    ${transcoding_problem && note(html`${t("noTranscoding")} ${remedy(transcoding_problem)}`)}
+    ${counts.has_backups
+      ? note(last_backup_at ? t("lastBackup", { time: moment(last_backup_at) }) : t("noBackupYet"))
+      : note(html`${t("noBackups")} <code>yin config set backup.to LOCATION --data DIR</code>`)}
+  `;
+}
+
+function FailedJobs({ jobs, onDone }) {
+  const retry = (id) => attempt(async () => {
+    await call("POST", `admin/videos/${id}/retry`, { key: newKey() });
+    showNotice(t("done.retry_jobs"));
+    await onDone();
+  });
+  return html`
+    <h2>${t("failedJobs")}</h2>
+    <ul class="cards">
+      ${jobs.map(({ video_id, task, reason }) => html`
+        <li class="card" key="${video_id} ${task}">
+          <${VideoLink} id=${video_id} />
+          <p class="quoted" lang="en"><small>${task}</small>${reason}</p>
+          <div class="buttons"><button class="button small" onClick=${() => retry(video_id)}>${t("retry")}</button></div>
+        </li>
+      `)}
+    </ul>
+  `;
+}
+
+/** It disappears when all is done. */
+function Checklist({ counts }) {
+  const loaded = useStore(site);
+  const steps = loaded && [
+    ["name", loaded.name !== "yin", "admin/settings/site.name"],
+    ["rules", loaded.rules, "admin/settings/site.rules"],
+    ["privacy", loaded.privacy, "admin/settings/site.privacy"],
+    ["contact", loaded.contact, "admin/settings/site.contact"],
+    ["video", counts.videos > 0, "upload"],
+    ["people", counts.users > 1, "moderation/invites"],
+  ];
+  return steps?.some(([, isDone]) => !isDone) && html`
+    <h2>${t("checklist")}</h2>
+    <ul class="sheet menu checklist">
+      ${steps.map(([name, isDone, to]) => html`
+        <li class=${isDone ? "is-done" : ""}>
+          <a href="#/${to}">
+            <${Icon} name=${isDone ? "check" : "plus"} /><b>${t(`step.${name}`)}</b><small>${isDone ? t("done") : ""}</small>
+            <${Icon} name="forward" />
+          </a>
+        </li>
+      `)}
+    </ul>
+  `;
+}

@@ -1,0 +1,65 @@
+//! The admin area: its samples and script syntax.
+use model::account::CodeHash;
+use model::engine::command::Operation;
+use model::id::{UserId, VideoId};
+use model::moderation::Subject;
+use model::moderation::action::Measure;
+use model::moderation::admin::{Administer, ReportWarnings, Warnings};
+use model::privacy::visibility::Role;
+use model::time::Timestamp;
+
+use crate::formats::line;
+use crate::scripts::line::Args;
+use crate::world::World;
+
+pub(crate) fn operations() -> [Operation; 2] {
+    [icon(1), ReportWarnings { topics: vec![300] }.into()]
+}
+
+pub(crate) fn records(out: &mut String) {
+    line(out, "Vec<u8>", &vec![1_u8, 2]);
+    line(out, "Warnings", &Warnings([(300, Timestamp(9))].into()));
+}
+
+/// Makes `bob`, who has the id `user`, an admin, and leaves every key of the admin area.
+pub(crate) fn add_data(world: &mut World, user: UserId) {
+    let mut promotion = crate::abuse::decision(Subject::User(user), Measure::SetRole(Role::Admin));
+    promotion.is_operator = true;
+    world.run("", promotion.into());
+    for operation in operations() {
+        world.run("bob", operation);
+    }
+}
+
+/// Parses a line of a script. `user` and `video` are those that the first word names.
+pub(crate) fn operation(
+    word: &str,
+    args: &Args,
+    user: UserId,
+    video: VideoId,
+) -> Option<Operation> {
+    Some(match word {
+        "administer" => match args.words.last()?.as_str() {
+            "icon" => icon(args.number("byte")?),
+            "no_icon" => Administer::Icon(None).into(),
+            "retry" => Administer::RetryJobs(video).into(),
+            "reset" => Administer::ResetLink(user, CodeHash([1; 32])).into(),
+            value => Administer::Setting {
+                name: args.word(0).to_owned(),
+                value: value.to_owned(),
+                seen: args.number("seen"),
+            }
+            .into(),
+        },
+        "report_warnings" => ReportWarnings {
+            topics: args.words.iter().flat_map(|it| it.parse()).collect(),
+        }
+        .into(),
+        _ => return None,
+    })
+}
+
+fn icon(byte: u64) -> Operation {
+    let byte = byte.to_le_bytes()[0];
+    Administer::Icon(Some([vec![byte], vec![byte; 2]])).into()
+}

@@ -1,0 +1,108 @@
+// A new admin sets up a site with nothing but a phone. The site's disk is low on space.
+// Started by tests/tests/blackbox/operations/admin_area.rs.
+//
+//   node admin.mjs BROWSER OUT LINK
+//
+// LINK is the one that `yin up` prints for the first admin.
+import { strict as assert } from "node:assert";
+
+import { DESKTOP, PASSWORD, PHONE, Person, openBrowser, traceFailures } from "./people.mjs";
+import { call, register } from "./sample.mjs";
+import { lookAt } from "./screens.mjs";
+
+const ICON = new URL("../../docs/images/app-phone.jpg", import.meta.url).pathname;
+/** Markup, and a placeholder of the page's template. */
+const NAME = "Harbour <Clips> & {tags}";
+const RULES = "Be kind.\nNo C:\\new folders.";
+const [program, out, link] = process.argv.slice(2);
+const { origin } = new URL(link);
+
+traceFailures(out);
+const browser = await openBrowser(program);
+const ada = await Person.arrive(browser, link, PHONE);
+const row = (name) => ada.page.getByRole("button", { name: new RegExp(`^${name}`) });
+const save = async () => {
+  await ada.press("Save");
+  await ada.page.getByRole("dialog").waitFor({ state: "detached" });
+};
+
+console.log("signs up, and sees the warning");
+await ada.field("Invitation code").waitFor();
+await ada.submit({ "User name": "ada", Password: PASSWORD });
+await ada.button("I’ve saved them").click();
+await ada.reads("Storage is running low");
+await ada.reads("enlarge the disk");
+await ada.link("Name your site").waitFor();
+await lookAt(ada, "overview", out);
+
+console.log("names the site, and gives it rules, a colour and an icon");
+await ada.link("Name your site").click();
+await ada.field("Site name").fill("x".repeat(101));
+await ada.press("Save");
+await ada.reads("shorten it to 100");
+await ada.field("Site name").fill(NAME);
+await save();
+await ada.page.waitForFunction((name) => document.title.endsWith(name), NAME);
+await row("Rules").click();
+await ada.field("Rules").fill(RULES);
+await lookAt(ada, "editor", out);
+await save();
+// White text on it would fail the audit.
+await row("Colour").click();
+await ada.field("Colour").fill("#22ddcc");
+await save();
+await ada.page.locator("input[type=file]").setInputFiles(ICON);
+await ada.page.waitForFunction(() => document.querySelector(".icon-editor img")?.naturalWidth === 96);
+await lookAt(ada, "settings", out);
+
+console.log("opens registration, undoes that, and closes it");
+const setRegistration = async (label) => {
+  await ada.open("#/admin/settings");
+  await row("Registration").click();
+  await ada.field("Registration").selectOption({ label });
+  await save();
+};
+await setRegistration("Open to everyone");
+await register(origin, "bert");
+await ada.open("#/admin/history");
+await ada.page.locator(".change", { hasText: "Open to everyone" }).getByRole("button", { name: "Undo" }).click();
+await ada.page.locator(".change", { hasText: "Open to everyone" }).nth(1).waitFor();
+await lookAt(ada, "history", out);
+assert.equal((await call(origin, undefined, "GET", "site")).registration, "invite");
+await setRegistration("Closed");
+await assert.rejects(register(origin, "carl"), /registration_closed/);
+
+console.log("helps a user who has lost his password");
+await ada.open("#/moderation/people");
+await ada.link("@ada").waitFor();
+await lookAt(ada, "users", out);
+await ada.page.getByRole("searchbox").fill("ER");
+await ada.link("@ada").waitFor({ state: "detached" });
+await ada.link("@bert").click();
+await ada.button("Password reset link").click();
+await ada.press("Create link");
+const reset = await ada.page.locator(".codes code").textContent();
+await lookAt(ada, "reset-link", out);
+await ada.press("Done");
+await ada.open("#/moderation/log");
+await ada.sees("Password reset link created");
+await ada.sees("Site name");
+await lookAt(ada, "log", out);
+const code = new URLSearchParams(reset.split("?")[1]).get("code");
+await call(origin, undefined, "POST", "password-resets", { name: "bert", code, new_password: "another horse" });
+
+console.log("visitors see the site's own identity");
+const guest = await Person.arrive(browser, `${origin}/terms`, DESKTOP);
+await guest.page.getByRole("heading", { name: NAME }).waitFor();
+assert.equal(await guest.page.locator(".prose").textContent(), RULES);
+await lookAt(guest, "terms", out);
+const devtools = await guest.context.newCDPSession(guest.page);
+const { data, errors } = await devtools.send("Page.getAppManifest");
+assert.deepEqual([JSON.parse(data).name, errors], [NAME, []]);
+const reader = await Person.arrive(browser, `${origin}/terms`, { ...PHONE, javaScriptEnabled: false });
+assert.equal(await reader.page.title(), `Rules · ${NAME}`);
+assert.equal(await reader.page.locator("article p").first().textContent(), RULES);
+
+ada.hasNoErrors(400);
+guest.hasNoErrors();
+await browser.close();
