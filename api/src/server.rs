@@ -2,9 +2,11 @@
 //! media files, health checks and `/edge`.
 pub(crate) mod certificate;
 pub(crate) mod cors;
+pub(crate) mod embed;
 pub(crate) mod files;
 pub(crate) mod health;
 pub(crate) mod https;
+pub(crate) mod lists;
 pub(crate) mod middleware;
 pub(crate) mod nearest;
 pub(crate) mod page;

@@ -126,7 +126,7 @@ impl Uploads {
         video::put(self, &self.square(image, None).await?, Duration::ZERO).await
     }
 
-    /// Re-encodes an image as an avatar, or as an icon that is `icon_side` pixels wide.
+    /// Re-encodes an image as an avatar, or as an icon that is at most `icon_side` pixels wide.
     pub(crate) async fn square(
         &self,
         image: &[u8],

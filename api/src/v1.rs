@@ -99,6 +99,8 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Write,  Required, routes!(user::follow_user)),
     endpoint(Write,  Required, routes!(user::unfollow_user)),
     endpoint(Write,  Required, routes!(privacy::update_privacy)),
+    endpoint(Write,  Required, routes!(privacy::limit_reach)),
+    endpoint(Write,  Required, routes!(privacy::unlimit_reach)),
     endpoint(Write,  Required, routes!(privacy::block_user)),
     endpoint(Write,  Required, routes!(privacy::unblock_user)),
     endpoint(Write,  Required, routes!(privacy::mute_user)),

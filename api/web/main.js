@@ -7,7 +7,7 @@ import { pauseAll } from "./feed/players.js";
 import { Tabs } from "./feed/tabs.js";
 import { FEEDS, startingWith } from "./feed/videos.js";
 import { loginRequest } from "./lib/account.js";
-import { knownUser, nameOf, useRecords } from "./lib/records.js";
+import { knownUser, knownVideo, nameOf, useRecords } from "./lib/records.js";
 import { decoded, query, route } from "./lib/route.js";
 import { siteName } from "./lib/site.js";
 import { useStore } from "./lib/store.js";
@@ -65,7 +65,8 @@ function Title({ parts: [page, id] }) {
   useRecords();
   const user = page === "user" && knownUser(id);
   const text = PAGES.get(page)?.[1];
-  const name = user ? nameOf(user) : page === "tag" && id ? `#${decoded(id)}` : text && t(text);
+  const video = page === "video" && knownVideo(id);
+  const name = user ? nameOf(user) : video ? video.title : page === "tag" && id ? `#${decoded(id)}` : text && t(text);
   const { total } = useStore(unread);
   const site = useStore(siteName);
   const title = (total ? `(${total}) ` : "") + (name ? `${name} · ${site}` : site);

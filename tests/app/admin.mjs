@@ -7,10 +7,11 @@
 import { strict as assert } from "node:assert";
 
 import { DESKTOP, PASSWORD, PHONE, Person, openBrowser, traceFailures } from "./people.mjs";
-import { call, register } from "./sample.mjs";
+import { reachStory } from "./reach.mjs";
+import { call, logIn, register } from "./sample.mjs";
 import { lookAt } from "./screens.mjs";
 
-const ICON = new URL("../../docs/images/app-phone.jpg", import.meta.url).pathname;
+const ICON = new URL("../../api/web/icons/icon-180.png", import.meta.url).pathname;
 /** Markup, and a placeholder of the page's template. */
 const NAME = "Harbour <Clips> & {tags}";
 const RULES = "Be kind.\nNo C:\\new folders.";
@@ -98,10 +99,13 @@ assert.equal(await guest.page.locator(".prose").textContent(), RULES);
 await lookAt(guest, "terms", out);
 const devtools = await guest.context.newCDPSession(guest.page);
 const { data, errors } = await devtools.send("Page.getAppManifest");
-assert.deepEqual([JSON.parse(data).name, errors], [NAME, []]);
+assert.deepEqual([JSON.parse(data).name, JSON.parse(data).icons[0].sizes, errors], [NAME, "180x180", []]);
 const reader = await Person.arrive(browser, `${origin}/terms`, { ...PHONE, javaScriptEnabled: false });
 assert.equal(await reader.page.title(), `Rules · ${NAME}`);
 assert.equal(await reader.page.locator("article p").first().textContent(), RULES);
+
+console.log("a video is embedded in another site");
+await reachStory({ browser, origin, out, author: await logIn(origin, "bert", "another horse") });
 
 ada.hasNoErrors(400);
 guest.hasNoErrors();

@@ -3,7 +3,7 @@ use std::io::{BufRead, Seek};
 
 use image::codecs::jpeg::JpegEncoder;
 use image::codecs::png::{self, CompressionType, PngEncoder};
-use image::imageops::{self, FilterType};
+use image::imageops::FilterType;
 use image::metadata::Orientation;
 use image::{DynamicImage, ImageDecoder, ImageError, ImageReader, Rgb, RgbImage};
 use serde::{Deserialize, Serialize};
@@ -46,17 +46,19 @@ pub(crate) fn encode(input: impl BufRead + Seek) -> Result<Vec<u8>, InvalidImage
     Ok(jpeg)
 }
 
-/// Like [`encode`], but returns a PNG file whose width and height are exactly `side` pixels. Browsers install an app
-/// only with such an icon.
-pub(crate) fn encode_icon(input: impl BufRead + Seek, side: u32) -> Result<Vec<u8>, InvalidImage> {
-    let icon = imageops::resize(&square(input, side)?, side, side, FilterType::Triangle);
+/// Like [`encode`], but returns a PNG file that is at most `side_max` pixels wide. Browsers install no app whose icon
+/// is a JPEG.
+pub(crate) fn encode_icon(
+    input: impl BufRead + Seek,
+    side_max: u32,
+) -> Result<Vec<u8>, InvalidImage> {
     let mut png = Vec::new();
     let encoder = PngEncoder::new_with_quality(
         &mut png,
         CompressionType::Default,
         png::FilterType::Adaptive,
     );
-    icon.write_with_encoder(encoder)?;
+    square(input, side_max)?.write_with_encoder(encoder)?;
     Ok(png)
 }
 

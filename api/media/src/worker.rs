@@ -154,8 +154,8 @@ impl CoverWorker {
         Ok(CoverReport::Clip { clip, cover })
     }
 
-    /// Re-encodes the image `input` as a square JPEG without metadata at `output`, or as a PNG file with the
-    /// width and height `icon_side`. Both paths must be absolute. The inner error rejects the image; the outer one is a failure of the child.
+    /// Re-encodes the image `input` as a square JPEG without metadata at `output`, or as a PNG file that is
+    /// at most `icon_side` pixels wide. Both paths must be absolute. The inner error rejects the image; the outer one is a failure of the child.
     pub async fn make_avatar(
         &self,
         input: &Path,

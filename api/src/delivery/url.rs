@@ -59,7 +59,16 @@ pub(crate) fn avatar(base: &BaseUrl, profile: &Profile) -> String {
 
 /// Returns the URL of a video's share page. That of an unlisted video contains its secret.
 pub(crate) fn video_page(site: &BaseUrl, item: &VideoItem) -> String {
-    let page = [site.as_str(), "/v/", itoa::Buffer::new().format(item.id.0)].concat();
+    page_of(site, "/v/", item)
+}
+
+/// Returns the URL of the page that other sites show in a frame, with the same secret as [`video_page`].
+pub(crate) fn embed_page(site: &BaseUrl, item: &VideoItem) -> String {
+    page_of(site, "/embed/", item)
+}
+
+fn page_of(site: &BaseUrl, folder: &str, item: &VideoItem) -> String {
+    let page = [site.as_str(), folder, itoa::Buffer::new().format(item.id.0)].concat();
     match item.access.link {
         0 => page,
         link => format!("{page}?key={link:016x}"),

@@ -92,6 +92,8 @@ pub(crate) struct Content {
     pub(crate) tags: Vec<String>,
     /// HTML for the body.
     pub(crate) body: Option<String>,
+    /// Search engines must not index the page.
+    pub(crate) is_unlisted: bool,
 }
 
 impl Content {
@@ -111,6 +113,25 @@ impl Content {
             .push(format!(r#"<meta name="{name}" content="{value}">"#));
     }
 
+    /// Adds a `<link>` to another representation of the page.
+    pub(crate) fn alternate(&mut self, content_type: &str, url: &str) {
+        let url = escape_html(url);
+        self.tags.push(format!(
+            r#"<link rel="alternate" type="{content_type}" href="{url}">"#
+        ));
+    }
+
+    /// Names the page's own URL, which the app replaces with a route.
+    pub(crate) fn url(&mut self, url: &str) {
+        self.property("url", url);
+        if !self.is_unlisted {
+            self.tags.push(format!(
+                r#"<link rel="canonical" href="{}">"#,
+                escape_html(url)
+            ));
+        }
+    }
+
     fn into_head(mut self, site: &Identity, version: &str) -> String {
         let title = self.title.take();
         self.property("title", title.as_ref().unwrap_or(&site.name));
@@ -118,6 +139,9 @@ impl Content {
         if let Some(text) = self.description.take().or_else(|| site.description.clone()) {
             self.meta("description", &text);
             self.property("description", &text);
+        }
+        if self.is_unlisted || !site.has_reach {
+            self.meta("robots", "noindex");
         }
         // The app shows these before it has loaded `/v1/site`.
         let [small, large] = ICON_SIDES.map(|side| site.icon_path(side));

@@ -14,7 +14,7 @@ use crate::http::response::Unbuffered;
 use crate::http::route::RouteClass::{File, Health, Read};
 use crate::http::route::{self, Route, Row, Tag, row};
 use crate::server::middleware::Middleware;
-use crate::server::{files, health, nearest, page, probe, share, site};
+use crate::server::{embed, files, health, lists, nearest, page, probe, share, site};
 use crate::service::app::App;
 use crate::{douyin, v1};
 
@@ -28,6 +28,12 @@ fn own_routes() -> Vec<Row<App>> {
         row(File, Method::GET,  "/",                      share::home).tag(Tag::Page),
         row(File, Method::GET,  "/v/{id}",                share::video).tag(Tag::Page),
         row(File, Method::GET,  "/@{name}",               share::profile).tag(Tag::Page),
+        row(File, Method::GET,  "/embed/{id}",            embed::page),
+        row(Read, Method::GET,  "/oembed",                embed::oembed),
+        row(Read, Method::GET,  "/@{name}/feed.xml",      lists::user_feed),
+        row(Read, Method::GET,  "/tags/{tag}/feed.xml",   lists::tag_feed),
+        row(Read, Method::GET,  "/sitemap.xml",           lists::sitemap),
+        row(File, Method::GET,  "/robots.txt",            lists::robots),
         row(File, Method::GET,  "/about",                 site::text).tag(Tag::Page),
         row(File, Method::GET,  "/terms",                 site::text).tag(Tag::Page),
         row(File, Method::GET,  "/privacy",               site::text).tag(Tag::Page),

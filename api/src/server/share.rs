@@ -1,24 +1,29 @@
-//! The pages `/`, `/v/{id}` and `/@{name}`: the web app, with its first video and Open Graph tags for link previews.
+//! The pages `/`, `/v/{id}` and `/@{name}`: the web app, with its first video and metadata for previews and crawlers.
 use std::time::Duration;
 
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
+use axum::response::{IntoResponse, Response};
 use http::StatusCode;
+use http::header::{CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
 use model::account::user::Profile;
 use model::id::VideoId;
+use model::privacy::reach;
 use model::privacy::visibility::VideoRef;
 use model::video::{self, VideoItem};
+use serde_json::json;
 
 use crate::delivery::url;
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::response::escape_html;
 use crate::server::page::{self, Content};
-use crate::server::site;
+use crate::server::{embed, site};
 use crate::service::app::App;
 use crate::service::call::Call;
 use crate::service::identity::Identity;
 use crate::service::media_access::MediaUrls;
+use crate::service::session::Reader;
 use crate::service::{ranking, user};
 use crate::v1::source::sources;
 
@@ -66,39 +71,110 @@ fn first_video(app: &App, urls: &MediaUrls, item: &VideoItem) -> Option<String> 
 }
 
 /// `GET /v/{id}`
-pub(crate) async fn video(
-    State(app): State<App>,
-    id: Result<Path<u64>, PathRejection>,
-    head: Parts,
-) -> HandlerResult {
+pub(crate) async fn video(State(app): State<App>, head: Parts) -> HandlerResult {
     let content = async {
-        let Path(id) = id.map_err(|_| Code::VideoNotFound)?;
         let call = admit(&app, &head)?;
-        let mut query = head.uri.query().unwrap_or_default().split('&');
-        let link = query.find_map(|pair| url::link(pair.strip_prefix("key=")?));
-        let id = VideoId(id);
-        let found = call.find(call.read_locally().await?, |view, _| {
-            video::item(view, None, VideoRef { id, link })
-        });
-        let (reader, item) = found.await?.ok_or(Code::VideoNotFound)?;
+        let (reader, item) = find_video(&call, &head.uri.to_string()).await?;
         let urls = MediaUrls::of(&call, &reader.view, None, std::slice::from_ref(&item))?;
         let mut content = Content {
             title: Some(item.title.clone()),
-            description: Some(label(&item.author)),
+            description: Some(summary(&item)),
             tags: Vec::from_iter(first_video(&app, &urls, &item)),
             body: None,
+            is_unlisted: !reach::is_listed(&reader.view, &item)?,
         };
         content.property("type", "video.other");
-        content.property("url", &url::video_page(call.site(), &item));
+        content.url(&url::video_page(call.site(), &item));
         // Link previews cannot blur a picture.
         if !item.access.labels.is_sensitive {
             content.property("image", &urls.url("cover", &item, &item.cover));
             content.property("video", &urls.url("video", &item, item.playable()));
             content.property("video:type", &item.playable().content_type);
         }
+        if reach::is_embeddable(&reader.view, &item)? {
+            embed::advertise(&call, &item, &mut content);
+        }
+        if !content.is_unlisted {
+            // Unescaped, `</script>` in a title would end the element.
+            let data = linked_data(&call, &urls, &item)
+                .to_string()
+                .replace('<', "\\u003c");
+            content.tags.push(format!(
+                r#"<script type="application/ld+json">{data}</script>"#
+            ));
+        }
         Ok(content)
     };
     respond(&app, &head, Some("../"), content.await).await
+}
+
+/// Returns the video that `address` names, as a guest with that link sees it. It is the URL of a share page, of an
+/// embed page, or of the app's route for the video.
+pub(super) async fn find_video(
+    call: &Call,
+    address: &str,
+) -> Result<(Reader, VideoItem), ApiError> {
+    let route = address.split_once("#/").map_or(address, |(_, route)| route);
+    let (path, query) = route.split_once('?').unwrap_or((route, ""));
+    let link = query
+        .split(['&', '#'])
+        .find_map(|pair| url::link(pair.strip_prefix("key=")?));
+    let id = match path.rsplit('/').take(2).collect::<Vec<_>>()[..] {
+        [id, "v" | "embed" | "video"] => id.split('#').next().and_then(|id| id.parse().ok()),
+        _ => None,
+    };
+    let id = VideoId(id.ok_or(Code::VideoNotFound)?);
+    let found = call.find(call.read_locally().await?, |view, _| {
+        video::item(view, None, VideoRef { id, link })
+    });
+    Ok(found.await?.ok_or(Code::VideoNotFound)?)
+}
+
+/// Returns the description of a video, or else its author.
+pub(super) fn summary(item: &VideoItem) -> String {
+    label(&item.author)
+}
+
+/// Returns the width and height of a video in pixels, and its duration in whole seconds, rounded up. A video whose file
+/// has not been inspected yet has none.
+pub(super) fn measures(item: &VideoItem) -> Option<(u64, u64, u64)> {
+    let it = &item.media.as_ref()?.original;
+    Some((
+        it.width.into(),
+        it.height.into(),
+        it.duration_ms.div_ceil(1_000),
+    ))
+}
+
+/// Returns when a video was published, in whole seconds.
+pub(super) fn published(item: &VideoItem) -> jiff::Timestamp {
+    let seconds = i64::try_from(item.published.0 / 1_000).unwrap_or(0);
+    jiff::Timestamp::from_second(seconds).unwrap_or_default()
+}
+
+/// Describes a listed video as a `VideoObject` of schema.org.
+fn linked_data(call: &Call, urls: &MediaUrls, item: &VideoItem) -> serde_json::Value {
+    let (site, date) = (call.site(), published(item).to_string());
+    let count = |action: &str, count: u64| json!({"@type": "InteractionCounter", "interactionType": {"@type": action}, "userInteractionCount": count});
+    let mut data = json!({
+        "@context": "https://schema.org",
+        "@type": "VideoObject",
+        "name": item.title,
+        "description": summary(item),
+        "url": url::video_page(site, item),
+        "embedUrl": url::embed_page(site, item),
+        "contentUrl": urls.url("video", item, item.playable()),
+        "thumbnailUrl": urls.url("cover", item, &item.cover),
+        "uploadDate": date,
+        "datePublished": date,
+        "author": {"@type": "Person", "name": author_name(&item.author), "url": url::user_page(site, &item.author.name)},
+        "interactionStatistic": [count("WatchAction", item.view_count), count("LikeAction", item.favorite_count)],
+    });
+    if let Some((width, height, seconds)) = measures(item) {
+        (data["width"], data["height"]) = (width.into(), height.into());
+        data["duration"] = format!("PT{seconds}S").into();
+    }
+    data
 }
 
 /// `GET /@{name}`
@@ -113,14 +189,20 @@ pub(crate) async fn profile(
         let found = call.find(call.read_locally().await?, |view, _| {
             user::named(view, None, &name)
         });
-        let (_, profile) = found.await?.ok_or(Code::UserNotFound)?;
+        let (reader, profile) = found.await?.ok_or(Code::UserNotFound)?;
+        let page = url::user_page(call.site(), &profile.name);
         let mut content = Content {
             title: Some(label(&profile)),
             description: Some(profile.bio.clone()).filter(|it| !it.is_empty()),
+            is_unlisted: profile.standing.privacy.is_private
+                || !reach::of_user(&reader.view, profile.id)?,
             ..Content::default()
         };
         content.property("type", "profile");
-        content.property("url", &url::user_page(call.site(), &profile.name));
+        content.url(&page);
+        if !content.is_unlisted {
+            content.alternate("application/rss+xml", &format!("{page}/feed.xml"));
+        }
         content.property("image", &url::avatar(call.base(), &profile));
         Ok(content)
     };
@@ -133,7 +215,15 @@ pub(super) fn admit(app: &App, head: &Parts) -> Result<Call, ApiError> {
     Ok(call)
 }
 
-fn label(profile: &Profile) -> String {
+/// Returns the display name, or else the user name.
+pub(super) fn author_name(profile: &Profile) -> &str {
+    match profile.display_name.as_str() {
+        "" => &profile.name,
+        display_name => display_name,
+    }
+}
+
+pub(super) fn label(profile: &Profile) -> String {
     match profile.display_name.as_str() {
         "" => format!("@{}", profile.name),
         display_name => format!("{display_name} (@{})", profile.name),
@@ -155,4 +245,39 @@ pub(super) async fn respond(
     let mut response = page::render(app, head, root, &site, content.unwrap_or_default())?;
     *response.status_mut() = status;
     Ok(response)
+}
+
+/// Returns the first query parameter `name`.
+pub(super) fn parameter(head: &Parts, name: &str) -> Option<String> {
+    let mut pairs = ::url::form_urlencoded::parse(head.uri.query()?.as_bytes());
+    pairs
+        .find(|(key, _)| key == name)
+        .map(|(_, value)| value.into_owned())
+}
+
+/// Returns a document, or the error as plain text with its real status. Caches must
+/// revalidate it, so that a video disappears when it becomes private.
+pub(super) fn document(content_type: &'static str, body: Result<String, ApiError>) -> Response {
+    let headers = |content_type| {
+        [
+            (CONTENT_TYPE, content_type),
+            (CACHE_CONTROL, "no-cache"),
+            (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        ]
+    };
+    match body {
+        Ok(body) => (headers(content_type), body).into_response(),
+        Err(error) => {
+            let retry = error
+                .retry_after_s()
+                .map(|seconds| [(RETRY_AFTER, seconds)]);
+            (
+                error.code.status(),
+                retry,
+                headers("text/plain; charset=utf-8"),
+                error.message,
+            )
+                .into_response()
+        }
+    }
 }

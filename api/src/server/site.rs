@@ -54,7 +54,7 @@ pub(super) async fn describe(
 ) -> Result<(), ApiError> {
     let base = call.site().as_str();
     content.property("type", "website");
-    content.property("url", &format!("{base}{path}"));
+    content.url(&format!("{base}{path}"));
     if let Some(icon) = Identity::of(&call.app).await?.icon_path(ICON_SIDES[1]) {
         content.property("image", &format!("{base}/{icon}"));
     }
@@ -62,11 +62,16 @@ pub(super) async fn describe(
 }
 
 /// `GET /manifest.webmanifest`
-pub(crate) async fn manifest(State(app): State<App>) -> HandlerResult {
-    let site = Identity::of(&app).await?;
-    let png = |src: &str, sizes| json!({"src": src, "sizes": sizes, "type": "image/png"});
-    let icons = match site.icon_path(ICON_SIDES[1]) {
-        Some(path) => json!([png(&path, "512x512")]),
+pub(crate) async fn manifest(State(app): State<App>, head: Parts) -> HandlerResult {
+    let view = admit(&app, &head)?.read_locally().await?.view;
+    let (site, side) = (Identity::read(&view)?, ICON_SIDES[1]);
+    // A small image is not enlarged, and browsers reject an icon whose size is misstated. A PNG file has it here.
+    let width = view
+        .read(&key::IconFile { side })?
+        .and_then(|png| Some(u32::from_be_bytes(*png.get(16..)?.first_chunk()?)));
+    let png = |src: &str, sizes: &str| json!({"src": src, "sizes": sizes, "type": "image/png"});
+    let icons = match site.icon_path(side).zip(width) {
+        Some((path, width)) => json!([png(&path, &format!("{width}x{width}"))]),
         None => json!([
             {"src": "app/current/icons/icon.svg", "sizes": "any", "type": "image/svg+xml"},
             png("app/current/icons/icon-192.png", "192x192"),

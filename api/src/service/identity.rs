@@ -14,6 +14,8 @@ pub(crate) struct Identity {
     pub(crate) name: String,
     pub(crate) description: Option<String>,
     pub(crate) color: Option<String>,
+    /// Whether search engines may index the site.
+    pub(crate) has_reach: bool,
     icon_tag: Option<u64>,
 }
 
@@ -23,6 +25,7 @@ impl Identity {
             name: site::value(view, &site::NAME)?.unwrap_or_default(),
             description: site::value(view, &site::DESCRIPTION)?,
             color: site::value(view, &site::COLOR)?,
+            has_reach: model::privacy::reach::of_site(view)?,
             icon_tag: view.read(&key::IconTag {})?,
         })
     }
@@ -47,6 +50,7 @@ impl Default for Identity {
             name: site::NAME.default.unwrap_or_default().to_owned(),
             description: None,
             color: None,
+            has_reach: false,
             icon_tag: None,
         }
     }

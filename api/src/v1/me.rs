@@ -3,6 +3,7 @@ use axum::extract::{Request, State};
 use model::account;
 use model::account::profile::SetAvatar;
 use model::account::user;
+use model::privacy::reach;
 use model::privacy::visibility::Role;
 use raft::interface::Written;
 use serde::{Deserialize, Serialize};
@@ -39,6 +40,8 @@ struct OwnSettings {
     /// Known values: `user`, `moderator`, `admin`.
     role: &'static str,
     privacy: Privacy,
+    /// See `PUT /v1/me/reach-limit`.
+    reach_limited: bool,
     /// The verified address.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -75,6 +78,7 @@ fn respond(call: &V1Call, reader: &Reader, caller: Caller) -> HandlerResult {
         settings: OwnSettings {
             role: ROLES.name(profile.standing.role),
             privacy: profile.standing.privacy.into(),
+            reach_limited: reach::is_limited(&reader.view, caller.user)?,
             email: recovery.email,
             pending_email: recovery.pending_email,
             recovery_code_count: recovery.codes.len() as u64,

@@ -1,6 +1,7 @@
 //! Privacy settings, blocks, mutes and follow requests.
 use model::privacy::SetPrivacy;
 use model::privacy::block::{self, Barrier, SetBlock, SetMute};
+use model::privacy::reach::LimitReach;
 use model::privacy::visibility::{self, Audience, MessagesFrom};
 use model::social::relation::{self, AcceptFollower, RemoveFollower};
 use serde::{Deserialize, Serialize};
@@ -95,6 +96,25 @@ pub(super) async fn update_privacy(call: V1Call) -> HandlerResult {
     let view = call.read_on(caller, &written).await?.view;
     let standing = visibility::standing(&view, caller.user)?;
     Ok(ok(&Privacy::from(standing.privacy)))
+}
+
+/// Limit your reach
+///
+/// Search engines are asked not to index your profile and videos. Your videos cannot be embedded, and are in no RSS feed.
+/// Links to them still work.
+#[utoipa::path(put, path = "/v1/me/reach-limit", tag = "privacy", responses((status = 204, description = "Your reach is limited")))]
+pub(super) async fn limit_reach(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    call.write_and_respond(caller, LimitReach { is_on: true })
+        .await
+}
+
+/// Remove the limit of your reach
+#[utoipa::path(delete, path = "/v1/me/reach-limit", tag = "privacy", responses((status = 204, description = "Your reach is not limited")))]
+pub(super) async fn unlimit_reach(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    call.write_and_respond(caller, LimitReach { is_on: false })
+        .await
 }
 
 /// Block a user

@@ -42,7 +42,7 @@ struct Site {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     color: Option<String>,
-    /// A PNG file, 96 pixels wide and high. Absent if the site has no icon of its own.
+    /// A square PNG file, at most 96 pixels wide. Absent if the site has no icon of its own.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     icon_url: Option<String>,
@@ -74,7 +74,7 @@ struct Site {
     /// The minimum number of characters in a new password.
     min_password_length: u64,
     /// The available features. Known values: `accounts`, `admin`, `conversations`, `conversion`, `deletion`, `discovery`, `email`,
-    /// `moderation`, `notifications`, `privacy`, `push`, `replies`, `resumable_uploads`, `search`, `transcoding`,
+    /// `moderation`, `notifications`, `privacy`, `push`, `reach`, `replies`, `resumable_uploads`, `search`, `transcoding`,
     /// `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
     features: Vec<&'static str>,
@@ -164,6 +164,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
             .map(|(name, _)| *name)
             .chain(has_transcoder.then_some("transcoding"))
             .chain(can_convert.then_some("conversion"))
+            .chain(model::privacy::reach::of_site(&view)?.then_some("reach"))
             .collect(),
     }))
 }

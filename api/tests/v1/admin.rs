@@ -31,9 +31,13 @@ impl Operator for Node {
     }
 }
 
+pub(super) fn operator() -> Arc<dyn Operator> {
+    Arc::new(Node)
+}
+
 async fn start_with_admin() -> (Cluster, Api, Arc<dyn Operator>) {
     let (cluster, guest) = start(1).await;
-    let node: Arc<dyn Operator> = Arc::new(Node);
+    let node = operator();
     cluster.first().tuner.set_operator(&node);
     let admin = guest.register_as(&cluster, "ada", Role::Admin).await;
     (cluster, admin, node)
@@ -83,6 +87,17 @@ async fn only_community_settings_are_shown_and_changed() {
     assert_eq!(ada.list("/moderation/actions", "/reason").await, changed);
     let history = ada.get("/admin/setting-changes").await;
     assert_eq!(history["items"].as_array().unwrap().len(), 3);
+    let first = ada.get("/admin/setting-changes?limit=1").await;
+    let rest = ada
+        .get(&format!(
+            "/admin/setting-changes?cursor={}",
+            first["next_cursor"].as_str().unwrap()
+        ))
+        .await;
+    assert_eq!(
+        rest["items"],
+        json!([history["items"][1], history["items"][2]])
+    );
     assert_eq!(
         [
             &history["items"][0]["old_value"],
@@ -108,14 +123,6 @@ async fn a_reset_link_is_only_for_ordinary_users_who_are_alerted() {
     let link = |user: &Api| format!("POST /admin/users/{}/reset-link", user.id());
     for (by, user) in [(&mona, &bert), (&ada, &mona), (&ada, &ada)] {
         by.call(&link(user)).await.problem(403, "role_required", "");
-    }
-    for route in [
-        "GET /admin/health",
-        "GET /admin/settings",
-        "GET /admin/setting-changes",
-        "PUT /admin/icon",
-    ] {
-        mona.call(route).await.problem(403, "role_required", "");
     }
     ada.call(&link(&bert)).await.is(201);
     assert!(

@@ -263,11 +263,13 @@ async fn every_list_is_covered() {
     });
     let lists: BTreeSet<_> = lists.map(|(path, _)| &path["/v1".len()..]).collect();
     let covered = LISTS.map(|(route, _)| route.split('?').next().unwrap());
-    // `search.rs` pages through these.
-    let covered =
-        covered
-            .into_iter()
-            .chain(["/search/users", "/search/tags", "/tags/{tag}/videos"]);
+    // `search.rs` and `admin.rs` page through these.
+    let covered = covered.into_iter().chain([
+        "/search/users",
+        "/search/tags",
+        "/tags/{tag}/videos",
+        "/admin/setting-changes",
+    ]);
     let covered = covered.chain(FIXED).chain(DISCOVERY).collect();
     assert_eq!(lists, covered, "add the new list to LISTS");
 }

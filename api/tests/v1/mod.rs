@@ -9,6 +9,7 @@ mod export;
 mod live;
 mod moderation;
 mod push;
+mod reach;
 mod renditions;
 mod search;
 mod site;

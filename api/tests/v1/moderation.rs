@@ -234,6 +234,7 @@ fn valid_body(operation: &Value, user: &Api) -> Value {
         }
         "create_bulk_action" => json!({"user_ids": ["1"], "reason": "r"}),
         "set_role" => json!({"role": "user"}),
+        "update_setting" => json!({"value": "Harbour"}),
         _ => json!({}),
     }
 }
@@ -254,6 +255,9 @@ async fn privileged_routes_need_their_role() {
     let suspended = guest.register_as(&cluster, "sam", Role::Admin).await;
     suspended.decide(&cluster, Measure::Suspend(None)).await;
     let robot = guest.service(&cluster).await;
+    let node = super::admin::operator();
+    cluster.nodes[1].tuner.set_operator(&node);
+    let video = user.publish("t").await;
 
     let (document, mut routes) = (guest.get("/openapi.json").await, 0);
     for (path, item) in document["paths"].as_object().unwrap() {
@@ -261,8 +265,10 @@ async fn privileged_routes_need_their_role() {
             let needed = operation["security"][0]["bearer"][0].as_str();
             assert!(needed.is_some() || !path.contains("/moderation/"), "{path}");
             let Some(needed) = needed else { continue };
-            let route =
-                format!("{} {}", method.to_uppercase(), &path[3..]).replace("{id}", &user.id());
+            let route = format!("{} {}", method.to_uppercase(), &path[3..])
+                .replace("/videos/{id}", &video)
+                .replace("{id}", &user.id())
+                .replace("{name}", "site.name");
             let body = valid_body(operation, &user);
             demoted
                 .decide(&cluster, Measure::SetRole(Role::Moderator))
@@ -282,7 +288,8 @@ async fn privileged_routes_need_their_role() {
                 // The id in a path may not be a user's.
                 let has_passed = got.status.is_success()
                     || (got.status == 404 && method == "delete")
-                    || (got.status == 400 && path.ends_with("/avatar"));
+                    || (got.status == 400
+                        && (path.ends_with("/avatar") || path.ends_with("/icon")));
                 let is_rejected = got.status == 403 && got.json()["name"] == "role_required";
                 assert_eq!(
                     (has_passed, is_rejected),

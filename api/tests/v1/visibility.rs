@@ -204,6 +204,7 @@ fn path(route: &str, user: &str, name: &str, video: &str, comment: &str) -> Opti
         .replace("/users/{id}", &format!("/users/{user}"))
         .replace("/videos/{id}", &format!("/videos/{video}"))
         .replace("/v/{id}", &format!("/v/{video}"))
+        .replace("/embed/{id}", &format!("/embed/{video}"))
         .replace("{user_id}", user)
         .replace("{comment_id}", comment)
         .replace("{name}", name)
@@ -218,14 +219,20 @@ fn path(route: &str, user: &str, name: &str, video: &str, comment: &str) -> Opti
     );
     assert!(!path.contains('{'), "add {route} to this test");
     Some(format!(
-        "{path}?limit=100&user_id={user}&to_user_id={user}&video_id={video}&name={name}&q={words}"
+        "{path}?limit=100&user_id={user}&to_user_id={user}&video_id={video}&name={name}&q={words}&url=/v/{video}"
     ))
 }
 
 fn is_about_a_video(route: &str) -> bool {
-    ["/v1/videos/", "/v/", "/douyin/comment/"]
-        .iter()
-        .any(|it| route.starts_with(it))
+    [
+        "/v1/videos/",
+        "/v/",
+        "/embed/",
+        "/oembed",
+        "/douyin/comment/",
+    ]
+    .iter()
+    .any(|it| route.starts_with(it))
 }
 
 /// Returns the status and the body, without what differs between any two responses.
@@ -251,8 +258,12 @@ async fn check_lists(scene: &Scene, viewer: &Api, letter: char) {
             continue;
         };
         let got = viewer.fetch(&requested).await;
+        // These ignore tokens.
+        let is_xml = route.rsplit('.').next() == Some("xml");
+        let letter = if is_xml { 'G' } else { letter };
         let place = match route {
             "/v1/feeds/latest" | "/douyin/feed/" => Some("feed"),
+            _ if is_xml => Some("feed"),
             "/v1/feeds/trending" => Some("feed"),
             "/v1/feeds/following" => Some("following"),
             "/v1/search/videos" | "/v1/tags/{tag}/videos" => Some("feed"),
@@ -269,7 +280,7 @@ async fn check_lists(scene: &Scene, viewer: &Api, letter: char) {
             );
         }
         // Share pages ignore tokens, and the audit log names users by id.
-        let is_guest_page = route.starts_with("/@");
+        let is_guest_page = route.starts_with("/@") || is_xml;
         if (is_hidden && !is_guest_page || is_guest_page && !["active", "private"].contains(&kind))
             && !route.contains("/moderation/")
         {
@@ -298,7 +309,11 @@ async fn check_video(case: &Case, viewer: &Api, letter: char) {
                 .await
         };
         let got = send(id(&case.video)).await;
-        let letter = if route == "/v/{id}" { 'G' } else { letter };
+        let letter = if ["/v/{id}", "/embed/{id}", "/oembed"].contains(&route) {
+            'G'
+        } else {
+            letter
+        };
         if !case.viewers("direct").contains(letter) {
             assert_eq!(
                 outcome(&got),

@@ -76,8 +76,8 @@ function Health({ health: { warnings, transcoding_problem, last_backup_at }, cou
     <span lang="en">${text.replace(/^\w(?=[a-z]* )/, (it) => it.toUpperCase()).split("`").map((part, at) => (at % 2 ? html`<code>${part}</code>` : part))}</span>
   `;
   const titleOf = ({ text, node_ids }) => [
-    text.includes("low on disk space") && t(counts.disk === "full" ? "disk.full" : "disk.low"),
     node_ids.length > 0 && t("onNodes", { ids: node_ids.join(", ") }),
+    text.includes("low on disk space") && t(counts.disk === "full" ? "disk.full" : "disk.low"),
   ].filter(Boolean).join(" ");
   const note = (content) => html`<p class="note"><${Icon} name="info" /><span>${content}</span></p>`;
   return html`

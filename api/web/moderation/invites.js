@@ -7,14 +7,14 @@ import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { day } from "../lib/times.js";
+import { CopyDialog } from "../ui/copy_dialog.js";
 import { Dialog } from "../ui/dialog.js";
 import { Field, Form, Select } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, joined, usePages } from "../ui/lists.js";
 import { confirmFirst } from "../ui/menu.js";
-import { closeModal, modal } from "../ui/modal.js";
-import { copy } from "../ui/share.js";
+import { modal } from "../ui/modal.js";
 
 const NOTE_MAX = 100;
 const USES = [1, 5, 25, 100];
@@ -69,7 +69,7 @@ function NewInvite({ onCreated }) {
     onCreated(invite);
     setUrl(invite.url);
   };
-  if (url) return html`<${SecretLink} title=${t("inviteReady")} icon="mail" hint=${t("inviteOnce")} url=${url} />`;
+  if (url) return html`<${CopyDialog} title=${t("inviteReady")} icon="mail" hint=${t("inviteOnce")} text=${url} />`;
   const options = (counts, text) => counts.map((count) => [`${count}`, t(text, { count })]);
   return html`
     <${Dialog} title=${t("newInvite")} isSheet>
@@ -78,22 +78,6 @@ function NewInvite({ onCreated }) {
         <${Select} label=${t("inviteUses")} value=${uses} options=${options(USES, "peopleCount")} onChange=${setUses} />
         <${Select} label=${t("validFor")} value=${days} options=${options(DAYS, "days")} onChange=${setDays} />
       <//>
-    <//>
-  `;
-}
-
-/** Shows a link that cannot be shown again. */
-export function SecretLink({ title, icon, hint, url }) {
-  const [copyText, setCopyText] = useState("copy");
-  return html`
-    <${Dialog} title=${title} icon=${icon} isSheet isSticky>
-      <p class="hint">${hint}</p>
-      <p class="codes"><code>${url}</code></p>
-      <button class="button main" aria-live="polite" autofocus
-        onClick=${async () => setCopyText((await copy(url)) ? "codesCopied" : "notCopied")}>
-        <${Icon} name=${copyText === "codesCopied" ? "check" : "copy"} />${t(copyText)}
-      </button>
-      <button class="button cancel" onClick=${closeModal}>${t("done")}</button>
     <//>
   `;
 }

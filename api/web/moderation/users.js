@@ -3,7 +3,6 @@ import { useState } from "preact/hooks";
 
 import { VideoLink } from "./action.js";
 import { accountKinds, showDecision } from "./decision.js";
-import { SecretLink } from "./invites.js";
 import { Log } from "./log.js";
 import { Queue } from "./queue.js";
 import { call } from "../lib/account.js";
@@ -12,6 +11,7 @@ import { loadMe } from "../lib/me.js";
 import { cacheUser } from "../lib/records.js";
 import { sizeOf, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
+import { CopyDialog } from "../ui/copy_dialog.js";
 import { Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Empty, ListEnd, usePages, useResource } from "../ui/lists.js";
@@ -121,7 +121,7 @@ function offerResetLink(user, onDone) {
   // No idempotency key: each attempt generates another code, which replaces the earlier one.
   const run = async () => {
     const { url } = await call("POST", `admin/users/${user.id}/reset-link`);
-    modal.value = html`<${SecretLink} title=${t("resetLink")} icon="key" hint=${t("resetLinkOnce", user)} url=${url} />`;
+    modal.value = html`<${CopyDialog} title=${t("resetLink")} icon="key" hint=${t("resetLinkOnce", user)} text=${url} />`;
     onDone();
   };
   confirmFirst({ title: t("resetLink"), text: t("resetLinkHint", user), action: t("createInvite"), run });

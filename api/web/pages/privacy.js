@@ -6,7 +6,7 @@ import { block, mute } from "./relations.js";
 import { restartFeeds } from "../feed/videos.js";
 import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
-import { cacheMe } from "../lib/me.js";
+import { cacheMe, loadMe, me as latest } from "../lib/me.js";
 import { notices, refreshNotices } from "../lib/notices.js";
 import { change, cacheUser, useRecords } from "../lib/records.js";
 import { useStore } from "../lib/store.js";
@@ -33,7 +33,7 @@ export function Privacy({ me }) {
     setUnsaved((unsaved) => ({ ...unsaved, ...body }));
     const request = saving.then(() => attempt(async () => {
       const saved = await call("PATCH", "me/privacy", { body, key: newKey() });
-      cacheMe({ ...me, private: saved.private, privacy: saved });
+      cacheMe({ ...me, ...latest.value, private: saved.private, privacy: saved });
       restartFeeds();
     }));
     saving = request;
@@ -46,12 +46,20 @@ export function Privacy({ me }) {
     const run = () => save({ private: false });
     confirmFirst({ title: t("confirmPublic"), text: t("confirmPublicHint"), action: t("makePublic"), run });
   };
+  const limitReach = (isOn) => {
+    setUnsaved((unsaved) => ({ ...unsaved, reach: isOn }));
+    const request = saving.then(() => attempt(() => call(isOn ? "PUT" : "DELETE", "me/reach-limit", { key: newKey() }).then(loadMe)));
+    saving = request;
+    request.then(() => saving === request && setUnsaved({}));
+  };
   const toggle = (name, onChange = (isOn) => save({ [name]: isOn })) => html`
     <${Switch} label=${t(`privacy.${name}`)} hint=${t(`privacyHint.${name}`)} isOn=${privacy[name]}
       onChange=${onChange} />
   `;
   return html`
-    <div class="sheet">${toggle("private", setPrivate)}${toggle("hide_likes")}</div>
+    <div class="sheet">${toggle("private", setPrivate)}${toggle("hide_likes")}
+      <${Switch} label=${t("limitReach")} hint=${t("limitReachHint")} isOn=${unsaved.reach ?? me.reach_limited} onChange=${limitReach} />
+    </div>
     <div class="sheet stack">
       <${AudienceSelect} label=${t("defaultAudience")} value=${privacy.default_audience}
         onChange=${(default_audience) => save({ default_audience })} />

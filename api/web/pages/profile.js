@@ -3,6 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 
 import { Grid, Playlist } from "./grid.js";
 import { People } from "./people.js";
+import { feedItem } from "./reach.js";
 import { block, userItems } from "./relations.js";
 import { Suspension } from "./standing.js";
 import { videosAt } from "../feed/videos.js";
@@ -104,6 +105,7 @@ function Head({ user, isOwn }) {
   const relation = user.blocked
     ? html`<button class="button main" onClick=${() => attempt(() => block(user, false))}>${t("unblock")}</button>`
     : html`<${FollowButton} user=${user} /><a class="button" href="#/messages/${user.id}">${t("message")}</a>`;
+  const feed = () => !user.private && feedItem(`@${encodeURIComponent(user.name)}`);
   return html`
     <header class="head">
       <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
@@ -128,7 +130,7 @@ function Head({ user, isOwn }) {
           <${Icon} name="share" />
         </button>
         ${!isOwn && html`
-          <button class="round" aria-label=${t("moreActions")} onClick=${() => showMenu(nameOf(user), userItems(user))}>
+          <button class="round" aria-label=${t("moreActions")} onClick=${() => showMenu(nameOf(user), [feed(), ...userItems(user)])}>
             <${Icon} name="dots" />
           </button>
         `}

@@ -1,15 +1,18 @@
 // Search for videos, people and hashtags, and the page of a hashtag. Without a query, the trending videos are shown.
 import { Grid, Playlist } from "./grid.js";
+import { feedItem } from "./reach.js";
 import { videosAt } from "../feed/videos.js";
 import { account } from "../lib/account.js";
 import { cacheUser, useRecords } from "../lib/records.js";
 import { decoded, go, goBack, query } from "../lib/route.js";
+import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { FollowButton } from "../ui/follow_button.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
+import { attempt } from "../ui/menu.js";
 import { PersonRow } from "../ui/person.js";
 import { SearchField } from "../ui/search_field.js";
 
@@ -102,12 +105,17 @@ function NoResults({ q }) {
 export function Tag({ id = "", tab: start }) {
   const name = decoded(id);
   const videos = { list: videosAt(`tags/${encodeURIComponent(name)}/videos`), to: (video) => `/tag/${id}/${video}` };
+  useStore(site);
+  const feed = feedItem(`tags/${encodeURIComponent(name)}`);
   if (start) return html`<${Playlist} ...${videos} start=${start} parent="/tag/${id}" />`;
   return html`
     <div class="page hashtag">
       <header class="bar">
         <button class="plain" aria-label=${t("back")} onClick=${() => goBack("/search")}><${Icon} name="back" /></button>
         <h1>#${name}</h1>
+        ${feed && html`
+          <button class="plain last" aria-label=${feed.text} onClick=${() => attempt(feed.run)}><${Icon} name="rss" /></button>
+        `}
       </header>
       <${Grid} ...${videos} hasTitles><${Empty} icon="hash" title=${t("noTagged")} /><//>
     </div>

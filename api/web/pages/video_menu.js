@@ -1,5 +1,6 @@
 // The menu of a video: editing and deletion for its author, reporting and blocking for others.
 import { EditVideo } from "./edit_video.js";
+import { embedItem } from "./reach.js";
 import { recommendationItems } from "./recommendations.js";
 import { blockItem, muteItem } from "./relations.js";
 import { showReport } from "./report.js";
@@ -29,6 +30,7 @@ function ownItems(video) {
   return [
     video.status === "taken_down" && { icon: "info", text: t("seeWhy"), run: () => go("/settings/status") },
     { icon: "pencil", text: t("editVideoAndPrivacy"), run: edit },
+    embedItem(video),
     { icon: "trash", text: t("deleteVideo"), run: () => confirmDelete(video), isGrave: true },
   ];
 }
@@ -39,6 +41,7 @@ function otherItems(video, reason) {
   const moderate = () => showDecision({ target, video, user: author, kinds: videoKinds(video) });
   return [
     ...(reason ? recommendationItems(video, reason) : []),
+    embedItem(video),
     muteItem(author),
     blockItem(author),
     { icon: "flag", text: t("report.video"), run: () => showReport("video", target), isGrave: true },

@@ -5,6 +5,7 @@ pub mod deletion;
 pub mod erasure;
 pub mod journal;
 pub mod purge;
+pub mod reach;
 pub mod visibility;
 
 use serde::{Deserialize, Serialize};

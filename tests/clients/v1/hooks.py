@@ -98,6 +98,7 @@ def before_call(_context, case, _kwargs):
     case.headers.update(account.headers)
     valid = {
         "id": lambda: {"users": peer.id, "videos": video, "me": "current", "moderation": peer.id, "reports": report["id"]}[path.split("/")[2]],
+        **({"id": lambda: video if "/videos/" in path else Account().id} if "/admin/" in path else {}),
         **({"id": invitation} if "invites" in path else {}),
         **({"id": lambda: requester(account)} if "follow-requests" in path else {}),
         **({"id": lambda: peer.id} if "/me/followers" in path else {}),
@@ -125,6 +126,7 @@ def before_call(_context, case, _kwargs):
         "user_ids": lambda: [Account().id],
         "avatar": reported_avatar,
         "role": lambda: "user",
+        **({"name": lambda: "site.description", "value": lambda: "a text"} if "/admin/" in path else {}),
     }
     # Few random combinations of the optional members name one target.
     if path in ["/v1/reports", "/v1/moderation/actions"] and isinstance(case.body, dict) and rng.random() < 0.5:

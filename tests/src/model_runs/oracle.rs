@@ -253,9 +253,9 @@ impl Oracle {
                 self.usable(actor.clone()?, it.video)?;
                 self.send(actor?, &it.message, stamp)
             }
-            Operation::ReadNotifications(_) | Operation::SetNotifications(_) => {
-                actor.map(|_| Reply::Done)
-            }
+            Operation::LimitReach(_)
+            | Operation::ReadNotifications(_)
+            | Operation::SetNotifications(_) => actor.map(|_| Reply::Done),
             Operation::Administer(it) => self.administer(it, actor?, (now, request_time)),
             Operation::Import(it) => Ok(self.import(it, stamp)),
             Operation::RetireBlob(it) => Ok(self.retire(&it.key)),

@@ -95,6 +95,7 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
         "email": recovery.email,
         "pending_email": recovery.pending_email,
         "recovery_code_count": recovery.codes.len(),
+        "reach_limited": model::privacy::reach::is_limited(view, user)?,
         "privacy": {
             "private": privacy.is_private,
             "hide_likes": privacy.hides_likes,

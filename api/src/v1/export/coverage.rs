@@ -4,7 +4,7 @@ use model::engine::key::TABLE;
 /// The kinds of keys whose content is exported, by the path that `README.txt` names.
 #[rustfmt::skip]
 const EXPORTED: &[(&str, &str)] = &[
-    ("account.json", "UserById FeedOf RecoveryOf StoredBy UsedToday"),
+    ("account.json", "UserById LimitedReach FeedOf RecoveryOf StoredBy UsedToday"),
     ("avatar.jpg", "AvatarOf"),
     ("sessions.json", "SessionOf SessionStart"),
     ("push.json", "PushOf"),

@@ -85,6 +85,13 @@ pub const COLOR: SettingSpec = SettingSpec {
         "The colour of buttons and links. The web app adjusts it for contrast.",
     )
 };
+pub const REACH: SettingSpec = SettingSpec {
+    name: "site.reach",
+    kind: SettingKind::Switch,
+    unit: "",
+    default: Some("true"),
+    purpose: "Whether search engines may index the site, other sites may embed its videos, and it has RSS feeds.",
+};
 pub const CONTACT: SettingSpec = text(
     "site.contact",
     1_000,
@@ -101,7 +108,7 @@ pub const PRIVACY: SettingSpec = text(
     "The privacy policy of the site, as plain text of several lines.",
 );
 
-pub static SETTINGS: [SettingSpec; 16] = [
+pub static SETTINGS: [SettingSpec; 17] = [
     REGISTRATION,
     CONFUSABLE_NAMES,
     RESERVED_NAMES,
@@ -115,6 +122,7 @@ pub static SETTINGS: [SettingSpec; 16] = [
     NAME,
     DESCRIPTION,
     COLOR,
+    REACH,
     CONTACT,
     RULES,
     PRIVACY,

@@ -201,6 +201,7 @@ commands! {
     QueueJobs in video::ladder [since V0_10],
     Administer in moderation::admin [since V0_10],
     ReportWarnings in moderation::admin [since V0_10],
+    LimitReach in privacy::reach [since V0_10],
 }
 
 impl Operation {
@@ -238,7 +239,7 @@ impl Operation {
             | O::IssueResetCode(_) | O::ResetPassword(_) | O::SetRecoveryCodes(_) | O::IssueServiceToken(_)
             // Privacy and moderation.
             | O::EditVideo(_) | O::SetPrivacy(_) | O::SetBlock(_) | O::RemoveFollower(_) | O::UnsubscribePush(_)
-            | O::FileReport(_) | O::Decide(_) | O::WithdrawInvitation(_) | O::SetWebhook(_)
+            | O::LimitReach(_) | O::FileReport(_) | O::Decide(_) | O::WithdrawInvitation(_) | O::SetWebhook(_)
             | O::DecideUnchanged(_) | O::RemoveSpam(_) | O::SecureAccount(_) | O::ReportWarnings(_)
             // Without these, webhooks and push messages would be sent again and again.
             | O::AckEvents(_) | O::SettlePushes(_) | O::AckMail(_)

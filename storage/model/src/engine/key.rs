@@ -451,6 +451,8 @@ keys! {
     0xd6 IconFile { side: u64 } => Vec<u8>;
     /// The warnings that admins were alerted to.
     0xd7 Warned {} => crate::moderation::admin::Warnings;
+    /// A user whose profile and videos are not offered to search engines, feed readers and other sites.
+    0xd8 LimitedReach { user: UserId } => ();
 
     /// A moderator or an admin who is not deleted. This key and the following ones exist from level 11 on.
     0xe0 Staff { user: UserId } => ();

@@ -1,10 +1,11 @@
-//! The admin area: its samples and script syntax.
+//! The admin area and reach: their samples and script syntax.
 use model::account::CodeHash;
 use model::engine::command::Operation;
 use model::id::{UserId, VideoId};
 use model::moderation::Subject;
 use model::moderation::action::Measure;
 use model::moderation::admin::{Administer, ReportWarnings, Warnings};
+use model::privacy::reach::{self, LimitReach};
 use model::privacy::visibility::Role;
 use model::time::Timestamp;
 
@@ -12,13 +13,21 @@ use crate::formats::line;
 use crate::scripts::line::Args;
 use crate::world::World;
 
-pub(crate) fn operations() -> [Operation; 2] {
-    [icon(1), ReportWarnings { topics: vec![300] }.into()]
+pub(crate) fn operations() -> [Operation; 3] {
+    [
+        icon(1),
+        ReportWarnings { topics: vec![300] }.into(),
+        LimitReach { is_on: true }.into(),
+    ]
 }
 
 pub(crate) fn records(out: &mut String) {
     line(out, "Vec<u8>", &vec![1_u8, 2]);
-    line(out, "Warnings", &Warnings([(300, Timestamp(9))].into()));
+    line(
+        out,
+        "crate::moderation::admin::Warnings",
+        &Warnings([(300, Timestamp(9))].into()),
+    );
 }
 
 /// Makes `bob`, who has the id `user`, an admin, and leaves every key of the admin area.
@@ -51,12 +60,30 @@ pub(crate) fn operation(
             }
             .into(),
         },
+        "limit_reach" => LimitReach {
+            is_on: args.word(0) == "on",
+        }
+        .into(),
         "report_warnings" => ReportWarnings {
             topics: args.words.iter().flat_map(|it| it.parse()).collect(),
         }
         .into(),
         _ => return None,
     })
+}
+
+#[test]
+fn the_parts_of_the_sitemap_have_each_video_once() {
+    let mut world = World::at(1000);
+    world.register("alice");
+    let videos =
+        Vec::from_iter((0..1_002).map(|number| world.publish("alice", &format!("{number}"))));
+    assert_eq!(reach::parts(&world.memory), Ok(vec![0, 1]));
+    let items = [0, 1, 2, u64::MAX].map(|part| reach::part(&world.memory, part).unwrap());
+    assert_eq!(
+        Vec::from_iter(items.concat().iter().map(|it| it.id)),
+        videos
+    );
 }
 
 fn icon(byte: u64) -> Operation {

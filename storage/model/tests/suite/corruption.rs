@@ -262,6 +262,7 @@ const OPTIONAL: &[&str] = &[
     "InForce",
     "Invited",
     "LegalHold",
+    "LimitedReach",
     "PushOf",
     "RecoveryOf",
     "ServiceAccount",

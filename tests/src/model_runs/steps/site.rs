@@ -7,6 +7,7 @@ use model::engine::command::Operation;
 use model::engine::compat::CountVideos;
 use model::moderation::admin::{Administer, ReportWarnings};
 use model::moderation::outbox::{AckEvents, Hook, SetWebhook, Target};
+use model::privacy::reach::LimitReach;
 use model::social::comment::AddComment;
 
 use super::{DAY_MS, Oracle, Steps, change_setting, user, video};
@@ -83,7 +84,8 @@ impl Steps {
 
 fn admin_operation(rng: &mut Rng, oracle: &Oracle, code: CodeHash, flag: bool) -> Operation {
     let (name, value) = SETTINGS[rng.index(SETTINGS.len())];
-    match rng.below(6) {
+    match rng.below(7) {
+        6 => LimitReach { is_on: flag }.into(),
         0 => ReportWarnings {
             topics: vec![rng.below(3)],
         }

@@ -270,6 +270,9 @@ impl<V: View> Step<'_, '_, V> {
         if self.tx.db.has(&key::FeedOf { user })? {
             self.tx.db.delete(&key::FeedOf { user });
         }
+        if self.tx.db.has(&key::LimitedReach { user })? {
+            self.tx.db.delete(&key::LimitedReach { user });
+        }
         video::upload::forget(&mut self.tx.db, user)?;
         self.tx.db.delete(&key::RecoveryOf { user });
         notification::forget_user(self.tx, user)?;
