@@ -5,6 +5,7 @@
 //!
 //! Start with the route table in `v1` and one resource, such as `v1::user`. Then read `service::call`
 //! (what a handler can do), `server::middleware` (what happens around every handler) and `http::error`.
+mod captions;
 mod delivery;
 mod douyin;
 pub mod edge;

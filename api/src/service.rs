@@ -9,6 +9,7 @@ pub(crate) mod app;
 pub(crate) mod call;
 pub mod codes;
 pub(crate) mod comment;
+pub(crate) mod details;
 pub(crate) mod feed;
 pub(crate) mod health;
 pub(crate) mod idempotency;

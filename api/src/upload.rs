@@ -5,6 +5,7 @@ pub(crate) mod body;
 pub(crate) mod picture;
 pub(crate) mod pieces;
 pub(crate) mod spool;
+mod subtitles;
 pub mod sweeper;
 pub(crate) mod video;
 

@@ -5,6 +5,7 @@ mod account;
 mod action;
 mod admin;
 mod call;
+mod caption;
 mod comment;
 mod conversation;
 mod discovery;
@@ -32,6 +33,7 @@ mod spam;
 pub(crate) mod upload;
 mod user;
 mod video;
+mod video_edit;
 
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock, OnceLock};
@@ -113,9 +115,11 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Write,  Required, routes!(privacy::remove_follower)),
     endpoint(Upload, Required, routes!(publish::upload_video)),
     endpoint(Read,   Optional, routes!(video::get_video)),
-    endpoint(Write,  Required, routes!(video::update_video)),
-    endpoint(Write,  Required, routes!(video::delete_video)),
-    endpoint(Write,  Required, routes!(video::choose_cover)),
+    endpoint(Write,  Required, routes!(video_edit::update_video)),
+    endpoint(Write,  Required, routes!(video_edit::delete_video)),
+    endpoint(Write,  Required, routes!(video_edit::choose_cover)),
+    endpoint(Write,  Required, routes!(caption::set_captions)),
+    endpoint(Write,  Required, routes!(caption::delete_captions)),
     endpoint(Write,  Required, routes!(video::like_video)),
     endpoint(Write,  Required, routes!(video::unlike_video)),
     endpoint(Read,   Optional, routes!(video::list_user_videos)),

@@ -26,6 +26,7 @@ const PAGES_AFTER_MS = 2_000;
 /** The component and the title of each page, by the first part of its route. */
 const PAGES = new Map([
   ["upload", ["Upload", "upload"]],
+  ["captions", ["EditCaptions", "captions"]],
   ["messages", ["Messages", "inbox"]],
   ["inbox", ["Notifications", "activity"]],
   ["search", ["Search", "search"]],

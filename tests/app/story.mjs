@@ -8,6 +8,7 @@
 // `tests/tests/blackbox/social/app.rs` starts this.
 import { abuseStory } from "./abuse.mjs";
 import { accountStory, upgradeStory } from "./accounts.mjs";
+import { captionsStory } from "./captions.mjs";
 import { communityStory } from "./community.mjs";
 import { discoveryStory } from "./discovery.mjs";
 import { inboxStory } from "./inbox.mjs";
@@ -22,6 +23,7 @@ import { composeReadmeImages, screensStory } from "./screens.mjs";
 const STORIES = {
   abuse: [abuseStory],
   accounts: [accountStory],
+  captions: [captionsStory],
   community: [communityStory],
   discovery: [discoveryStory],
   inbox: [inboxStory],

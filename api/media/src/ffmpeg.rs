@@ -1,7 +1,7 @@
 //! Finds ffmpeg, and runs it in a sandbox. Versions 5.1 and later are supported.
 //!
 //! The server starts its own executable with an [`Invocation`]. That child limits its resources, enters the
-//! sandbox and executes ffmpeg. `rendition` and `cover` build the invocations.
+//! sandbox and executes ffmpeg. `rendition` and `cover` build the invocations. `whisper` runs its program likewise.
 
 mod cover;
 mod filters;
@@ -10,8 +10,10 @@ mod ladder;
 mod probe;
 mod rendition;
 mod sound;
+mod subtitles;
 mod timeline;
 mod tone_map;
+mod whisper;
 
 use std::collections::VecDeque;
 use std::ffi::{OsStr, OsString};
@@ -27,6 +29,8 @@ use serde::{Deserialize, Serialize};
 pub use self::ladder::{Codec, DEFAULT_HEIGHT_MAX, smaller_heights};
 pub use self::probe::Dimensions;
 pub use self::rendition::{Rendition, Target};
+pub use self::subtitles::Subtitles;
+pub use self::whisper::{MODEL_FILES, Speech, Whisper};
 use crate::process::{self, ChildOutput};
 use crate::sandbox::{ResourceLimits, limit_process, sandbox_program};
 use crate::worker::{CoverWorker, EXIT_CHILD_FAILED, print_missing};
@@ -265,7 +269,7 @@ impl CoverWorker {
             Some(path) if path.as_os_str().is_empty() => Err("disabled by `media.ffmpeg`"),
             Some(path) if path.is_relative() => Err("`media.ffmpeg` must be an absolute path"),
             Some(path) => Ok(path.to_owned()),
-            None => search(search_path)
+            None => search("ffmpeg", search_path)
                 .ok_or("not found on PATH: install it or set `media.ffmpeg`, and restart the node"),
         };
         (self.ffmpeg, self.ffmpeg_problem) = match found {
@@ -321,26 +325,19 @@ impl CoverWorker {
         let child = child.map_err(|cause| {
             format!("does not run in the sandbox ({cause}): set `media.ffmpeg` to another build")
         })?;
-        let missing = child.missing_protections().join(" and ");
-        if !missing.is_empty() && !is_configured {
-            return Err(format!(
-                "is not used, because the sandbox lacks {missing}: enable that, or accept the risk by setting \
-                 `media.ffmpeg` to this path"
-            ));
-        }
-        child.warn_once();
+        child.check_sandbox(is_configured, "media.ffmpeg")?;
         Ok(encoders)
     }
 }
 
-/// Returns the first executable `ffmpeg` in the absolute directories of a `PATH` value.
-fn search(search_path: &OsStr) -> Option<PathBuf> {
+/// Returns the first executable `name` in the absolute directories of a `PATH` value.
+fn search(name: &str, search_path: &OsStr) -> Option<PathBuf> {
     let is_executable = |path: &PathBuf| {
         let metadata = path.metadata();
         metadata.is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
     };
     let directories = std::env::split_paths(search_path).filter(|it| it.is_absolute());
-    directories.map(|it| it.join("ffmpeg")).find(is_executable)
+    directories.map(|it| it.join(name)).find(is_executable)
 }
 
 /// The child's side: sandboxes this process and executes ffmpeg. Returns only if that fails.

@@ -32,8 +32,8 @@ pub use clean::{Cleaned, clean_file, compare_samples};
 pub use clip::{Clip, Input, Layout, VideoLimits, inspect, inspect_file};
 pub use cover::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX, CoverError, cover};
 pub use ffmpeg::{
-    Codec, DEFAULT_HEIGHT_MAX, Dimensions, Rendition, Target, TranscodeError, Transcoder,
-    smaller_heights,
+    Codec, DEFAULT_HEIGHT_MAX, Dimensions, MODEL_FILES, Rendition, Speech, Subtitles, Target,
+    TranscodeError, Transcoder, Whisper, smaller_heights,
 };
 pub use invalid::InvalidVideo;
 pub use picture::{Picture, avatar, background, poster};

@@ -32,6 +32,19 @@ impl ChildOutput {
         lines.filter_map(|it| it.strip_prefix(WITHOUT)).collect()
     }
 
+    /// Rejects a program that ran without a complete sandbox, unless the operator has named it in `setting`.
+    pub(crate) fn check_sandbox(&self, is_configured: bool, setting: &str) -> Result<(), String> {
+        let missing = self.missing_protections().join(" and ");
+        if !missing.is_empty() && !is_configured {
+            return Err(format!(
+                "is not used, because the sandbox lacks {missing}: enable that, or accept the risk by setting \
+                 `{setting}` to this path"
+            ));
+        }
+        self.warn_once();
+        Ok(())
+    }
+
     /// Warns the operator about protections that this machine lacks. All children find the same, so the first
     /// warning is enough.
     pub(crate) fn warn_once(&self) {

@@ -20,7 +20,7 @@ use crate::cover::inspect_with_cover;
 use crate::process::{self, WITHOUT};
 use crate::sandbox::{ResourceLimits, limit_process, sandbox_decoder};
 use crate::{
-    Clip, CoverError, InvalidImage, InvalidVideo, Transcoder, VideoLimits, ffmpeg, inspect,
+    Clip, CoverError, InvalidImage, InvalidVideo, Transcoder, VideoLimits, Whisper, ffmpeg, inspect,
 };
 
 /// Tells the child that its input is an image.
@@ -82,6 +82,8 @@ pub struct CoverWorker {
     pub ffmpeg_problem: Option<String>,
     /// Whether ffmpeg has SVT-AV1.
     pub encodes_av1: bool,
+    /// The program for automatic captions, or why there is none and what the operator can do.
+    pub whisper: Result<Whisper, String>,
     /// Time limit for one child, and for all runs of ffmpeg together.
     pub timeout: Duration,
 }
@@ -99,6 +101,7 @@ impl CoverWorker {
             ffmpeg: None,
             ffmpeg_problem: None,
             encodes_av1: false,
+            whisper: Err("disabled".to_owned()),
             timeout: Duration::from_secs(10),
         }
     }

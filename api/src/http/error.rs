@@ -88,6 +88,8 @@ codes! {
     3012 ThreadFull            200 409 "this comment has the maximum number of replies: post a new comment instead";
     3013 NotAnImage            200 400 "the file is not a supported image: send JPEG, PNG, WebP or GIF";
     3014 VideoTooLong          200 400 "the video is too long: shorten it and upload it again";
+    3015 CaptionsInvalid       200 400 "the file is not valid WebVTT or SRT: correct the line that the message names";
+    3016 TooManyCaptions       200 409 "this video has captions in the maximum number of languages: remove some first";
     3020 Blocked               200 403 "you have blocked this user: unblock them first";
     3021 CommentsOff           200 403 "comments are turned off for this video";
     3022 MessagesRestricted    200 403 "this user does not accept messages from you";
@@ -306,6 +308,7 @@ impl From<Rejection> for ApiError {
             Rejection::InvitationNotFound => Code::InvitationNotFound,
             Rejection::TooManyInvitations => Code::TooManyInvitations,
             Rejection::NameConfusable => Code::NameConfusable,
+            Rejection::TooManyCaptions => Code::TooManyCaptions,
             Rejection::LastAdmin => Code::LastAdmin,
             Rejection::OwnCase => Code::OwnCase,
             Rejection::SubjectChanged => Code::SubjectChanged,

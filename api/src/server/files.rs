@@ -1,4 +1,4 @@
-//! `/media/…` and `/static/…`: videos and covers from the bucket, and default user images.
+//! `/media/…` and `/static/…`: videos and covers from the bucket, captions, and default user images.
 //!
 //! Paths contain ids, never bucket keys, so clients cannot reach other blobs.
 use std::time::Duration;
@@ -7,6 +7,7 @@ use axum::body::Body;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequestParts, Path, State};
 use axum::response::{IntoResponse, Redirect, Response};
+use bytes::Bytes;
 use futures_util::TryStreamExt;
 use http::header::{
     ACCEPT_RANGES, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_SECURITY_POLICY,
@@ -15,14 +16,16 @@ use http::header::{
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use model::account::profile::{self, AvatarId};
+use model::engine::record;
 use model::id::{ID_MAX, UserId, VideoId};
 use model::privacy::visibility::{self, Context};
-use model::video::BlobRef;
+use model::video::{BlobRef, details};
 use raft::interface::Consistency;
 use storage::blob;
 use storage::breaker::OUTAGE_AFTER;
 use storage::state::SharedView;
 
+use crate::captions;
 use crate::delivery::outage;
 use crate::delivery::player::{Player, Viewer};
 use crate::delivery::range::RequestedBytes;
@@ -34,11 +37,12 @@ use crate::http::log_throttle::is_new_cause;
 use crate::http::trace::RequestTrace;
 use crate::service::app::{App, RequestSlot};
 use crate::service::media_access::Grant;
-use crate::upload::picture::Cover;
 
 /// A file never changes, but it may be deleted or restricted. After an hour, caches revalidate it by its `ETag`.
 const PUBLIC: HeaderValue = HeaderValue::from_static("public, max-age=3600");
 const PRIVATE: HeaderValue = HeaderValue::from_static("private, max-age=3600");
+/// Captions are small and often corrected, so they are revalidated each time.
+const REVALIDATED: HeaderValue = HeaderValue::from_static("private, no-cache");
 /// How long a node that is cut off from the leader accepts signed URLs.
 const SIGNED_STALE_MAX: Duration = Duration::from_secs(60);
 /// Default pictures may be drawn differently by the next release.
@@ -50,7 +54,7 @@ const NO_SCRIPTS: HeaderValue =
     HeaderValue::from_static("default-src 'none'; media-src 'self'; style-src 'unsafe-inline'");
 
 /// `GET|HEAD /media/{video|cover|avatar}/{id}-{tag}.{extension}`. The URL of a replaced video file or cover
-/// redirects to the current one.
+/// redirects to the current one. `/media/captions/{id}-{tag}.{language}.vtt` has the current captions in that language.
 pub(crate) async fn media(
     State(app): State<App>,
     permit: RequestPermit,
@@ -70,6 +74,7 @@ pub(crate) async fn media(
     };
     let find = |view: &SharedView| match kind.as_str() {
         "video" | "cover" => locate(view, &kind, VideoId(id), tag, grant.as_ref()),
+        "captions" => locate_captions(view, VideoId(id), &file, grant.as_ref()),
         "avatar" => {
             let tag = u64::from_str_radix(tag, 16).map_err(|_| Code::FileNotFound)?;
             let user = UserId(id);
@@ -98,7 +103,15 @@ pub(crate) async fn media(
                 location.extend(uri.query().into_iter().flat_map(|query| ["?", query]));
                 return Ok(Redirect::temporary(&location).into_response());
             }
-            None => {}
+            // Another tag is either outdated, or newer than this node's view.
+            Some(Located::Captions(current, vtt))
+                if u64::from_str_radix(tag, 16) == Ok(current)
+                    || matches!(consistency, Consistency::Session(_)) =>
+            {
+                let kind = "text/vtt; charset=utf-8";
+                return send(&method, &headers, (kind, vtt.into()), REVALIDATED);
+            }
+            Some(Located::Captions(..)) | None => {}
         }
     }
     Err(Code::FileNotFound.into())
@@ -107,6 +120,34 @@ pub(crate) async fn media(
 enum Located {
     Current(BlobRef),
     ReplacedBy(BlobRef),
+    /// Their tag, and their WebVTT file.
+    Captions(u64, String),
+}
+
+/// Returns the record of a video if a guest, or the viewer of `grant`, may fetch its files.
+fn granted(
+    view: &SharedView,
+    id: VideoId,
+    grant: Option<&Grant<'_>>,
+) -> Result<Option<record::Video>, ApiError> {
+    let public = visibility::video(view, None, id, Context::Media)?;
+    match grant {
+        Some(grant) if public.is_none() => grant.video(view, id),
+        _ => Ok(public),
+    }
+}
+
+fn locate_captions(
+    view: &SharedView,
+    id: VideoId,
+    file: &str,
+    grant: Option<&Grant<'_>>,
+) -> Result<Option<Located>, ApiError> {
+    let Some(language) = granted(view, id, grant)?.and(file.split('.').nth(1)) else {
+        return Ok(None);
+    };
+    let cues = Some(details::cues(view, id, language)?).filter(|it| !it.0.is_empty());
+    Ok(cues.map(|it| Located::Captions(it.tag(), captions::write(&it))))
 }
 
 /// Finds the file of a video that a URL names, if the URL grants access to it; `kind` is `video` or `cover`.
@@ -117,12 +158,7 @@ fn locate(
     tag: &str,
     grant: Option<&Grant<'_>>,
 ) -> Result<Option<Located>, ApiError> {
-    let public = visibility::video(view, None, id, Context::Media)?;
-    let record = match grant {
-        Some(grant) if public.is_none() => grant.video(view, id)?,
-        _ => public,
-    };
-    let Some(record) = record else {
+    let Some(record) = granted(view, id, grant)? else {
         return Ok(None);
     };
     let is_named = |blob: &&BlobRef| url::tag(blob) == tag.as_bytes();
@@ -168,7 +204,12 @@ pub(crate) async fn picture(
         "background" => app.pictures.background(user).await?,
         _ => return Err(Code::FileNotFound.into()),
     };
-    Ok(send(&method, &headers, &picture))
+    send(
+        &method,
+        &headers,
+        (picture.content_type, picture.bytes),
+        FOR_A_DAY,
+    )
 }
 
 /// A request's place until its response begins. Sending a body needs none.
@@ -267,26 +308,26 @@ fn log_if_missing(error: &blob::Error, bytes: u64) {
     }
 }
 
-fn send(method: &Method, headers: &HeaderMap, picture: &Cover) -> Response {
-    let etag = etag(&picture_hash(&picture.bytes));
-    let bytes = picture.bytes.len() as u64;
+/// Responds with a small file that is in memory. Ranges are ignored.
+fn send(
+    method: &Method,
+    headers: &HeaderMap,
+    (content_type, body): (&str, Bytes),
+    keep: HeaderValue,
+) -> HandlerResult {
+    let (etag, bytes) = (etag(&sha256(&body)), body.len() as u64);
     let requested = match RequestedBytes::of(method, headers, &etag, bytes) {
         RequestedBytes::NotModified => RequestedBytes::NotModified,
-        // Pictures are small: ranges are ignored.
         _ => RequestedBytes::Whole,
     };
-    match head(requested, &etag, picture.content_type, bytes, FOR_A_DAY) {
-        Ok(mut response) => {
-            if requested == RequestedBytes::Whole && *method == Method::GET {
-                *response.body_mut() = Body::from(picture.bytes.clone());
-            }
-            response
-        }
-        Err(error) => error.into_response(),
+    let mut response = head(requested, &etag, content_type, bytes, keep)?;
+    if requested == RequestedBytes::Whole && *method == Method::GET {
+        *response.body_mut() = Body::from(body);
     }
+    Ok(response)
 }
 
-fn picture_hash(bytes: &[u8]) -> [u8; 32] {
+fn sha256(bytes: &[u8]) -> [u8; 32] {
     use sha2::{Digest, Sha256};
     Sha256::digest(bytes).into()
 }

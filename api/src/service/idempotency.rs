@@ -37,7 +37,8 @@ pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<IdempotencyK
     Ok(Some(IdempotencyKey(*key)))
 }
 
-/// Returns the fingerprint of a request that includes a file. Only the last part may vary in length.
+/// Returns the fingerprint of a request that includes a file. Only the last part, and one that is JSON, may
+/// vary in length.
 pub(super) fn fingerprint_of(parts: &[&[u8]]) -> u64 {
     let hash = parts
         .iter()

@@ -8,6 +8,7 @@ use model::engine::view::View;
 use model::id::{UserId, VideoId};
 use model::privacy::visibility::{self, Context, VideoRef};
 use model::time::Timestamp;
+use model::video::details::Track;
 use model::video::{self, BlobRef, VideoItem};
 
 use crate::delivery::url;
@@ -83,14 +84,28 @@ impl MediaUrls {
 
     /// Appends the URL of a file of `item`; see [`url::write`].
     pub(crate) fn write(&self, kind: &str, item: &VideoItem, file: &BlobRef, out: &mut Vec<u8>) {
-        let Some(signer) = self.signer.as_ref().filter(|_| !item.has_public_media()) else {
+        let Some(signer) = self.signer(item) else {
             return url::write(&self.base, kind, item.id, file, out);
         };
         url::write(&signer.site, kind, item.id, file, out);
-        let (viewer, expires) = (signer.viewer.map_or(0, |it| it.0), signer.expires_s);
-        let signed = message(item.id, item.access.link, signer.viewer, expires);
-        let signature = signer.key.sign(signed.as_flattened());
-        out.extend(format!("?viewer={viewer}&expires={expires}&signature={signature}").bytes());
+        out.extend(signer.query(item).bytes());
+    }
+
+    /// Returns the URL of the WebVTT file of a track of `item`. It is on `site`, never on a CDN.
+    pub(crate) fn captions(&self, site: &BaseUrl, item: &VideoItem, track: &Track) -> String {
+        let query = self
+            .signer(item)
+            .map(|it| it.query(item))
+            .unwrap_or_default();
+        let (site, Track { tag, language, .. }) = (site.as_str(), track);
+        format!(
+            "{site}/media/captions/{}-{tag:016x}.{language}.vtt{query}",
+            item.id
+        )
+    }
+
+    fn signer(&self, item: &VideoItem) -> Option<&Signer> {
+        self.signer.as_deref().filter(|_| !item.has_public_media())
     }
 
     /// Like [`Self::write`], as a string.
@@ -98,6 +113,15 @@ impl MediaUrls {
         let mut url = Vec::with_capacity(self.base.as_str().len() + 48);
         self.write(kind, item, file, &mut url);
         String::from_utf8(url).expect("a URL is UTF-8")
+    }
+}
+
+impl Signer {
+    fn query(&self, item: &VideoItem) -> String {
+        let (viewer, expires) = (self.viewer.map_or(0, |it| it.0), self.expires_s);
+        let signed = message(item.id, item.access.link, self.viewer, expires);
+        let signature = self.key.sign(signed.as_flattened());
+        format!("?viewer={viewer}&expires={expires}&signature={signature}")
     }
 }
 

@@ -11,14 +11,17 @@ use media::{Cleaned, Codec, Container, Input, InvalidVideo, Target, TranscodeErr
 use model::engine::record::Video;
 use model::moderation::copies::FrameHash;
 use model::video::BlobRef;
+use model::video::details::Captions;
 use model::video::ladder::Transcoded;
 use model::video::media::{Fragments, Media, Need, Properties, Rendition, Status};
 use storage::blob::{self, ByteRange};
 use tempfile::TempPath;
 
+use crate::captions::{self, speech};
 use crate::http::error::ApiError;
 use crate::runtime::{self, BlockingExecutor, LowPriorityThreads};
 use crate::service::app::App;
+use crate::service::details;
 use crate::upload::picture::read_cover;
 use crate::upload::video::{self, properties};
 
@@ -51,6 +54,8 @@ pub trait Processor: Send + Sync + 'static {
 
     fn encodes_av1(&self) -> bool;
 
+    fn transcribes(&self) -> bool;
+
     /// Removes private metadata. Returns a copy with the same samples, or `None` if the file is already clean.
     async fn clean(&self, video: &Video) -> Result<(Option<BlobRef>, Properties), ProcessError>;
 
@@ -65,6 +70,9 @@ pub trait Processor: Send + Sync + 'static {
     async fn downscale(&self, video: &Video) -> Result<Vec<Rendition>, ProcessError>;
 
     async fn encode_av1(&self, video: &Video) -> Result<Rendition, ProcessError>;
+
+    /// Returns automatic captions, without cues if nobody speaks. `language` is a BCP 47 tag, or empty if it is unknown.
+    async fn transcribe(&self, video: &Video, language: &str) -> Result<Captions, ProcessError>;
 
     /// Returns a small copy of the cover.
     async fn thumbnail(&self, video: &Video) -> Result<BlobRef, ProcessError>;
@@ -230,6 +238,10 @@ impl Processor for MediaProcessor {
         self.0.parts.cover_worker.encodes_av1
     }
 
+    fn transcribes(&self) -> bool {
+        self.0.parts.cover_worker.whisper.is_ok()
+    }
+
     async fn clean(&self, video: &Video) -> Result<(Option<BlobRef>, Properties), ProcessError> {
         let old = self.download(&video.video).await?;
         let new = self.0.uploads.spool.scratch()?;
@@ -350,6 +362,22 @@ impl Processor for MediaProcessor {
             .transcode(&input, &target, &output, &|_| {})
             .await?;
         self.store_rendition(&output, made).await
+    }
+
+    async fn transcribe(&self, video: &Video, language: &str) -> Result<Captions, ProcessError> {
+        let whisper = self.0.parts.cover_worker.whisper.clone();
+        let (whisper, media) = (whisper.map_err(ProcessError::Transient)?, media_of(video)?);
+        // A rendition is trimmed, and has the sound that viewers hear.
+        let file = media.renditions.first().map_or(&video.video, |it| &it.file);
+        let (input, scratch) = (self.download(file).await?, self.0.uploads.spool.scratch()?);
+        let stated = speech::whisper_language(language);
+        let speech = whisper
+            .transcribe(&self.transcoder()?, [&input, &scratch], stated)
+            .await?;
+        let language = stated.map(|_| language).or(speech.detected.as_deref());
+        let language = captions::language(language.unwrap_or("und"))?;
+        let cues = speech::cues(&speech, &language, media.original.duration_ms);
+        Ok(details::masked(&self.0, Captions { language, cues })?)
     }
 
     async fn thumbnail(&self, video: &Video) -> Result<BlobRef, ProcessError> {

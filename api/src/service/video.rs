@@ -11,6 +11,7 @@ use model::engine::level;
 use model::id::UserId;
 use model::privacy::visibility::Labels;
 use model::privacy::{Sharing, WithLink};
+use model::video::details::Changes;
 use model::video::media::{Need, Trim};
 use model::video::upload::PublishUpload;
 use model::video::{self, Publish, PublishVideo};
@@ -31,6 +32,7 @@ use crate::limits::rate_limit::LimitScope;
 use crate::runtime;
 use crate::service::app::App;
 use crate::service::call::Call;
+use crate::service::details;
 use crate::service::idempotency::fingerprint_of;
 use crate::service::resumable::Resumable;
 use crate::service::session::Caller;
@@ -40,8 +42,8 @@ use crate::upload::pieces::Pieces;
 use crate::upload::video::{IncomingVideo, ReceivedVideo, StoredVideo};
 
 const TITLE_CHARACTERS_MAX: usize = 100;
-/// The maximum size of a text field.
-const FIELD_BYTES_MAX: usize = 4 << 10;
+/// The maximum size of a text field. A description may have 2,200 characters of four bytes.
+const FIELD_BYTES_MAX: usize = 16 << 10;
 /// The maximum size of a form, excluding its video.
 const FORM_BYTES_MAX: u64 = 1 << 20;
 const REPORT_EVERY: Duration = Duration::from_millis(500);
@@ -67,6 +69,10 @@ pub(crate) trait UploadForm: Send + Sync + 'static {
     }
     fn trim(&self) -> Result<Trim, ApiError> {
         Ok(Trim::default())
+    }
+    /// Returns the details as they were sent.
+    fn details(&self) -> Result<Changes, ApiError> {
+        Ok(Changes::default())
     }
 }
 
@@ -339,12 +345,14 @@ impl<F: UploadForm> Upload<F> {
             labels.is_ai_generated.into(),
         ];
         let trim = self.form.trim()?;
+        let details = serde_json::to_vec(&self.form.details()?).expect("texts are JSON");
         let sent = fingerprint_of(&[
             &self.sha256.unwrap_or_default(),
             &choices,
             [trim.start_ms, trim.end_ms.unwrap_or(0)]
                 .map(u64::to_be_bytes)
                 .as_flattened(),
+            &details,
             self.form.title()?.trim().as_bytes(),
         ]);
         let stored = self.store(caller, sharing, labels).await;
@@ -373,6 +381,11 @@ impl<F: UploadForm> Upload<F> {
         self.rejection.take().map_or(Ok(()), Err)?;
         let call = self.form.call();
         let title = checked_title(&call.app, self.form.title()?)?;
+        let details = details::checked(&call.app, &self.form.details()?)?;
+        let (trim, is_upgraded) = (self.form.trim()?, call.has_level(level::V0_10).await?);
+        if !is_upgraded && details != Changes::default() {
+            return Err(Code::UpgradeInProgress.into());
+        }
         let video = match (self.video.take(), self.resumable) {
             (Some(video), _) => video,
             (None, None) => return Err(ApiError::missing(F::FILE)),
@@ -382,7 +395,7 @@ impl<F: UploadForm> Upload<F> {
         if model::moderation::is_barred(&call.read_locally().await?.view, video.sha256())? {
             return Err(Code::FileBarred.into());
         }
-        let (trim, is_upgraded) = (self.form.trim()?, call.has_level(level::V0_10).await?);
+        let captions = details::embedded(&call.app, &video, trim, &details).await?;
         let options = call.app.options().upload.clone();
         let stored = video
             .store(&call.app.uploads, &call.trace, &options, trim)
@@ -405,6 +418,8 @@ impl<F: UploadForm> Upload<F> {
                 video,
                 upload,
                 trim,
+                details,
+                captions,
             }
             .into(),
             Some(upload) => PublishUpload { upload, video }.into(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use media::worker::{CoverOutcome, CoverReport, CoverWorker, CoverWorkerError};
-use media::{Cleaned, Clip, Dimensions, Input, InvalidVideo, Picture, TranscodeError};
+use media::{Cleaned, Clip, Dimensions, Input, InvalidVideo, Picture, Subtitles, TranscodeError};
 use model::id::UserId;
 use tokio::io::AsyncReadExt;
 use tokio::sync::Semaphore;
@@ -97,6 +97,30 @@ impl Pictures {
             }
             Ok(Err(TranscodeError::Retry { .. })) | Err(_) => Ok(None),
         }
+    }
+
+    /// Returns up to `count` subtitle tracks; none if this node cannot read them now. The video is published regardless.
+    pub(crate) async fn subtitles(
+        &self,
+        video: (&Path, Container),
+        count: usize,
+        scratch: &Path,
+    ) -> Vec<Subtitles> {
+        let Some(transcoder) = self.cover_worker.transcoder() else {
+            return Vec::new();
+        };
+        let read = time::timeout(6 * self.wait, async {
+            let _turn = self.turns.acquire().await;
+            transcoder.subtitles(video, count, scratch).await
+        });
+        let read = read.await.map_err(|it| it.to_string());
+        read.and_then(|it| it.map_err(|it| it.to_string()))
+            .unwrap_or_else(|error| {
+                if is_new_cause("subtitles") {
+                    tracing::warn!(error, "the subtitles of an upload could not be read");
+                }
+                Vec::new()
+            })
     }
 
     /// Makes the cover of `video` at `output`: its first bright frame, or a drawn poster if that fails or takes too

@@ -12,6 +12,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use media::{Clip, Input};
 use model::video::BlobRef;
+use model::video::details::Captions;
 use model::video::media::{Need, Properties, Trim};
 use sha2::{Digest, Sha256};
 use storage::blob::{self, Blobs, Writer};
@@ -28,7 +29,7 @@ use crate::limits::queue::UPLOADS;
 use crate::options::UploadOptions;
 use crate::upload::picture::{Container, Cover, SNIFF_BYTES, rejected, sniff};
 use crate::upload::spool::{SpoolWriter, SpooledFile};
-use crate::upload::{Uploads, blob_key};
+use crate::upload::{Uploads, blob_key, subtitles};
 
 const COPY_BYTES: usize = 256 << 10;
 /// The pause before the bucket is asked again.
@@ -149,6 +150,16 @@ impl ReceivedVideo {
             input @ Input::Unparsed { .. } => Ok((input, pictures.examine(&self.file.path).await?)),
             input @ Input::Parsed(_) => Ok((input, None)),
         }
+    }
+
+    /// Returns the captions in the file; see [`subtitles::extract`].
+    pub(crate) async fn captions(
+        &self,
+        uploads: &Uploads,
+        trim: Trim,
+        language: &str,
+    ) -> Result<Vec<Captions>, ApiError> {
+        subtitles::extract(uploads, &self.file.path, trim, language).await
     }
 
     /// Stores the cleaned video and its cover in the bucket, or leaves nothing there.

@@ -182,6 +182,14 @@ impl Download {
                     self.add_document(&mut archive, &format!("videos/{id}/"), "video.json", video)
                         .await?;
                 }
+                for (name, file) in self
+                    .read(move |view, user| contents::captions(view, user, id))
+                    .await?
+                {
+                    archive
+                        .add_text(&format!("videos/{id}/{name}"), file)
+                        .await?;
+                }
             }
             next = page.next;
         }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use model::engine::command::Reply;
 use model::privacy::Sharing;
 use model::privacy::visibility::Labels;
+use model::video::details::Changes;
 use model::video::media::Trim;
 use raft::interface::Written;
 use serde::Deserialize;
@@ -38,6 +39,15 @@ struct NewVideo {
     /// One line.
     #[schema(min_length = 1, max_length = 100)]
     title: String,
+    /// May have line breaks, hashtags and mentions. This and the next two fields require the feature `captions`.
+    #[schema(nullable = false, max_length = 2200)]
+    description: Option<String>,
+    /// The spoken language, as a BCP 47 tag such as `en` or `zh-Hant`.
+    #[schema(nullable = false)]
+    language: Option<String>,
+    /// Whether the site may make captions by speech recognition. Default: `true`.
+    #[schema(nullable = false)]
+    automatic_captions: Option<bool>,
     /// Default: your `default_audience`. This and the following fields require the feature `privacy`.
     #[schema(nullable = false, pattern = "^(public|unlisted|followers|private)$")]
     audience: Option<String>,
@@ -61,6 +71,9 @@ struct NewVideo {
 struct UploadedVideo {
     upload_id: String,
     title: String,
+    description: Option<String>,
+    language: Option<String>,
+    automatic_captions: Option<bool>,
     audience: Option<String>,
     comments_enabled: Option<bool>,
     sensitive: Option<bool>,
@@ -90,6 +103,9 @@ impl UploadForm for Form {
     const FILE: &'static str = "file";
     const TEXTS: &'static [&'static str] = &["title"];
     const OPTIONAL: &'static [&'static str] = &[
+        "description",
+        "language",
+        "automatic_captions",
         "audience",
         "comments_enabled",
         "sensitive",
@@ -134,6 +150,14 @@ impl UploadForm for Form {
         }
     }
 
+    fn details(&self) -> Result<Changes, ApiError> {
+        Ok(Changes {
+            description: self.text("description")?.map(str::to_owned),
+            language: self.text("language")?.map(str::to_owned),
+            is_opted_out: self.flag("automatic_captions")?.map(|is_on| !is_on),
+        })
+    }
+
     fn choices(&self) -> Result<(Sharing, Labels), ApiError> {
         let sharing = Sharing {
             audience: AUDIENCES.parse("audience", self.text("audience")?)?,
@@ -149,6 +173,8 @@ impl UploadForm for Form {
 }
 
 /// Upload and publish a video
+///
+/// Up to three subtitle tracks in the file become captions.
 ///
 /// With the feature `resumable_uploads`, the file can instead be sent to `/v1/uploads` with a tus 1.0 client. The body
 /// is then `application/json`, with `upload_id` (the last segment of the upload's URL) in place of `file`. A repeat
@@ -190,6 +216,9 @@ async fn publish_upload(api: &V1, request: Request) -> Result<(Form, Caller, Wri
     let flag = |value: Option<bool>| value.map(|it| it.to_string());
     let texts = [
         ("title", Some(video.title)),
+        ("description", video.description),
+        ("language", video.language),
+        ("automatic_captions", flag(video.automatic_captions)),
         ("audience", video.audience),
         ("comments_enabled", flag(video.comments_enabled)),
         ("sensitive", flag(video.sensitive)),

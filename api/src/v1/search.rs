@@ -1,4 +1,5 @@
 //! Search, and the videos of a hashtag.
+use index::search::Query;
 use model::account::user;
 use model::error::Fault;
 use model::id::UserId;
@@ -11,6 +12,7 @@ use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service::search::{Candidates, SearchRequest, Target};
 use crate::service::session::Reader;
 use crate::v1::call::{V1Call, ok};
+use crate::v1::caption::SpokenMatch;
 use crate::v1::paging::{Paging, page};
 use crate::v1::user::UserPage;
 use crate::v1::video::VideoPage;
@@ -105,12 +107,36 @@ async fn videos(call: &V1Call, parameter: (&str, Option<&str>), target: Target) 
             Ok(items)
         },
     );
-    video::respond(call, &reader, &paging, page.await?)
+    let Page { items, next } = page.await?;
+    let query = parameter.1.filter(|_| matches!(target, Target::Videos));
+    let (query, view) = (query.map(Query::new), reader.view.clone());
+    let titles = Vec::from_iter(items.iter().map(|it| (it.id, it.title.clone())));
+    let mut items = video::render(call, &reader, items)?;
+    if let Some(query) = query.filter(|_| items.iter().any(|it| !it.captions.is_empty())) {
+        let find = move || {
+            Result::<Vec<_>, _>::from_iter(
+                titles
+                    .iter()
+                    .map(|(id, title)| query.find_cue(&view, *id, title)),
+            )
+        };
+        let cues = crate::runtime::run(&call.app.parts.blocking, find).await??;
+        for (item, cue) in items.iter_mut().zip(cues) {
+            item.spoken = cue.map(|(language, cue)| SpokenMatch {
+                start_ms: cue.start_ms,
+                text: cue.text,
+                language,
+            });
+        }
+    }
+    let next_cursor = paging.cursor(&reader, next);
+    Ok(ok(&VideoPage { items, next_cursor }))
 }
 
 /// Search for videos
 ///
-/// Finds public videos by their titles. Those that have the query as a hashtag come first.
+/// Finds public videos by their titles. Those that have the query as a hashtag come first. Those that match only with
+/// their description or captions come last; `spoken` says where.
 #[utoipa::path(
     get, path = "/v1/search/videos", tag = "search", params(Words, Paging),
     responses((status = 200, description = "Popular and new videos first", body = VideoPage))

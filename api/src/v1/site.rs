@@ -17,6 +17,7 @@ use crate::v1::call::{V1Call, ok};
 const FEATURES: &[(&str, u32)] = &[
     ("accounts", level::UNSET),
     ("admin", level::V0_10),
+    ("captions", level::V0_10),
     ("conversations", level::UNSET),
     ("deletion", level::UNSET),
     ("discovery", level::UNSET),
@@ -73,9 +74,9 @@ struct Site {
     max_duration_ms: Option<u64>,
     /// The minimum number of characters in a new password.
     min_password_length: u64,
-    /// The available features. Known values: `accounts`, `admin`, `conversations`, `conversion`, `deletion`, `discovery`, `email`,
-    /// `moderation`, `notifications`, `privacy`, `push`, `reach`, `replies`, `resumable_uploads`, `search`, `transcoding`,
-    /// `video_editing`.
+    /// The available features. Known values: `accounts`, `admin`, `automatic_captions`, `captions`, `conversations`,
+    /// `conversion`, `deletion`, `discovery`, `email`, `moderation`, `notifications`, `privacy`, `push`, `reach`,
+    /// `replies`, `resumable_uploads`, `search`, `transcoding`, `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
     features: Vec<&'static str>,
 }
@@ -133,6 +134,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
         .0
         .is_empty();
     let duration_s = call.app.options().upload.duration_s_max;
+    let has_transcriber = !model::video::details::transcribers(&view)?.0.is_empty();
     let has_mail = call.app.parts.mailer.is_some();
     let features = FEATURES
         .iter()
@@ -163,6 +165,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
         features: features
             .map(|(name, _)| *name)
             .chain(has_transcoder.then_some("transcoding"))
+            .chain(has_transcriber.then_some("automatic_captions"))
             .chain(can_convert.then_some("conversion"))
             .chain(model::privacy::reach::of_site(&view)?.then_some("reach"))
             .collect(),

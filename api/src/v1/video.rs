@@ -1,25 +1,17 @@
 //! Videos and likes.
-use axum::response::IntoResponse;
-use http::StatusCode;
 use model::account::user::mentioned_name;
-use model::engine::command::Operation;
-use model::engine::idempotency::fingerprint;
-use model::engine::key::VideoById;
-use model::engine::read::Read as _;
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
-use model::moderation::role;
 use model::page::Page;
-use model::privacy::Sharing;
-use model::privacy::deletion::{DeleteVideo, ForceDelete};
-use model::privacy::visibility::{self, Context, Labels, Role, VideoRef, VideoState};
+use model::privacy::visibility::{Labels, VideoRef, VideoState};
 use model::social::favorite::{self, Like, Unlike};
+use model::video::details::{self, Track};
 use model::video::job::{self, JobId, Task};
-use model::video::media::{ChooseCover, Need, Status};
-use model::video::{self, EditVideo, VideoItem};
+use model::video::media::{Need, Status};
+use model::video::{self, VideoItem};
 use raft::interface::Written;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::delivery::url;
@@ -27,8 +19,9 @@ use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service::call::Call;
 use crate::service::media_access::MediaUrls;
 use crate::service::session::{Caller, Reader};
-use crate::service::video::{checked_title, new_link, with_link};
+use crate::service::video::with_link;
 use crate::v1::call::{Link, V1Call, ok};
+use crate::v1::caption::{CaptionTrack, SpokenMatch};
 use crate::v1::discovery::FeedReason;
 use crate::v1::paging::{Paging, page};
 use crate::v1::privacy::AUDIENCES;
@@ -43,9 +36,22 @@ pub(super) struct Video {
     #[schema(value_type = String)]
     id: Id,
     title: String,
-    /// The hashtags in the title, as written and without `#`.
+    /// May have line breaks. Empty if there is none.
+    description: String,
+    /// The spoken language according to the author, as a BCP 47 tag.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    language: Option<String>,
+    pub(super) captions: Vec<CaptionTrack>,
+    /// Whether the author allows captions by speech recognition.
+    automatic_captions: bool,
+    /// Only in search results whose words are in the captions, and not all in the title.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) spoken: Option<SpokenMatch>,
+    /// The hashtags in the title and the description, as written and without `#`.
     tags: Vec<String>,
-    /// The names that the title mentions, as written and without `@`. They need not exist.
+    /// The names that they mention, as written and without `@`. They need not exist.
     mentions: Vec<String>,
     #[schema(value_type = String, format = DateTime)]
     created_at: Time,
@@ -113,33 +119,6 @@ pub(super) struct Video {
 
 page!(VideoPage of Video);
 
-/// Changes to a video. An absent member stays unchanged.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct VideoUpdate {
-    #[schema(nullable = false, min_length = 1, max_length = 100)]
-    title: Option<String>,
-    /// A video gets a new `key` each time it becomes unlisted. This and the next members require the feature `privacy`.
-    #[schema(nullable = false, pattern = "^(public|unlisted|followers|private)$")]
-    audience: Option<String>,
-    #[schema(nullable = false)]
-    comments_enabled: Option<bool>,
-    /// `true` adds this label. Only a moderator can remove one, so `false` changes nothing.
-    #[schema(nullable = false)]
-    sensitive: Option<bool>,
-    /// Like `sensitive`.
-    #[schema(nullable = false)]
-    ai_generated: Option<bool>,
-}
-
-/// The frame to use as a video's cover.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct CoverChoice {
-    /// From the start of the video; at most its `duration_ms`.
-    time_ms: u64,
-}
-
 impl Video {
     /// `follows_you` is about the author, and `None` if there is no viewer.
     pub(super) fn new(
@@ -162,6 +141,12 @@ impl Video {
             Status::Processing => ("processing", None),
             Status::Failed(cause) => ("failed", Some(cause.clone())),
         };
+        let details = details::get(view, item.id)?;
+        let track = |it: &Track| CaptionTrack {
+            language: it.language.clone(),
+            url: urls.captions(call.site(), &item, it),
+            automatic: it.is_automatic,
+        };
         Ok(Self {
             id: Id(item.id.0),
             created_at: Time(item.published),
@@ -180,8 +165,13 @@ impl Video {
             sources: sources(urls, &item),
             cover_url: urls.url("cover", &item, &item.cover),
             share_url: url::video_page(call.site(), &item),
-            tags: owned(index::search::tags(&item.title)),
-            mentions: mentions(view, &item.title)?,
+            tags: owned(index::search::video_tags(&item.title, &details.description)),
+            mentions: mentions(view, &format!("{}\n{}", item.title, details.description))?,
+            captions: details.tracks.iter().map(track).collect(),
+            automatic_captions: !details.is_opted_out,
+            spoken: None,
+            description: details.description,
+            language: Some(details.language).filter(|it| !it.is_empty()),
             title: item.title,
             view_count: item.view_count,
             reason: None,
@@ -325,113 +315,6 @@ pub(super) async fn get_video(call: V1Call) -> HandlerResult {
     });
     let (reader, item) = found.await?;
     Ok(ok(&Video::of(&call, &reader, item)?))
-}
-
-/// Edit one of your videos
-///
-/// Requires the feature `video_editing`.
-#[utoipa::path(
-    patch, path = "/v1/videos/{id}", tag = "videos", request_body = VideoUpdate,
-    responses((status = 200, description = "The edited video", body = Video))
-)]
-pub(super) async fn update_video(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
-    let video = call.id("id", VideoId)?;
-    let update: VideoUpdate = call.json()?;
-    let sharing = Sharing {
-        audience: AUDIENCES.parse("audience", update.audience.as_deref())?,
-        comments_off: update.comments_enabled.map(|is_on| !is_on),
-        link: new_link(&call.app),
-    };
-    let labels = Labels {
-        is_sensitive: update.sensitive == Some(true),
-        is_ai_generated: update.ai_generated == Some(true),
-    };
-    let operation = |title| {
-        Operation::from(EditVideo {
-            video,
-            title,
-            sharing,
-            labels,
-        })
-    };
-    let title = update.title.as_deref().map(str::trim);
-    let sent = fingerprint(&operation(title.map(str::to_owned)));
-    let title = title
-        .map(|title| checked_title(&call.app, title))
-        .transpose();
-    let written = call
-        .write_checked(caller, sent, title.map(operation))
-        .await?;
-    Ok(ok(&Video::written(&call, caller, &written, video).await?))
-}
-
-/// Delete a video
-///
-/// The video disappears immediately, with its likes and comments. This cannot be undone. Requires the feature
-/// `deletion`. An admin can also delete another user's video once it is taken down, to free its disk space.
-#[utoipa::path(
-    delete, path = "/v1/videos/{id}", tag = "videos",
-    responses((status = 204, description = "The video is deleted"))
-)]
-pub(super) async fn delete_video(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
-    let video = call.id("id", VideoId)?;
-    let error = match call.write_and_respond(caller, DeleteVideo { video }).await {
-        Err(error)
-            if matches!(
-                error.code,
-                Code::NotTheAuthor | Code::VideoNotFound | Code::IdempotencyKeyReused
-            ) =>
-        {
-            error
-        }
-        response => return response,
-    };
-    // The takedown has recorded the reason, and informed the author.
-    let view = call.read_behind_barrier().await?.view;
-    let state = view.read(&VideoById { video })?.map(|it| it.access.state);
-    if !matches!(state, Some(VideoState::TakenDown | VideoState::Deleted))
-        || role::effective(&view, caller.user)? < Role::Admin
-    {
-        return Err(error);
-    }
-    call.write_and_respond(caller, ForceDelete::Video(video))
-        .await
-}
-
-/// Choose the cover of one of your videos
-///
-/// `cover_url` changes once a transcoding node has extracted the frame. While the site lacks the feature
-/// `transcoding`, the request stays queued.
-#[utoipa::path(
-    put, path = "/v1/videos/{id}/cover", tag = "videos", request_body = CoverChoice,
-    responses((status = 202, description = "The cover will be replaced"))
-)]
-pub(super) async fn choose_cover(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
-    let video = call.id("id", VideoId)?;
-    let CoverChoice { time_ms } = call.json()?;
-    let found = call.find(Code::VideoNotFound, |view, viewer| {
-        visibility::video(view, viewer, video, Context::Direct)
-    });
-    let media = found.await?.1.media;
-    if media.as_ref().is_some_and(|it| it.is_unavailable()) {
-        return Err(ApiError::invalid(
-            Code::NumberInvalid,
-            "time_ms",
-            "the video has no frames yet: choose its cover once it is ready",
-        ));
-    }
-    if let Some(media) = media
-        && time_ms > media.original.duration_ms
-    {
-        let message = format!("time_ms must be at most {}", media.original.duration_ms);
-        return Err(ApiError::invalid(Code::NumberInvalid, "time_ms", message));
-    }
-    call.write(Some(caller.token), ChooseCover { video, time_ms }.into())
-        .await?;
-    Ok(StatusCode::ACCEPTED.into_response())
 }
 
 /// Like a video

@@ -75,6 +75,7 @@ async fn operations(caller: &Api) -> Vec<Operation> {
                     ("id", object.unwrap_or(&peer).to_owned()),
                     ("user_id", peer.clone()),
                     ("tag", "cats".to_owned()),
+                    ("language", "en".to_owned()),
                     ("comment_id", id(&comment).to_owned()),
                 ],
                 description: description.clone(),
@@ -132,7 +133,7 @@ async fn send_invalid_parameters(api: &Api, operation: &Operation) {
                 _ => continue,
             };
             // The path's parameters are decoded together, so an error names the first.
-            let is_second = value == "%ff" && name == "comment_id";
+            let is_second = value == "%ff" && ["comment_id", "language"].contains(&name);
             rejects(api, &route, "", if is_second { "id" } else { name }).await;
         }
     }

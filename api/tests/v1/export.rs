@@ -153,9 +153,9 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     let comment = post(&anna, &format!("{other}/comments"), "\"nice\" 好").await;
     post(&friend, &format!("{own}/comments"), "not anna's").await;
     relate([&anna, &friend, &pest, &shy]).await;
-    anna.send(&format!("PATCH {own}"), json!({"audience": "private"}))
-        .await
-        .is(200);
+    anna.caption(&own, "en", "Said").await.is(204);
+    let changes = json!({"audience": "private", "description": "More"});
+    anna.send(&format!("PATCH {own}"), changes).await.is(200);
 
     for user in [&anna, &friend] {
         user.watch(&[&other], 9_000).await;
@@ -169,13 +169,14 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
         assert_eq!(account[field], me[field], "{field}");
     }
     let video = export.json(&format!(".{own}/video.json"));
-    assert_eq!([&video["title"], &video["audience"]], ["mine", "private"]);
+    let fields = ["title", "audience", "description"].map(|it| &video[it]);
+    assert_eq!(fields, ["mine", "private", "More"]);
+    let captions = export.file(&format!(".{own}/captions.en.vtt"));
+    assert!(captions.unwrap().ends_with(b"\nSaid\n"));
     let play_url = anna.get(&own).await["play_url"].clone();
     let played = reqwest::get(play_url.as_str().unwrap()).await.unwrap();
-    assert_eq!(
-        export.file(&format!(".{own}/video.mp4")).unwrap(),
-        played.bytes().await.unwrap()
-    );
+    let played = played.bytes().await.unwrap();
+    assert_eq!(export.file(&format!(".{own}/video.mp4")).unwrap(), played);
     assert_eq!(export.file(&format!(".{own}/cover.jpg")).unwrap(), cover);
     assert!(
         export.file("avatar.jpg").is_some()

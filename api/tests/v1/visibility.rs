@@ -18,7 +18,7 @@ const STATES: [&str; 4] = ["live", "hold", "take_down", "deleted"];
 const AUDIENCES: [&str; 4] = ["public", "unlisted", "followers", "private"];
 const MISSING: &str = "999";
 
-/// A video whose title is `title-NAME. #t`, with one comment `comment-NAME.`.
+/// A video whose title is `title-NAME. #t`, with the caption `spoken` and one comment `comment-NAME.`.
 struct Case {
     author: &'static str,
     state: &'static str,
@@ -68,16 +68,20 @@ impl Api {
         self.client.send(request).await
     }
 
-    /// Returns whether the file and the cover of `video` are served. They must agree.
+    /// Returns whether the file, the cover and the captions of `video` are served. They must agree.
     async fn gets_files(&self, video: &Value) -> bool {
         let mut statuses = BTreeSet::new();
-        for url in ["play_url", "cover_url"].map(|name| video[name].as_str().unwrap()) {
+        let urls = [&video["play_url"], &video["cover_url"]].into_iter();
+        let captions = video["captions"].as_array().unwrap().iter();
+        for url in urls.chain(captions.map(|it| &it["url"])) {
+            let url = url.as_str().unwrap();
             let got = self.fetch(&url[url.find("/media/").unwrap()..]).await;
             let is_private = got
                 .header("cache-control")
                 .is_some_and(|it| it.contains("private"));
             assert!(
-                got.status != 200 || is_private == url.contains('?'),
+                got.status != 200
+                    || is_private == (url.contains('?') || url.contains("/captions/")),
                 "{url}"
             );
             statuses.insert(got.status.as_u16());
@@ -97,10 +101,10 @@ async fn upload_unique(author: &Api, title: &str) -> Value {
     let at = file.windows(4).position(|it| it == b"x264").unwrap();
     file[at..at + title.len()].copy_from_slice(title.as_bytes());
     let form = Form::new().part("file", Part::bytes(file));
-    author
-        .upload(form.text("title", title.to_owned()))
-        .await
-        .is(201)
+    let video = author.upload(form.text("title", title.to_owned())).await;
+    let path = format!("/videos/{}", id(&video.is(201)));
+    author.caption(&path, "en", "spoken").await.is(204);
+    author.get(&path).await
 }
 
 async fn scene(kind: &'static str, [follower, blocked, moderator]: [&Api; 3]) -> Scene {
@@ -261,6 +265,13 @@ async fn check_lists(scene: &Scene, viewer: &Api, letter: char) {
         // These ignore tokens.
         let is_xml = route.rsplit('.').next() == Some("xml");
         let letter = if is_xml { 'G' } else { letter };
+        if route == "/v1/search/videos" {
+            let spoken = viewer.fetch(&requested.replace("q=", "q=spoken+")).await;
+            let shown = |it: &TestResponse| {
+                Vec::from_iter(scene.cases.iter().map(|case| it.text.contains(&case.name)))
+            };
+            assert_eq!(shown(&spoken), shown(&got), "{letter} {kind}");
+        }
         let place = match route {
             "/v1/feeds/latest" | "/douyin/feed/" => Some("feed"),
             _ if is_xml => Some("feed"),

@@ -1,6 +1,7 @@
 // One video of a feed, with its caption and actions.
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
+import { Captions } from "./captions.js";
 import { GONE, UNREACHABLE, autoplay } from "./players.js";
 import { Timeline } from "./timeline.js";
 import { account } from "../lib/account.js";
@@ -68,7 +69,9 @@ export function Slide({ video, player, screen, isCurrent, reason }) {
         ${hasVeil
           ? html`<${SensitiveOverlay} video=${video} player=${player} />`
           : html`<${State} name=${isCurrent ? state : "playing"} video=${video} player=${player} />`}
-        <${Caption} video=${video} reason=${reason} />
+        <${Caption} video=${video} reason=${reason}>
+          ${isCurrent && !hasVeil && video.captions.length > 0 && html`<${Captions} video=${video} player=${player} />`}
+        <//>
         <${Actions} video=${video} reason=${reason} />
         ${isCurrent && !hasVeil && html`<${Timeline} player=${player} />`}
       </div>
@@ -187,14 +190,18 @@ function State({ name, video, player }) {
   `;
 }
 
-/** @param {Props} props */
-function Caption({ video, reason }) {
+/**
+ * The author, the title and the description. `children` are placed above them.
+ * @param {Props} props
+ */
+function Caption({ video, reason, children }) {
   const [isLong, setLong] = useState(false);
   const [isOpen, setOpen] = useState(false);
   const text = useRef(null);
-  useEffect(() => setLong(text.current.scrollHeight > text.current.clientHeight + 2), [video.title]);
+  useEffect(() => setLong(text.current.scrollHeight > text.current.clientHeight + 2), [video.title, video.description]);
   return html`
     <div class="caption">
+      ${children}
       ${REASONS[reason?.kind] && html`
         <button class="reason" title=${t("whyThisVideo")} onClick=${() => showDialog("WhyThisVideo", { video, reason })}>
           <${Icon} name=${REASONS[reason.kind]} />
@@ -209,7 +216,9 @@ function Caption({ video, reason }) {
           <span class="views">${t("views", { count: video.view_count, short: short(video.view_count) })}</span>
         `}
       </div>
-      <p ref=${text} class=${isOpen ? "" : "is-short"}><${Linked} ...${video} text=${video.title} /></p>
+      <p ref=${text} class=${isOpen ? "is-open" : "is-short"} tabindex=${isOpen ? 0 : undefined}>
+        <${Linked} ...${video} text=${`${video.title}\n${video.description}`.trim()} />
+      </p>
       ${isLong && html`
         <button class="more" aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>
           ${t(isOpen ? "less" : "more")}
@@ -273,7 +282,7 @@ function showDialog(page, properties) {
 function useTaps({ onSingle, onDouble }) {
   const waiting = useRef(null);
   return (event) => {
-    if (event.target.closest("a, button, input, .failure, .is-veiled")) return;
+    if (event.target.closest("a, button, input, .failure, .is-veiled, .is-open")) return;
     const isDouble = waiting.current !== null;
     clearTimeout(waiting.current);
     waiting.current = setTimeout(() => {

@@ -10,7 +10,10 @@ const UNRELATED = {
   followed: false, follows_you: false, requested: false, blocked: false, muted: false, suspended: false,
 };
 /** Defaults for fields that a response may omit, such as `liked` without a login. */
-const PLAIN_VIDEO = { liked: false, audience: "public", comments_enabled: true, labels: [], tags: [], mentions: [] };
+const PLAIN_VIDEO = {
+  liked: false, audience: "public", comments_enabled: true, labels: [], tags: [], mentions: [],
+  description: "", language: "", captions: [], spoken: null,
+};
 
 /** For this long, a change made here wins over what is loaded: that request may have begun before. */
 const OWN_MS = 5_000;

@@ -5,6 +5,7 @@
 //   #/tag/cats             the videos with a hashtag; /7 watches them from this one on
 //   #/inbox                the notifications
 //   #/video/7              one video, followed by the newest; /v/7 leads here; an unlisted one adds ?key=…
+//   #/captions/7           the editor for its captions
 //   #/user/5               a profile; also /liked, /followers, /following
 //   #/name/ada             redirects to the profile with this name; /@ada leads here
 //   #/user/5/video/7       the videos of a user, from this one on; also /liked/7

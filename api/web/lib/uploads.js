@@ -17,7 +17,7 @@ let owner = account.value?.id;
 
 /**
  * `file`, `title`, `failure`, and `step`: `"editing"`, `"sending"` once the user has posted, `"checking"` when the last
- * byte is sent too, or `"done"` when the cluster has accepted the `video`. `access` has the audience, comment and label
+ * byte is sent too, or `"done"` when the cluster has accepted the `video`. `access` has the other
  * fields that the user has changed. `sent` counts bytes, `isMoving` says that more are being sent, and `isWaiting` that
  * there is no connection. `stored` is `{ id, fingerprint, name, isPosted }` of the upload in the cluster.
  */
@@ -35,7 +35,7 @@ export function edit(changes) {
   keep(`draft.access.${owner}`, access);
   if (changes.trim) keep(`draft.trim.${owner}`, { file: identify(upload.value.file), trim: changes.trim });
   // A problem with the file remains.
-  set({ ...changes, failure: failure?.field === "title" ? null : failure });
+  set({ ...changes, failure: ["title", "description"].includes(failure?.field) ? null : failure });
 }
 
 export function choose(file) {

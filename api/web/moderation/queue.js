@@ -14,6 +14,7 @@ import { reloadVideo } from "../lib/video.js";
 import { CATEGORIES, TEXT_MAX } from "../pages/report.js";
 import { Cover } from "../ui/cover.js";
 import { Field, Select } from "../ui/form.js";
+import { Transcript } from "../pages/details.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, usePages, useResource } from "../ui/lists.js";
@@ -80,6 +81,8 @@ function Case({ item, ...choices }) {
       ${video && html`<${Player} video=${video} />`}
       <div class="stack">
         ${video && html`<div><p class="quoted"><b>${video.title}</b></p><${Badges} video=${video} /></div>`}
+        ${video?.description && html`<blockquote class="evidence">${video.description}</blockquote>`}
+        ${video?.captions.map((track) => html`<${Transcript} key=${track.url} track=${track} />`)}
         ${texts.map((text) => html`<blockquote class="evidence">${text}</blockquote>`)}
         ${evidence.map(({ avatar }) => avatar && !appeal && html`<${ReportedAvatar} user=${user.id} avatar=${avatar} />`)}
         ${target.kind === "video" && !video && html`<p class="hint">${t("videoDeleted")}</p>`}

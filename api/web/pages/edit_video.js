@@ -1,7 +1,8 @@
-// The dialog that changes the title, audience, labels or cover of one's own video, and shows its processing.
+// The dialog that changes the texts, audience, labels or cover of one's own video, and shows its processing.
 import { useState } from "preact/hooks";
 
 import { AccessFields, accessOf } from "./access.js";
+import { DetailFields } from "./details.js";
 import { CoverChooser, Processing, useProcessing } from "./processing.js";
 import { TITLE_MAX } from "./upload.js";
 import { removeFromFeeds } from "../feed/videos.js";
@@ -25,7 +26,7 @@ export function EditVideo({ video }) {
     if (Object.keys(body).length === 0) return closeModal();
     const saved = await asUser(() => call("PATCH", `videos/${video.id}`, { body, key: newKey() }));
     if (!saved) return;
-    const edited = ["title", "audience", "comments_enabled", "labels", "share_url"].filter((name) => name in saved);
+    const edited = ["title", "description", "audience", "comments_enabled", "labels", "share_url"].filter((name) => name in saved);
     change(cacheVideo(saved), Object.fromEntries(edited.map((name) => [name, saved[name]])));
     if (video.audience !== "public") removeFromFeeds((other) => other === video);
     closeModal();
@@ -36,6 +37,7 @@ export function EditVideo({ video }) {
       <${Form} action=${t("save")} onSubmit=${save}>
         <${Field} label=${t("title")} name="title" rows="2" maxlength=${TITLE_MAX} required
           defaultValue=${video.title} />
+        <${DetailFields} values=${{ ...video, ...changes }} onChange=${(field) => setChanges({ ...changes, ...field })} />
         <${AccessFields} access=${{ ...accessOf(video), ...changes }} savedLabels=${video.labels}
           onChange=${(field) => setChanges({ ...changes, ...field })} />
       <//>

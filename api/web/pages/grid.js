@@ -2,6 +2,7 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { Feed } from "../feed/feed.js";
+import { playerAt } from "../feed/players.js";
 import { nameOf, useRecords } from "../lib/records.js";
 import { goBack, rename } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
@@ -43,13 +44,18 @@ function Tile({ video, to, hasTitle }) {
       </a>
       ${hasTitle && html`
         <p aria-hidden="true">${video.title}</p>
+        ${video.spoken && html`<q lang=${video.spoken.language}><b>${clock(video.spoken.start_ms)}</b> ${video.spoken.text}</q>`}
         <small><img class="avatar" src=${reachable(video.author.avatar_url)} alt="" /><b>${nameOf(video.author)}</b></small>
       `}
     </li>
   `;
 }
 
-/** Plays the videos of a grid from the id `start` on. `parent` is the grid's route. */
+function clock(ms) {
+  return `${Math.floor(ms / 60_000)}:${String(Math.floor(ms / 1_000) % 60).padStart(2, "0")}`;
+}
+
+/** Plays the videos of a grid from the id `start` on, and search results from where the words are said. `parent` is the grid's route. */
 export function Playlist({ list, start, to, parent }) {
   const [place, setPlace] = useState(null);
   useEffect(() => {
@@ -58,10 +64,14 @@ export function Playlist({ list, start, to, parent }) {
       setPlace(place);
     });
   }, [list, start]);
+  const onWatch = (video) => {
+    rename(to(video.id));
+    if (video.spoken && video.duration_ms) playerAt(list.place).seek(video.spoken.start_ms / video.duration_ms);
+  };
   if (place === null) return null;
   if (place < 0 && !list.failure) return html`<div class="page"><${Empty} title=${t("videoGone")} /></div>`;
   return html`
     <button class="leave round" aria-label=${t("back")} onClick=${() => goBack(parent)}><${Icon} name="back" /></button>
-    <${Feed} list=${list} onWatch=${(video) => rename(to(video.id))} />
+    <${Feed} list=${list} onWatch=${onWatch} />
   `;
 }

@@ -6,6 +6,7 @@ export { Admin } from "../admin/overview.js";
 export { Moderation } from "../moderation/console.js";
 export { About } from "./about.js";
 export { Comments } from "./comments.js";
+export { EditCaptions } from "./edit_captions.js";
 export { Login, SignUp } from "./login.js";
 export { Me } from "./me.js";
 export { Messages, Notifications } from "./messages.js";

@@ -2,6 +2,7 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
 
 import { AccessFields, accessOf } from "./access.js";
+import { DetailFields } from "./details.js";
 import { CoverChooser, Processing, useProcessing } from "./processing.js";
 import { Suspension } from "./standing.js";
 import { Trimmer } from "./trimmer.js";
@@ -9,7 +10,7 @@ import { newest } from "../feed/videos.js";
 import { account } from "../lib/account.js";
 import { useMe } from "../lib/me.js";
 import { site } from "../lib/site.js";
-import { useStore } from "../lib/store.js";
+import { persistentStore, useStore } from "../lib/store.js";
 import { explain, sizeOf, t } from "../lib/texts.js";
 import { NOT_A_VIDEO, cancel, choose, discard, edit, publish, resetUpload, upload } from "../lib/uploads.js";
 import { html } from "../ui/html.js";
@@ -25,6 +26,8 @@ const OUTCOMES = {
   held: ["clock", "waitingForReview", "waitingForReviewHint"],
   taken_down: ["ban", "takenDown"],
 };
+/** The language and the choice of automatic captions at the last upload. */
+const habits = persistentStore("draft.habits", {});
 
 export function Upload() {
   const own = useStore(account);
@@ -168,8 +171,11 @@ function Form({ file, title, access, step, failure }) {
   const audience = useMe().me?.privacy?.default_audience;
   const submit = async (event) => {
     event.preventDefault();
-    await publish(audience ? { audience } : {});
-    if (upload.value.step === "done") newest.refresh();
+    await publish({ ...habits.value, ...(audience && { audience }) });
+    if (upload.value.step !== "done") return;
+    const { language, automatic_captions } = { ...habits.value, ...access };
+    habits.value = { language, automatic_captions };
+    newest.refresh();
   };
   const problem = isTooLarge
     ? t("videoTooLarge", { size: sizeOf(limit) })
@@ -182,6 +188,8 @@ function Form({ file, title, access, step, failure }) {
           value=${title} readonly=${!isEditing}
           onInput=${(event) => edit({ title: event.target.value.replace(/\n/g, " ") })}></textarea>
       </label>
+      <${DetailFields} values=${{ ...habits.value, ...access }} disabled=${!isEditing}
+        onChange=${(field) => edit({ access: { ...access, ...field } })} />
       <${AccessFields} access=${{ ...accessOf({ audience: audience ?? "public" }), ...access }} disabled=${!isEditing}
         onChange=${(field) => edit({ access: { ...access, ...field } })} />
       ${isEditing
@@ -214,6 +222,9 @@ function Done({ video }) {
       <${Processing} video=${video} />
       <div class="buttons">
         ${isReady && html`<a class="button main" href="#/video/${video.id}" onClick=${resetUpload}>${t("watchIt")}</a>`}
+        ${isReady && site.value?.features.includes("captions") && html`
+          <a class="button" href="#/captions/${video.id}">${t("captions.edit")}</a>
+        `}
         ${video.audience === "unlisted" && html`
           <button class="button" onClick=${() => share(video.title, video.share_url)}>${t("shareLink")}</button>
         `}

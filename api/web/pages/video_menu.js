@@ -1,4 +1,5 @@
 // The menu of a video: editing and deletion for its author, reporting and blocking for others.
+import { CaptionChoice } from "./details.js";
 import { EditVideo } from "./edit_video.js";
 import { embedItem } from "./reach.js";
 import { recommendationItems } from "./recommendations.js";
@@ -8,6 +9,7 @@ import { removeVideos } from "../feed/videos.js";
 import { asUser, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { go, goBack, route } from "../lib/route.js";
+import { site } from "../lib/site.js";
 import { t } from "../lib/texts.js";
 import { isOwn } from "../lib/video.js";
 import { showDecision, videoKinds } from "../moderation/decision.js";
@@ -22,7 +24,12 @@ import { showNotice } from "../ui/notice.js";
  * @param {Props} props
  */
 export function VideoMenu({ video, reason }) {
-  return html`<${Menu} title=${video.title} items=${isOwn(video) ? ownItems(video) : otherItems(video, reason)} />`;
+  const choose = () => { modal.value = html`<${CaptionChoice} video=${video} />`; };
+  const items = [
+    video.captions.length > 0 && { icon: "captions", text: t("captions"), run: choose },
+    ...(isOwn(video) ? ownItems(video) : otherItems(video, reason)),
+  ];
+  return html`<${Menu} title=${video.title} items=${items} />`;
 }
 
 function ownItems(video) {
@@ -31,6 +38,8 @@ function ownItems(video) {
     video.status === "taken_down" && { icon: "info", text: t("seeWhy"), run: () => go("/settings/status") },
     { icon: "pencil", text: t("editVideoAndPrivacy"), run: edit },
     embedItem(video),
+    site.value?.features.includes("captions") && video.status !== "taken_down"
+      && { icon: "list", text: t("captions.edit"), run: () => go(`/captions/${video.id}`) },
     { icon: "trash", text: t("deleteVideo"), run: () => confirmDelete(video), isGrave: true },
   ];
 }

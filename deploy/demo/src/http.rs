@@ -135,6 +135,18 @@ impl Api {
         response.await.map(drop)
     }
 
+    /// Sends `body` to a `/v1` route that sets a resource, so that a repeat changes nothing.
+    pub(crate) async fn put(
+        &self,
+        path: &str,
+        token: &str,
+        body: &'static str,
+    ) -> anyhow::Result<()> {
+        let url = self.url(self.next_node(), path, &[])?;
+        let put = || self.client.put(url.clone()).bearer_auth(token).body(body);
+        self.execute(path, put).await.map(drop)
+    }
+
     /// Returns whether the absolute `url` (of a clip or cover) can be fetched.
     pub(crate) async fn is_there(&self, url: &str) -> anyhow::Result<bool> {
         let response = self
@@ -183,7 +195,10 @@ impl Api {
                 tokio::time::sleep(retry_after(&response)).await;
                 continue;
             }
-            if matches!(status, StatusCode::CREATED | StatusCode::ACCEPTED) {
+            if matches!(
+                status,
+                StatusCode::CREATED | StatusCode::ACCEPTED | StatusCode::NO_CONTENT
+            ) {
                 return Ok(ApiResponse::Done(Value::Null));
             }
             let body = response

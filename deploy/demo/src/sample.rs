@@ -1,4 +1,4 @@
-//! Sample data: six people, twelve clips, follows, likes, views, comments, chats and a report. All of it goes
+//! Sample data: six people, twelve clips, captions, follows, likes, views, comments, chats and a report. All of it goes
 //! through the public API.
 //!
 //! Each step first checks whether an interrupted run has already done it.
@@ -33,6 +33,18 @@ const CLIPS: [(usize, &str, &str); 12] = [
     (4, "../app/clips/dunes.mp4", "Dunes #travel"),
     (5, "../app/clips/city.mp4", "City lights #travel"),
     (2, "../app/clips/lanterns.mp4", "元宵节的灯笼 #travel #旅行"),
+];
+
+/// The captions of the last clip, by language.
+const CAPTIONS: [(&str, &str); 2] = [
+    (
+        "zh",
+        "00:00,000 --> 00:03,000\n每盏灯笼都带着一个愿望。\n\n00:03,000 --> 00:06,000\n看，我们的飞得最高！",
+    ),
+    (
+        "en",
+        "00:00,000 --> 00:03,000\nEvery lantern carries a wish.\n\n00:03,000 --> 00:06,000\nLook, ours is the highest!",
+    ),
 ];
 
 /// (follower, followed). Two users that follow each other are friends.
@@ -136,6 +148,7 @@ pub(crate) async fn seed(api: &Api, clips: &Path, progress: &Progress) -> anyhow
         videos.push(video.with_context(|| format!("uploading {file}"))?);
         progress.step();
     }
+    add_captions(api, &people, &videos).await?;
     progress.begin("adding follows", FOLLOWS.len());
     for (follower, followed) in FOLLOWS {
         act(
@@ -179,6 +192,15 @@ pub(crate) async fn seed(api: &Api, clips: &Path, progress: &Progress) -> anyhow
     let text = "This is a test pattern, posted to fill the feed.";
     let report = json!({"video_id": videos[1], "category": "spam", "text": text});
     api.submit("/v1/reports", &people[5].token, &report).await
+}
+
+async fn add_captions(api: &Api, people: &[Person], videos: &[String]) -> anyhow::Result<()> {
+    let last = CLIPS.len() - 1;
+    for (language, file) in CAPTIONS {
+        let path = format!("/v1/videos/{}/captions/{language}", videos[last]);
+        api.put(&path, &people[CLIPS[last].0].token, file).await?;
+    }
+    Ok(())
 }
 
 /// Checks that every node shows the same clips in the feed, and that each can be fetched.

@@ -16,6 +16,7 @@ use model::engine::record::Video;
 use model::error::Rejection;
 use model::id::{NodeId, UserId, VideoId};
 use model::moderation::copies::{self, Fingerprint, FrameHash};
+use model::video::details::{self, AnnounceTranscriber};
 use model::video::job::{
     self, AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
@@ -62,8 +63,8 @@ pub struct MediaJobs {
 }
 
 impl MediaJobs {
-    /// Returns the jobs of a node that works on up to `workers` urgent media jobs concurrently, and on as many in the
-    /// background. With 0, the node does not transcode.
+    /// Returns the jobs of a node that works on up to `workers` urgent media jobs concurrently, on as many in the
+    /// background, and on one transcript. With 0, the node does not transcode.
     #[must_use]
     pub fn all(self, workers: usize) -> Vec<Box<dyn Job>> {
         let spec = |spec: Spec| spec.every(self.interval);
@@ -81,17 +82,44 @@ impl MediaJobs {
             }),
         ];
         for number in 1..=workers {
-            for (name, is_background) in [("transcode", false), ("backfill", true)] {
-                jobs.push(Box::new(Worker {
-                    spec: spec(Spec::every_node(format!("{name}-{number}").leak())),
-                    shared: self.clone(),
-                    served: [UserId(0); Task::ALL.len()],
-                    previous: Task::Cover,
-                    is_background,
-                }));
+            for (name, tasks) in [("transcode", &URGENT[..]), ("backfill", &BACKGROUND)] {
+                jobs.push(self.worker(Spec::every_node(format!("{name}-{number}").leak()), tasks));
             }
         }
+        if workers > 0 && self.processor.transcribes() {
+            let named = |name| Spec::every_node(name).from_level(level::V0_10);
+            jobs.push(self.worker(named("transcribe"), &[Task::Transcribe]));
+            let announcer = self.clone();
+            jobs.push(
+                spec(named("announce-transcriber"))
+                    .run(move || announcer.clone().announce_transcriber()),
+            );
+        }
         jobs
+    }
+
+    fn worker(&self, spec: Spec, tasks: &'static [Task]) -> Box<dyn Job> {
+        Box::new(Worker {
+            spec: spec.every(self.interval),
+            shared: self.clone(),
+            served: [UserId(0); Task::ALL.len()],
+            previous: Task::Cover,
+            tasks,
+        })
+    }
+
+    async fn announce_transcriber(self) -> Result<()> {
+        let (view, node) = (self.read().await?.view, self.node);
+        let (seen, now) = (
+            details::transcribers(&view)?.0.remove(&node),
+            time::request_time(&view)?,
+        );
+        drop(view);
+        let is_due = seen.is_none_or(|it| now.0 - it.0 >= job::TRANSCODER_MS / 3);
+        if is_due && self.processor.capacity() != Capacity::None {
+            self.propose(AnnounceTranscriber { node }).await?;
+        }
+        Ok(())
     }
 
     /// Keeps this node's entry in the list of transcoders current.
@@ -159,7 +187,8 @@ struct Worker {
     /// For each task, the author of the latest job.
     served: [UserId; Task::ALL.len()],
     previous: Task,
-    is_background: bool,
+    /// By priority.
+    tasks: &'static [Task],
 }
 
 #[async_trait]
@@ -223,21 +252,21 @@ impl Worker {
     /// Transcodes and covers alternate. No background job begins while an upload waits.
     async fn next(&self) -> Result<Option<JobId>> {
         let (view, processor) = (self.shared.read().await?.view, &self.shared.processor);
-        let mut tasks = if self.is_background {
-            BACKGROUND.to_vec()
-        } else {
-            URGENT.to_vec()
-        };
+        let mut tasks = self.tasks.to_vec();
         tasks.retain(|it| {
             *it != Task::Av1 || (processor.encodes_av1() && processor.capacity() == Capacity::Ample)
         });
-        if self.is_background && job::next(&view, Task::Transcode, UserId(0))?.is_some() {
+        if self.tasks != URGENT && job::next(&view, Task::Transcode, UserId(0))?.is_some() {
             return Ok(None);
         }
         if self.previous == Task::Transcode {
             tasks.swap(0, 1);
         }
         for task in tasks {
+            // The smaller renditions come first, because phones need them to play the video.
+            if task == Task::Transcribe && job::next(&view, Task::Downscale, UserId(0))?.is_some() {
+                continue;
+            }
             // A comparison would miss a fingerprint that another worker is computing.
             if task == Task::Compare
                 && job::list(&view, Task::Fingerprint, UserId(0))
@@ -263,9 +292,7 @@ impl Worker {
         let Some((queued, video)) = found else {
             return Ok(false);
         };
-        let result = self
-            .process(job.task, &video, queued.cover_ms, percent)
-            .await?;
+        let result = self.process(job, &video, queued.cover_ms, percent).await?;
         let result = match result {
             // Nodes of the previous release must understand the result. The video is upgraded later.
             Ok(JobResult::Transcoded(it))
@@ -295,13 +322,13 @@ impl Worker {
 
     async fn process(
         &self,
-        task: Task,
+        job: JobId,
         video: &Video,
         cover_ms: Option<u64>,
         percent: &AtomicU8,
     ) -> Result<Result<JobResult, ProcessError>> {
         let processor = &self.shared.processor;
-        Ok(match task {
+        Ok(match job.task {
             Task::Cover => processor.cover(video, cover_ms).await.map(JobResult::Cover),
             Task::Transcode | Task::Backfill => processor
                 .transcode(video, percent)
@@ -312,6 +339,14 @@ impl Worker {
                 .encode_av1(video)
                 .await
                 .map(|it| JobResult::Added(vec![it])),
+            Task::Transcribe => {
+                // A change of the language cancels the job.
+                let language = details::get(&self.shared.read().await?.view, job.video)?.language;
+                processor
+                    .transcribe(video, &language)
+                    .await
+                    .map(JobResult::Transcript)
+            }
             Task::Thumbnail => processor.thumbnail(video).await.map(JobResult::Cover),
             Task::Fingerprint => processor
                 .frame_hashes(video, 30)

@@ -45,6 +45,9 @@ pub(crate) struct StatusResponse {
     /// Why this node cannot transcode, and what to do.
     #[serde(default)]
     pub(crate) ffmpeg_problem: Option<String>,
+    /// The program with which this node makes automatic captions, or why it makes none, and what to do.
+    #[serde(default)]
+    pub(crate) automatic_captions: String,
     /// Why this replica stopped, if it did.
     pub(crate) stopped: Option<String>,
     /// Problems that need an operator; empty if the cluster is healthy.

@@ -92,6 +92,7 @@ pub(crate) async fn show(
             .collect(),
         ffmpeg: ffmpeg.map(|it| it.display().to_string()),
         ffmpeg_problem: admin.cover_worker.ffmpeg_problem.clone(),
+        automatic_captions: automatic_captions(&admin),
         stopped: status.stopped.clone(),
         warnings: Vec::new(),
         suggestions: Vec::new(),
@@ -115,6 +116,17 @@ pub(crate) async fn show(
     let of_settings = if_readable(checkup::setting_warnings(&state, &admin)).await;
     shape.warnings.extend(of_settings);
     Json(shape)
+}
+
+fn automatic_captions(admin: &AdminContext) -> String {
+    match &admin.cover_worker.whisper {
+        Ok(it) if it.lacks_avx2 => format!(
+            "{} lacks AVX2, so it is about ten times slower: build whisper.cpp on this machine",
+            it.path().display()
+        ),
+        Ok(it) => it.path().display().to_string(),
+        Err(problem) => format!("off on this node: {problem}"),
+    }
 }
 
 /// Returns the warnings about the cluster, most urgent first.

@@ -7,7 +7,7 @@ use clap_complete::Shell;
 
 /// Each heading with its commands. A test requires every visible command to be listed.
 const GROUPS: [(&str, &str); 6] = [
-    ("Run a site", "up init serve config bucket import"),
+    ("Run a site", "up init serve config bucket import models"),
     ("Users and content", "user video invite webhook show"),
     (
         "Monitor",

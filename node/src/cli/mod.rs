@@ -18,6 +18,7 @@ mod limits;
 mod log_level;
 mod logs;
 mod members;
+mod models;
 mod moderation;
 mod output;
 mod recover;
@@ -154,6 +155,10 @@ pub(crate) enum CliCommand {
     /// Imports data from another system.
     #[command(subcommand)]
     Import(import::ImportCommand),
+    /// Installs the models for automatic captions.
+    ///
+    /// The node also needs `whisper-cli` of whisper.cpp, and a restart.
+    Models(models::ModelsArgs),
     /// Measures throughput and latency; writes test data to the cluster.
     Bench(bench::BenchArgs),
     /// Runs an S3 server for development.
@@ -226,6 +231,7 @@ pub(crate) async fn run(command: CliCommand) -> Result<Next> {
         CliCommand::Limits(flags) => limits::run(&flags).await?,
         CliCommand::Config(flags) => config::run(&flags).await?,
         CliCommand::Import(import::ImportCommand::Goyin(flags)) => import::run(&flags).await?,
+        CliCommand::Models(flags) => models::run(&flags).await?,
         CliCommand::Dev(dev::DevCommand::S3(flags)) => dev::run_s3(&flags).await?,
         CliCommand::Completion { shell } => help::print_completion(Cli::command(), shell)?,
         CliCommand::Bench(_) | CliCommand::Internal(InternalCommand::Cover { .. }) => {

@@ -65,6 +65,7 @@ fn status(status: &StatusResponse) -> String {
         ("media cache", media_cache(status)),
         ("circuit breakers", breakers(status)),
         ("ffmpeg", ffmpeg(status)),
+        ("automatic captions", status.automatic_captions.clone()),
         ("feature level", level(status)),
         (
             "latest backup",

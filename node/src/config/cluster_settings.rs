@@ -311,7 +311,7 @@ pub(crate) static SETTINGS: [SettingRow; 52] = [
         "api.words.titles",
         WORD_ACTION,
         "",
-        "Action for titles that contain sensitive words.",
+        "Action for titles, descriptions and captions that contain sensitive words.",
     ),
     api_option(
         "api.write_timeout_ms",

@@ -168,6 +168,8 @@ pub(crate) struct MediaConfig {
     /// Absolute path of ffmpeg, for renditions and covers; empty to disable it. By default it is found on `PATH`,
     /// if its sandbox can be enforced.
     pub(crate) ffmpeg: Option<PathBuf>,
+    /// Likewise for `whisper-cli`, which makes automatic captions.
+    pub(crate) whisper: Option<PathBuf>,
     /// Concurrent media jobs; 0: this node does not transcode. Default: 1.
     pub(crate) jobs_max: Option<u8>,
 }

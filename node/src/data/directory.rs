@@ -28,6 +28,8 @@ pub(crate) use self::corruption::{REJOIN, repair_advice};
 use crate::config::backup_location::CLEARED;
 use crate::data::permissions;
 
+/// The directory with the models for automatic captions.
+pub(crate) const MODELS: &str = "models";
 /// The file with the starts of this node and the last known starts of others.
 const STARTS: &str = "starts.json";
 /// The file that reports why the rest of the log was not archived at the last stop.

@@ -23,6 +23,7 @@ use tokio::sync::watch;
 
 use crate::config::settings::Config;
 use crate::data::bucket::MonitoredBucket;
+use crate::data::directory::MODELS;
 use crate::data::disk_space::UploadDisks;
 use crate::membership::observer;
 use crate::serve::logins::ClusterLogins;
@@ -158,14 +159,23 @@ pub(crate) fn own_url(
     (url, UrlSource::Listening)
 }
 
-/// Returns the worker that reads uploaded videos: this program again, as a sandboxed process. Looks for ffmpeg.
+/// Returns the worker that reads uploaded videos: this program again, as a sandboxed process. Looks for ffmpeg
+/// and whisper.cpp.
 pub(crate) async fn cover_worker(config: &Config) -> Result<CoverWorker> {
     let own = std::env::current_exe().context("finding the path of this executable")?;
     let mut worker = CoverWorker::new(own, ["internal", "cover"]);
     let (configured, path) = (config.media.ffmpeg.as_deref(), std::env::var_os("PATH"));
-    worker
-        .find_ffmpeg(configured, &path.unwrap_or_default())
-        .await;
+    let (path, data) = (path.unwrap_or_default(), std::path::absolute(&config.data)?);
+    worker.find_ffmpeg(configured, &path).await;
+    let (models, scratch) = (data.join(MODELS), data.join("whisper-check"));
+    match config.media.jobs_max {
+        Some(0) => worker.whisper = Err("disabled, because `media.jobs_max` is 0".to_owned()),
+        _ => {
+            worker
+                .find_whisper(config.media.whisper.as_deref(), &path, [&models, &scratch])
+                .await
+        }
+    }
     if let Some(problem) = &worker.ffmpeg_problem {
         tracing::warn!(
             problem,

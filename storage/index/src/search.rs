@@ -2,6 +2,7 @@
 //!
 //! The index holds only what guests may see. Its results depend on the state alone, not on when it was built, so
 //! all nodes return the same ones.
+mod content;
 mod query;
 mod table;
 #[cfg(test)]
@@ -19,16 +20,20 @@ use model::error::Fault;
 use model::id::{ID_MAX, SLOT_BITS, UserId, VideoId};
 use model::page::Page;
 use model::privacy::visibility::{self, Access, Context, Labels, Standing, Viewpoint};
-use model::video;
 use model::video::media::Status;
+use model::video::{self, details};
 
 pub use self::query::Query;
 use self::table::{Hit, Kind, Table};
-pub use self::text::tags;
+pub use self::text::{simplified, tags, video_tags};
 use crate::Index;
 
 /// Only this many of the newest videos, and of the newest users, are indexed.
 const CAPACITY: u64 = if cfg!(test) { 10_000 } else { 500_000 };
+/// Only this many of the newest videos are also found by their descriptions and captions.
+const CONTENT_CAPACITY: u64 = if cfg!(test) { 100 } else { 20_000 };
+/// Marks the sort keys of those results, which follow all others.
+const CONTENT: u64 = 1 << 62;
 /// A tag's rank has its number of videos above this many bits of a hash.
 const TAG_HASH_BITS: u32 = 40;
 
@@ -36,6 +41,8 @@ const TAG_HASH_BITS: u32 = 40;
 /// of the previous page. A page may be short or empty before the end.
 pub struct Search {
     videos: Ring,
+    /// See [`content::document`].
+    contents: Ring,
     users: Ring,
     tags: Table,
     free_tags: Vec<usize>,
@@ -50,8 +57,9 @@ pub struct Tag {
     pub video_count: u64,
 }
 
-/// A table in which each object replaces the one that was created [`CAPACITY`] earlier.
+/// A table in which each object replaces the one that was created `capacity` earlier.
 struct Ring {
+    capacity: u64,
     table: Table,
     entries: Vec<Entry>,
 }
@@ -68,10 +76,22 @@ struct Entry {
 }
 
 impl Search {
-    /// Finds videos by title: those with the query as a hashtag first, then by likes and by age.
+    /// Finds videos by title: those with the query as a hashtag first, then by likes and by age. The videos that
+    /// match only with their description and captions come last.
     #[must_use]
     pub fn videos(&self, query: &Query, after: Option<u64>, limit: usize) -> Page<VideoId> {
-        ids(self.videos.table.find(query, after, limit), VideoId)
+        let resumed = after.filter(|it| it & CONTENT != 0);
+        let mut page = match resumed {
+            Some(_) => Page::default(),
+            None => self.videos.table.find(query, after, limit),
+        };
+        let is_new = |slot: usize| {
+            let title = self.videos.slot(self.contents.entries[slot].id);
+            (query.check(self.videos.table.text(title), Kind::Titles)).is_none()
+        };
+        let contents = &self.contents.table;
+        contents.append(&mut page, query, (resumed, limit), CONTENT, is_new);
+        ids(page, VideoId)
     }
 
     /// Finds users by name and display name: exact matches first, then by followers and by age.
@@ -136,7 +156,11 @@ impl Search {
         };
         let is_shown = is_public(&record.access, &visibility::standing(view, record.author)?);
         let title = if is_shown { &record.title[..] } else { "" };
-        let new = text::document(title, tags(title));
+        let description = match is_shown {
+            true => details::get(view, id)?.description,
+            false => String::new(),
+        };
+        let new = text::document(title, video_tags(title, &description));
         let entry = &mut self.videos.entries[slot];
         entry.author = record.author.0;
         let is_ready = (record.media.as_ref()).is_none_or(|it| it.status == Status::Ready);
@@ -151,8 +175,34 @@ impl Search {
         Ok(())
     }
 
+    fn set_content(
+        &mut self,
+        view: &impl View,
+        id: VideoId,
+        record: &record::Video,
+    ) -> Result<(), Fault> {
+        if let Some(slot) = self.contents.claim(id.0) {
+            let document =
+                match is_public(&record.access, &visibility::standing(view, record.author)?) {
+                    true => content::document(view, id, &record.title)?,
+                    false => String::new(),
+                };
+            self.contents.table.set(slot, document);
+        }
+        Ok(())
+    }
+
     fn refresh_video(&mut self, view: &impl View, id: VideoId) -> Result<(), Fault> {
-        video::record(view, id)?.map_or(Ok(()), |record| self.set_video(view, id, &record))
+        if let Some(record) = video::record(view, id)? {
+            self.set_video(view, id, &record)?;
+            self.set_content(view, id, &record)?;
+        }
+        Ok(())
+    }
+
+    fn add_likes(&mut self, video: VideoId, step: i64) {
+        self.videos.add(video.0, step);
+        self.contents.add(video.0, step);
     }
 
     fn set_user(&mut self, id: UserId, record: &record::User) {
@@ -192,13 +242,15 @@ impl Search {
 
 impl Index for Search {
     fn build(view: &impl View) -> Result<Self, Fault> {
-        let ring = |kind| Ring {
+        let ring = |kind, capacity| Ring {
+            capacity,
             table: Table::new(kind),
             entries: Vec::new(),
         };
         let mut search = Self {
-            videos: ring(Kind::Titles),
-            users: ring(Kind::Names),
+            videos: ring(Kind::Titles, CAPACITY),
+            contents: ring(Kind::Titles, CONTENT_CAPACITY),
+            users: ring(Kind::Names, CAPACITY),
             tags: Table::new(Kind::Titles),
             free_tags: Vec::new(),
         };
@@ -213,9 +265,12 @@ impl Index for Search {
         for entry in Ring::records(view, totals.videos, |key: &key::VideoById| key.video.0) {
             let (key::VideoById { video }, record) = entry?;
             search.set_video(view, video, &record)?;
+            if (video.0 >> SLOT_BITS) + CONTENT_CAPACITY > totals.videos {
+                search.set_content(view, video, &record)?;
+            }
             let counts = view.read_once(&key::VideoCount { video })?;
             let likes = counts.unwrap_or_default().favorite_count;
-            search.videos.add(video.0, likes.cast_signed());
+            search.add_likes(video, likes.cast_signed());
         }
         Ok(search)
     }
@@ -224,12 +279,13 @@ impl Index for Search {
         let mut authors = BTreeSet::new();
         for event in events {
             match *event {
-                Event::Liked { video, .. } => self.videos.add(video.0, 1),
-                Event::Unliked { video, .. } => self.videos.add(video.0, -1),
+                Event::Liked { video, .. } => self.add_likes(video, 1),
+                Event::Unliked { video, .. } => self.add_likes(video, -1),
                 Event::Followed { followee, .. } => self.users.add(followee.0, 1),
                 Event::Unfollowed { followee, .. } => self.users.add(followee.0, -1),
                 Event::VideoPublished { video, .. }
                 | Event::VideoEdited { video }
+                | Event::DetailsEdited { video }
                 | Event::VideoAccessChanged { video, .. } => self.refresh_video(view, video)?,
                 Event::UserRegistered { user } | Event::ProfileEdited { user } => {
                     self.refresh_user(view, user)?;
@@ -256,19 +312,23 @@ impl Index for Search {
         Ok(())
     }
 
-    /// A change of standing can show or hide all videos of a user.
+    /// A change of standing can show or hide all videos of a user. Captions have thousands of grams.
     fn is_slow(events: &[Event]) -> bool {
-        events
-            .iter()
-            .any(|it| matches!(it, Event::StandingChanged { .. }))
+        events.iter().any(|it| {
+            matches!(
+                it,
+                Event::StandingChanged { .. } | Event::DetailsEdited { .. }
+            )
+        })
     }
 }
 
 impl Tag {
     /// Returns the tag as its most popular video spells it; `None` if `view` is too old to have that.
     pub fn name(&self, view: &impl View) -> Result<Option<String>, Fault> {
+        let description = details::get(view, self.example)?.description;
         Ok(video::record(view, self.example)?.and_then(|record| {
-            let mut written = tags(&record.title).into_iter();
+            let mut written = video_tags(&record.title, &description).into_iter();
             let name = written.find(|it| text::key(it) == self.key);
             name.map(str::to_owned)
         }))
@@ -292,13 +352,13 @@ impl Ring {
         }))
     }
 
-    fn slot(id: u64) -> usize {
-        usize::try_from((id >> SLOT_BITS) % CAPACITY).expect("the capacity is small")
+    fn slot(&self, id: u64) -> usize {
+        usize::try_from((id >> SLOT_BITS) % self.capacity).expect("the capacity is small")
     }
 
     /// Returns the slot of `id`, unless a newer object has it.
     fn claim(&mut self, id: u64) -> Option<usize> {
-        let slot = Self::slot(id);
+        let slot = self.slot(id);
         if slot >= self.entries.len() {
             self.entries.resize(slot + 1, Entry::default());
             self.table.grow(slot);
@@ -312,7 +372,7 @@ impl Ring {
 
     /// Changes a score. The rank has only its binary magnitude, so that results rarely move between two pages.
     fn add(&mut self, id: u64, step: i64) {
-        let slot = Self::slot(id);
+        let slot = self.slot(id);
         if let Some(entry) = self.entries.get_mut(slot).filter(|it| it.id == id) {
             entry.score = u32::try_from(i64::from(entry.score) + step).unwrap_or(entry.score);
             let magnitude = u64::from(u32::BITS - entry.score.leading_zeros());

@@ -146,6 +146,8 @@ pub enum Rejection {
     LongerSuspension,
     #[error("a new account may follow, comment, mention and write to others {limit} times per day")]
     NewAccountLimit { limit: u64, retry_ms: u64 },
+    #[error("this video has captions in the maximum number of languages: remove some first")]
+    TooManyCaptions,
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

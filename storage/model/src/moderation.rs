@@ -227,7 +227,7 @@ pub(crate) fn admit(
     })
 }
 
-/// Holds a live video whose title has changed, if its author's uploads are reviewed.
+/// Holds a live video whose title, description or captions have changed, if its author's uploads are reviewed.
 pub(crate) fn review_again(
     tx: &mut Transaction<'_, impl View>,
     video: VideoId,

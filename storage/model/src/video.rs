@@ -1,4 +1,5 @@
 //! Published videos and their authors' lists.
+pub mod details;
 pub mod feed;
 pub mod job;
 pub mod ladder;
@@ -70,6 +71,9 @@ pub struct PublishVideo {
     pub upload: Option<u64>,
     /// A trimmed file is [`Need::Withheld`].
     pub trim: Trim,
+    pub details: details::Changes,
+    /// From the file's subtitle tracks, already cut to `trim`. Fewer than [`details::TRACKS_MAX`].
+    pub captions: Vec<details::Captions>,
 }
 
 /// The author edits a video. `None` leaves a field unchanged. The title is already validated.
@@ -410,6 +414,7 @@ impl PublishVideo {
         {
             (media.trim, media.is_current) = (self.trim, media.original.need == Need::Nothing);
             tx.db.put(&key::VideoById { video }, &record);
+            details::insert(tx, (video, &record), self.details, self.captions)?;
             ladder::queue_missing(tx, video, &record)?;
         }
         Ok(reply)

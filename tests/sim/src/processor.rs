@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use model::engine::record::Video;
 use model::moderation::copies::FrameHash;
 use model::video::BlobRef;
+use model::video::details::{Captions, Cue, Cues};
 use model::video::ladder::Transcoded;
 use model::video::media::{Fragments, Need, Properties, Rendition};
 use storage::blob::Blobs;
@@ -64,6 +65,20 @@ impl Processor for FakeProcessor {
 
     fn encodes_av1(&self) -> bool {
         true
+    }
+
+    fn transcribes(&self) -> bool {
+        true
+    }
+
+    async fn transcribe(&self, video: &Video, _: &str) -> Result<Captions, ProcessError> {
+        let cue = Cue {
+            start_ms: 0,
+            end_ms: 1,
+            text: video.title.clone(),
+        };
+        let (language, cues) = ("en".to_owned(), Cues(vec![cue]));
+        Ok(Captions { language, cues })
     }
 
     async fn clean(&self, _: &Video) -> Result<(Option<BlobRef>, Properties), ProcessError> {

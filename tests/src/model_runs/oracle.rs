@@ -6,6 +6,7 @@ mod admin;
 mod cluster;
 mod decisions;
 mod deletion;
+mod details;
 mod import;
 mod media;
 mod moderation;
@@ -60,6 +61,7 @@ pub(super) struct Video {
     /// Of `file`.
     hash: [u8; 32],
     is_barred: bool,
+    pub(super) details: details::Details,
 }
 
 #[derive(Debug)]
@@ -266,6 +268,7 @@ impl Oracle {
             }
             other => self
                 .act_on_media(other, &actor, (now, request_time))
+                .or_else(|| self.act_on_details(other, &actor, request_time))
                 .or_else(|| push::act(other, &actor))
                 .or_else(|| self.act_on_uploads(command, now, request_time))
                 .or_else(|| self.act_on_privacy(command, now, request_time))

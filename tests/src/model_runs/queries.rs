@@ -1,6 +1,7 @@
 //! Runs random queries (profiles, lists and pages) on the model, and compares the results with the
 //! oracle. Pages may start after an element that has since been deleted.
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use harness::rng::Rng;
 use model::account::user::{self, Profile};
@@ -332,6 +333,7 @@ impl Query<'_> {
         )?;
         let known = oracle.videos().iter().find(|it| it.id == item.id);
         same("titles", &Some(&item.title), &known.map(|it| &it.title))?;
+        self.details(item.id)?;
         let files = known.map(|it| (&it.file, it.covers.last(), &it.media));
         same(
             "media",
@@ -340,6 +342,21 @@ impl Query<'_> {
         )?;
         let blobs = (item.video.clone(), item.cover.clone());
         same("videos", &video::blobs(view, item.id), &Ok(Some(blobs)))
+    }
+
+    fn details(&self, id: VideoId) -> Checked {
+        let stored = video::details::get(self.view, id).map_err(faulty)?;
+        let mut captions = BTreeMap::new();
+        for track in stored.tracks {
+            let cues = video::details::cues(self.view, id, &track.language).map_err(faulty)?;
+            captions.insert(track.language, (track.is_automatic, cues));
+        }
+        let known = self.oracle.videos().iter().find(|it| it.id == id);
+        same(
+            "details",
+            &Some((&stored.description, &captions)),
+            &known.map(|it| (&it.details.description, &it.details.captions)),
+        )
     }
 
     fn published(&self, rng: &mut Rng) -> Checked {

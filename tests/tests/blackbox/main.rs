@@ -80,6 +80,7 @@ mod social {
 
 mod video {
     pub(crate) mod bucket;
+    pub(crate) mod captions;
     pub(crate) mod media_cache;
     pub(crate) mod playback;
     pub(crate) mod publish;

@@ -14,6 +14,7 @@ const CRATES: &[(&str, Lines)] = &[
             &["douyin", "v1"],
             &["service", "push"],
             &["upload", "delivery", "edge", "mail"],
+            &["captions"],
             &["http", "limits", "traces"],
             &["options", "runtime", "words"],
         ],

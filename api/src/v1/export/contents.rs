@@ -14,7 +14,7 @@ use model::moderation::{Target, report};
 use model::privacy::visibility::{self, Context};
 use model::social::notification;
 use model::video::BlobRef;
-use model::video::viewing;
+use model::video::{details, viewing};
 use model::{account, time};
 use serde_json::{Value, json};
 use storage::state::SharedView;
@@ -147,9 +147,16 @@ pub(super) fn video(
         return Ok(None);
     };
     let counts = view.read(&key::VideoCount { video })?.unwrap_or_default();
+    let stored = details::get(view, video)?;
+    let tracks = stored.tracks.iter();
+    let tracks = tracks.map(|it| json!({"language": it.language, "automatic": it.is_automatic}));
     let details = json!({
         "id": Id(video.0),
         "title": record.title,
+        "description": stored.description,
+        "language": Some(&stored.language).filter(|it| !it.is_empty()),
+        "captions": Vec::from_iter(tracks),
+        "automatic_captions": !stored.is_opted_out,
         "created_at": Time(record.published),
         "status": variant_name(record.access.state),
         "audience": variant_name(record.access.audience),
@@ -163,6 +170,29 @@ pub(super) fn video(
     let playable = visibility::video(view, Some(user), video, Context::Media)?;
     let files = playable.map(|it| vec![file("video", it.video), file("cover", it.cover)]);
     Ok(Some((details, files.unwrap_or_default())))
+}
+
+/// Returns the names and the contents of a video's caption files. Like its other files, they end with a takedown.
+pub(super) fn captions(
+    view: &SharedView,
+    user: UserId,
+    video: VideoId,
+) -> Result<Vec<(String, String)>, Fault> {
+    if visibility::video(view, Some(user), video, Context::Media)?.is_none() {
+        return Ok(Vec::new());
+    }
+    let file = |details::Track { language, .. }| {
+        let cues = details::cues(view, video, &language)?;
+        Ok((
+            format!("captions.{language}.vtt"),
+            crate::captions::write(&cues),
+        ))
+    };
+    details::get(view, video)?
+        .tracks
+        .into_iter()
+        .map(file)
+        .collect()
 }
 
 /// Returns all users with whom `user` has a conversation. They come from one view, because each new message

@@ -20,7 +20,7 @@ const EXPORTED: &[(&str, &str)] = &[
     ("decisions.json", "Notice ActionById AppealOf"),
     ("notifications.json", "NotificationSummary UnreadNotification ReadNotification"),
     ("messages/", "Inbox MessageIn UnreadFrom"),
-    ("videos/", "PublishedBy VideoById VideoCount"),
+    ("videos/", "PublishedBy VideoById VideoCount DetailsOf CaptionsOf"),
 ];
 
 /// All other kinds, by the reason why they are not exported. A user can be named in a value as well as in a key,
@@ -28,7 +28,7 @@ const EXPORTED: &[(&str, &str)] = &[
 #[rustfmt::skip]
 const EXEMPT: &[(&str, &str)] = &[
     ("names no user", "ViewProgress Watermarks ClusterIdentity Member Joining Configured ConfiguredAt BucketKnown Renewed CurrentTimeline \
-        Backups OwnBackup BlobHolds Transcoding RetiredBlob ReplacedBlob FeedRevision FeedTraffic Moderated \
+        Backups OwnBackup BlobHolds Transcoding Transcribing RetiredBlob ReplacedBlob FeedRevision FeedTraffic Moderated \
         Invited NamesIndexed VideosCounted WebhookOf Erasure IconTag IconFile Warned"),
     ("an index or a count of exported data", "UserCount UserByName Session Expiry UsedAvatar Feed UsedBlob Favorite \
         ReplyTo Follows Friend ConversationOf NameForm SizeOf InForce SuspensionEnd Staff"),

@@ -1,7 +1,7 @@
 //! Queues the jobs that existing videos are missing, the most watched video first.
 //!
-//! The leader scans all videos, and remembers the best candidates. It queues one whenever no backfill is waiting, so
-//! that the backfill of a new upload never waits behind the whole library.
+//! The leader scans all videos, and remembers the best candidates. It queues one whenever no backfill or transcript is
+//! waiting, so that a new upload never waits behind the whole library.
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use model::cluster::site;
 use model::engine::level;
 use model::engine::view::View;
 use model::id::{UserId, VideoId};
+use model::video::details;
 use model::video::job::{self, Task};
 use model::video::ladder::{self, QueueJobs};
 use model::{time, video};
@@ -30,8 +31,9 @@ struct UpgradeVideos {
     cursor: Option<VideoId>,
     /// With their view counts.
     candidates: BTreeSet<(u64, VideoId)>,
-    /// When the last scan began, and the threshold for AV1 at that time. `None` if it had too many candidates.
-    scanned: Option<(Instant, Option<u64>)>,
+    /// When the last scan began, and at that time the threshold for AV1 and whether a node transcribed. `None` if it had
+    /// too many candidates.
+    scanned: Option<(Instant, (Option<u64>, bool))>,
 }
 
 pub(super) fn job(shared: MediaJobs) -> Box<dyn Job> {
@@ -77,11 +79,13 @@ impl Job for UpgradeVideos {
         {
             return Ok(Progress::Done);
         }
-        let av1_views = site::limit(&view, &site::AV1_VIEWS)?;
+        let has_transcriber = !details::transcribers(&view)?.0.is_empty();
+        let needs = (site::limit(&view, &site::AV1_VIEWS)?, has_transcriber);
         if let Some(after) = self.cursor {
             self.scan(&view, after)?;
         } else if let Some(&(_, video)) = self.candidates.last() {
-            if job::next(&view, Task::Backfill, UserId(0))?.is_some() {
+            let is_waiting = |task| job::next(&view, task, UserId(0)).map(|it| it.is_some());
+            if is_waiting(Task::Backfill)? || (has_transcriber && is_waiting(Task::Transcribe)?) {
                 return Ok(Progress::Done);
             }
             drop(view);
@@ -94,9 +98,9 @@ impl Job for UpgradeVideos {
             self.candidates.pop_last();
         } else if self
             .scanned
-            .is_none_or(|(at, views)| at.elapsed() > RESCAN_AFTER || views != av1_views)
+            .is_none_or(|(at, then)| at.elapsed() > RESCAN_AFTER || then != needs)
         {
-            (self.cursor, self.scanned) = (Some(VideoId(0)), Some((Instant::now(), av1_views)));
+            (self.cursor, self.scanned) = (Some(VideoId(0)), Some((Instant::now(), needs)));
         } else {
             return Ok(Progress::Done);
         }

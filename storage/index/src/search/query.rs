@@ -112,6 +112,15 @@ impl Query {
             };
         is_loose.then_some(Match::Loose)
     }
+
+    /// Returns how many terms a folded text has, and how many it lacks.
+    pub(super) fn count_terms(&self, folded: &str) -> (usize, usize) {
+        let has = |it: &&String| {
+            has_term(folded, it) || (it.len() <= LOOSE_BYTES_MAX && has_pieces(folded, it))
+        };
+        let found = self.terms.iter().filter(has).count();
+        (found, self.terms.len() - found)
+    }
 }
 
 fn has_term(document: &str, term: &str) -> bool {

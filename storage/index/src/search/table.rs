@@ -61,9 +61,13 @@ impl Table {
         self.grow(slot);
         if *self.texts[slot] != *new {
             let number = u32::try_from(slot).expect("the capacity is small");
-            let (old, grams) = (self.grams(&self.texts[slot]), self.grams(&new));
+            let (old, mut grams) = (self.grams(&self.texts[slot]), self.grams(&new));
+            grams.sort_unstable();
             // The longest lists are of grams that both have, and each change moves half of a list.
-            for gram in old.into_iter().filter(|it| !grams.contains(it)) {
+            for gram in old
+                .into_iter()
+                .filter(|it| grams.binary_search(it).is_err())
+            {
                 let list = self.postings.entry(gram).or_default();
                 if let Ok(at) = list.binary_search(&number) {
                     list.remove(at);
@@ -91,15 +95,29 @@ impl Table {
     /// Returns the best matches, by the kind of match and then by rank.
     pub(super) fn find(&self, query: &Query, after: Option<u64>, limit: usize) -> Page<Hit> {
         let mut page = Page::default();
+        self.append(&mut page, query, (after, limit), 0, |_| true);
+        page
+    }
+
+    /// Like [`Self::find`], but continues `page` with the slots that `is_wanted` accepts. Their sort keys have the bits
+    /// of `group` too.
+    pub(super) fn append(
+        &self,
+        page: &mut Page<Hit>,
+        query: &Query,
+        bounds: (Option<u64>, usize),
+        group: u64,
+        is_wanted: impl Fn(usize) -> bool,
+    ) {
         for wanted in [Match::Key, Match::Words, Match::Loose] {
-            let sort_key = |rank| (wanted as u64) << RANK_BITS | rank;
-            let is_match = |text: &str| query.check(text, self.kind) == Some(wanted);
+            let sort_key = |rank| group | (wanted as u64) << RANK_BITS | rank;
+            let is_match =
+                |slot| query.check(self.text(slot), self.kind) == Some(wanted) && is_wanted(slot);
             if page.next.is_none() {
                 let grams = query.grams(wanted, self.kind);
-                self.fill(&mut page, &grams, sort_key, (after, limit), is_match);
+                self.fill(page, &grams, sort_key, bounds, is_match);
             }
         }
-        page
     }
 
     /// Returns the documents that have `key`, by the bits of their ranks that are in `mask`.
@@ -111,7 +129,7 @@ impl Table {
         limit: usize,
     ) -> Page<Hit> {
         let (mut page, grams) = (Page::default(), [text::key_gram(key)]);
-        let has_key = |text: &str| text::keys(text).any(|it| it == key);
+        let has_key = |slot| text::keys(self.text(slot)).any(|it| it == key);
         self.fill(&mut page, &grams, |it| it & mask, (after, limit), has_key);
         page
     }
@@ -129,12 +147,12 @@ impl Table {
         grams: &[Gram],
         sort_key: impl Fn(u64) -> u64,
         (mut after, limit): (Option<u64>, usize),
-        is_match: impl Fn(&str) -> bool,
+        is_match: impl Fn(usize) -> bool,
     ) {
         // Most candidates match, so the first round usually suffices.
         for count in [2 * limit + 1, CHECKS_MAX] {
             let candidates = self.best(grams, &sort_key, after, count);
-            for &hit in candidates.iter().filter(|it| is_match(&self.texts[it.1])) {
+            for &hit in candidates.iter().filter(|it| is_match(it.1)) {
                 if page.len() == limit {
                     page.next = page.last().map(|it| it.0);
                     return;

@@ -8,6 +8,7 @@ use model::engine::memory::Memory;
 use model::privacy::deletion::{DeleteVideo, ForceDelete};
 use model::social::favorite::{Like, Unlike};
 use model::time::Timestamp;
+use model::video::details::{Captions, Changes, Cue, Cues, EditDetails, SetCaptions};
 use model::video::{BlobRef, EditVideo, Publish};
 
 use super::*;
@@ -70,6 +71,30 @@ impl World {
             Reply::Published { video, .. } => video,
             other => panic!("{other:?}"),
         }
+    }
+
+    /// Sets one cue per second.
+    fn caption(&mut self, video: VideoId, language: &str, texts: &[&str]) {
+        let cue = |(second, text): (u64, &&str)| Cue {
+            start_ms: second * 1_000,
+            end_ms: second * 1_000 + 900,
+            text: (*text).to_owned(),
+        };
+        let (language, cues) = (
+            language.to_owned(),
+            Cues((0..).zip(texts).map(cue).collect()),
+        );
+        let captions = Captions { language, cues };
+        self.run(Some(0), SetCaptions { video, captions });
+    }
+
+    fn describe(&mut self, video: VideoId, description: &str) {
+        let changes = Changes {
+            description: Some(description.to_owned()),
+            ..Changes::default()
+        };
+        let edit = EditVideo::title(video, None);
+        self.run(Some(0), EditDetails { edit, changes });
     }
 
     /// Returns the titles, the names and the tags that `words` finds.
@@ -137,6 +162,70 @@ fn results_follow_likes_edits_and_deletions() {
     check(&world, "狗", "#狗;猫;狗 1");
     world.run(None, ForceDelete::Account(user));
     check(&world, "猫", ";猫;");
+}
+
+#[test]
+fn what_is_said_is_found_after_the_titles() {
+    let (mut world, videos) = World::new(&["a"], &["kelp", "kelp soup", "dive", "lunch"]);
+    world.caption(videos[1], "en", &["Kelp again"]);
+    world.caption(
+        videos[2],
+        "en",
+        &["Look, a forest", "of KELP", "a kelp forest!"],
+    );
+    world.caption(videos[2], "zh-TW", &["一片海帶森林"]);
+    world.describe(videos[3], "Dried kelp.\n#Snack");
+    world.run(Some(0), Like { video: videos[2] });
+    assert_eq!(world.find("kelp")[0], "kelp soup|kelp|dive|lunch");
+    assert_eq!(world.find("snack"), ["lunch", "", "Snack 1"]);
+    for limit in 1..5 {
+        let find = |after| world.index.videos(&Query::new("kelp"), after, limit);
+        let pages = std::iter::successors(Some(find(None)), |it| Some(find(Some(it.next?))));
+        assert!(
+            pages
+                .take(9)
+                .flatten()
+                .eq([1, 0, 2, 3].map(|it| videos[it]))
+        );
+    }
+    for (words, start_ms) in [
+        ("kelp", Some(1_000)),
+        ("forest kelp", Some(2_000)),
+        ("dive kelp", Some(1_000)),
+        ("海带", Some(0)),
+        ("dive", None),
+    ] {
+        assert!(world.find(words)[0].contains("dive"), "{words}");
+        let found = Query::new(words).find_cue(&world.state, videos[2], "dive");
+        assert_eq!(found.unwrap().map(|it| it.1.start_ms), start_ms, "{words}");
+    }
+    world.caption(videos[2], "en", &[]);
+    world.run(Some(0), DeleteVideo { video: videos[3] });
+    assert_eq!(world.find("kelp")[0], "kelp soup|kelp");
+    assert_eq!(world.find("snack"), ["", "", ""]);
+}
+
+#[test]
+fn descriptions_and_captions_take_bounded_memory() {
+    let (mut world, videos) = World::new(&["a"], &["long"]);
+    let words = Vec::from_iter((0..2_000).map(|it| format!("w{it}x \u{fdfa}")));
+    world.describe(videos[0], &"猫".repeat(2_200));
+    world.caption(
+        videos[0],
+        "en",
+        &Vec::from_iter(words.iter().map(|it| &it[..])),
+    );
+    let bytes = content::document(&world.state, videos[0], "long")
+        .unwrap()
+        .len();
+    assert!((3_900..=content::DOCUMENT_BYTES_MAX).contains(&bytes));
+    (1..CONTENT_CAPACITY).for_each(|_| _ = world.publish("x"));
+    assert_eq!(world.find("猫 w7x")[0], "long");
+    world.publish("x");
+    assert_eq!(
+        [&world.find("w7x")[0], &world.find("long")[0]],
+        ["", "long"]
+    );
 }
 
 #[test]

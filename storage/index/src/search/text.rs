@@ -76,8 +76,26 @@ pub fn tags(title: &str) -> Vec<&str> {
     tags
 }
 
+/// Returns the distinct hashtags of a video: all in its title, and the first in its description, up to 30 or 400 bytes.
+#[must_use]
+pub fn video_tags<'a>(title: &'a str, description: &'a str) -> Vec<&'a str> {
+    let (mut all, mut bytes) = (tags(title), 0);
+    for tag in tags(description).into_iter().take(30) {
+        bytes += tag.len();
+        if bytes <= 400 && !all.contains(&tag) {
+            all.push(tag);
+        }
+    }
+    all
+}
+
 /// Folds width, case, accents, katakana and variants of Chinese characters. Separators become spaces.
 pub(super) fn fold(text: &str) -> String {
+    folded(text).take(FOLDED_MAX).collect()
+}
+
+/// Like [`fold`], without a limit.
+pub(super) fn folded(text: &str) -> impl Iterator<Item = char> {
     let is_ignored = |it: char| {
         let is_accent_or_skin_tone =
             matches!(it, '\u{300}'..='\u{36f}' | '\u{1f3fb}'..='\u{1f3ff}');
@@ -88,8 +106,8 @@ pub(super) fn fold(text: &str) -> String {
             it == '\u{640}' || (matches!(it, '\u{600}'..='\u{6ff}') && is_combining_mark(it));
         is_optional || is_arabic_mark || is_accent_or_skin_tone || model::text::is_hidden(it)
     };
-    let plain = text.nfkd().filter(|it| !is_ignored(*it));
-    let folded = plain
+    let plain = text.nfkd().filter(move |it| !is_ignored(*it));
+    plain
         .default_case_fold()
         .nfc()
         .map(|character| match character {
@@ -106,8 +124,17 @@ pub(super) fn fold(text: &str) -> String {
             _ if Class::of(character) == Class::Separator => ' ',
             '\0'..='\u{33ff}' => character,
             _ => *SIMPLIFIED.get(&character).unwrap_or(&character),
-        });
-    folded.take(FOLDED_MAX).collect()
+        })
+}
+
+/// Replaces traditional Chinese characters with simplified ones, except those that Simplified Chinese uses too.
+#[must_use]
+pub fn simplified(text: &str) -> String {
+    let simplify = |it| match it {
+        '著' | '乾' | '藉' | '徵' => it,
+        _ => *SIMPLIFIED.get(&it).unwrap_or(&it),
+    };
+    text.chars().map(simplify).collect()
 }
 
 /// Returns the form in which hashtags and whole names are compared.
@@ -131,7 +158,7 @@ pub(super) fn document<'a>(text: &str, names: impl IntoIterator<Item = &'a str>)
 }
 
 /// Removes the Arabic article from a folded word, with a conjunction and a preposition before it.
-fn without_article(word: &str) -> Option<&str> {
+pub(super) fn without_article(word: &str) -> Option<&str> {
     let word = word.strip_prefix(['و', 'ف']).unwrap_or(word);
     let stem = ["ال", "بال", "كال", "لل"]
         .into_iter()

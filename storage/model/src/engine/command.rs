@@ -202,6 +202,9 @@ commands! {
     Administer in moderation::admin [since V0_10],
     ReportWarnings in moderation::admin [since V0_10],
     LimitReach in privacy::reach [since V0_10],
+    EditDetails in video::details [since V0_10],
+    SetCaptions in video::details [since V0_10],
+    AnnounceTranscriber in video::details [since V0_10],
 }
 
 impl Operation {
@@ -220,7 +223,10 @@ impl Operation {
     pub fn is_periodic(&self) -> bool {
         matches!(
             self,
-            Self::Sweep(_) | Self::ReportBackup(_) | Self::AnnounceTranscoder(_)
+            Self::Sweep(_)
+                | Self::ReportBackup(_)
+                | Self::AnnounceTranscoder(_)
+                | Self::AnnounceTranscriber(_)
         )
     }
 
@@ -250,6 +256,8 @@ impl Operation {
             O::CreateInvitation(it) => it.is_operator,
             O::Administer(it) => !matches!(it, Administer::Icon(Some(_)) | Administer::RetryJobs(_)),
             O::SetAvatar(it) => it.image.is_none(),
+            O::EditDetails(_) => true,
+            O::SetCaptions(it) => it.captions.cues.0.is_empty(),
             other => other.inner().is_some_and(Self::is_essential),
         }
     }

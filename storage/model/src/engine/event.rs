@@ -18,6 +18,10 @@ pub enum Event {
     VideoEdited {
         video: VideoId,
     },
+    /// A video's description, language or captions have changed.
+    DetailsEdited {
+        video: VideoId,
+    },
     MessagesRead {
         user: UserId,
         peer: UserId,

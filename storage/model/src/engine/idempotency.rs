@@ -152,6 +152,9 @@ pub fn fingerprint(operation: &Operation) -> u64 {
             it.sharing.comments_off,
             it.labels,
         )),
+        Operation::EditDetails(it) => {
+            postcard::to_stdvec(&(fingerprint(&it.edit.clone().into()), &it.changes))
+        }
         other => postcard::to_stdvec(other),
     };
     slot::fnv1a(&sent.expect("our commands are plain data, which postcard always encodes"))

@@ -47,6 +47,7 @@ use crate::social::notification::{Notification, Summary};
 use crate::social::push::{PushBounds, PushEntry, Subscriptions};
 use crate::time::Timestamp;
 use crate::video::BlobRef;
+use crate::video::details::{Cues, Details};
 use crate::video::job::{Job, Task, Transcoders};
 use crate::video::replaced::Holds;
 use crate::video::upload::Upload;
@@ -472,4 +473,10 @@ keys! {
     0xe7 FingerprintOf { video: VideoId } => Fingerprint;
     /// Why a media job has failed, until an operator repeats it.
     0xe8 FailedJob { video: VideoId, task: Task } => String;
+    /// A video's description, language and list of captions; absent: none.
+    0xe9 DetailsOf { video: VideoId } => Details;
+    /// A video's captions in one language.
+    0xea CaptionsOf { video: VideoId, language: String } => Cues;
+    /// The nodes that make automatic captions.
+    0xeb Transcribing {} => Transcoders;
 }

@@ -129,6 +129,9 @@ records! {
 
     // Notifications.
     crate::social::notification::Notification, crate::social::notification::Summary,
+    // Descriptions and captions.
+    crate::video::details::Cues, crate::video::details::Details,
+
     // Resumable uploads.
     crate::video::upload::Upload,
 

@@ -80,9 +80,13 @@ impl CaseSummary {
 /// open case. Further reports of the same kind do not change it.
 pub fn version(view: &impl View, Target { user, subject }: Target) -> Result<u64, Fault> {
     let content = match subject {
-        Subject::Video(video) => hash(
-            &video::record(view, video)?.map(|it| (it.title, it.access.labels, it.access.state)),
-        ),
+        Subject::Video(video) => match video::record(view, video)? {
+            Some(it) => {
+                let text = video::details::written(view, video, it.title)?;
+                hash(&Some((text, it.access.labels, it.access.state)))
+            }
+            None => 0,
+        },
         Subject::User(_) => hash(
             &view
                 .read(&key::UserById { user })?

@@ -133,7 +133,9 @@ pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), F
             Event::UserRegistered { user } => (Moderation, Subject::UserCreated(user)),
             Event::ProfileEdited { user } => (Moderation, Subject::UserUpdated(user)),
             Event::VideoPublished { video, .. } => (Moderation, Subject::VideoCreated(video)),
-            Event::VideoEdited { video } => (Moderation, Subject::VideoUpdated(video)),
+            Event::VideoEdited { video } | Event::DetailsEdited { video } => {
+                (Moderation, Subject::VideoUpdated(video))
+            }
             Event::CommentAdded { video, comment } => {
                 (Moderation, Subject::CommentCreated(video, comment))
             }

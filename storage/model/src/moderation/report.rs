@@ -17,6 +17,7 @@ use crate::privacy::visibility::{self, Context, UserState, VideoRef};
 use crate::social::comment;
 use crate::social::message::{self, UserPair};
 use crate::time::Timestamp;
+use crate::video::details;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Category {
@@ -247,7 +248,10 @@ impl FileReport {
                 let text = [it.name, it.display_name, it.bio].join("\n");
                 Ok((user, text.trim_end().to_owned()))
             }
-            Subject::Video(id) => video(id).map(|it| (it.author, it.title)),
+            Subject::Video(id) => {
+                let it = video(id)?;
+                Ok((it.author, details::written(view, id, it.title)?))
+            }
             Subject::Comment(id, comment) => {
                 video(id)?;
                 let it = comment::visible(view, reporter, id, comment)?;

@@ -226,7 +226,7 @@ pub(crate) fn commented(
     Ok(())
 }
 
-/// A stored video was published, processed or approved. Notifies those whom its title mentions, once.
+/// A stored video was published, processed or approved. Notifies those whom its title or description mentions, once.
 pub(crate) fn shown(
     tx: &mut Transaction<'_, impl View>,
     video: VideoId,
@@ -237,7 +237,8 @@ pub(crate) fn shown(
         return Ok(());
     }
     let topic = Kind::Mention.about(Some(video), 0);
-    for user in mentioned(&tx.db, video, &record.title)? {
+    let description = crate::video::details::get(&tx.db, video)?.description;
+    for user in mentioned(&tx.db, video, &format!("{}\n{description}", record.title))? {
         if !knows(&tx.db, user, topic, record.author)? {
             add(tx, user, topic, Some((record.author, None)))?;
         }

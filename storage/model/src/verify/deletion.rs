@@ -48,6 +48,7 @@ pub(super) fn video<V: View>(
     let is_stub = *record == record.stub();
     audit.compare(|| format!("video {video} is a stub"), &is_stub, &true);
     none::<key::FormerFile, V>(audit, video)?;
+    none::<key::DetailsOf, V>(audit, video)?;
     none::<key::Favorite, V>(audit, video)?;
     none::<key::FavoriteEnded, V>(audit, video)?;
     none::<key::CommentOn, V>(audit, video)

@@ -1,10 +1,11 @@
-//! Checks media jobs, former files and replaced blobs.
+//! Checks media jobs, captions, former files and replaced blobs.
 use super::Audit;
 use crate::engine::key::{self, Key};
 use crate::engine::read::Read;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::privacy::visibility::VideoState;
+use crate::video::details::Track;
 use crate::video::job::{ATTEMPTS_MAX, Job, Task};
 use crate::video::media::{Media, Status};
 
@@ -38,7 +39,7 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
                     Task::Backfill => {
                         status == Some(&Status::Ready) || pending.is_some_and(Media::is_unavailable)
                     }
-                    Task::Downscale | Task::Av1 => current.is_some(),
+                    Task::Downscale | Task::Av1 | Task::Transcribe => current.is_some(),
                     Task::Thumbnail => current.is_some_and(|it| it.thumbnail.is_none()),
                     Task::Cover | Task::Compare => true,
                     Task::Fingerprint => record.blobs().next().is_some(),
@@ -70,6 +71,25 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         absent(audit, &key::UsedBlob { key: key.clone() })?;
         absent(audit, &key::UsedAvatar { key: key.clone() })?;
         absent(audit, &key::RetiredBlob { key })?;
+    }
+    captions(audit)
+}
+
+fn captions<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list((), None) {
+        let (key @ key::DetailsOf { video }, details) = entry?;
+        audit.expect_that(&key, &key::VideoById { video }, "a video", |_| true)?;
+        for Track { language, tag, .. } in details.tracks {
+            let cues = key::CaptionsOf { video, language };
+            audit.expect_that(&key, &cues, "the listed cues", move |it| it.tag() == tag)?;
+        }
+    }
+    for entry in audit.view.list::<key::CaptionsOf>((), None) {
+        let (key, _) = entry?;
+        let (details, language) = (key::DetailsOf { video: key.video }, key.language.clone());
+        audit.expect_that(&key, &details, "a list with this language", move |it| {
+            it.tracks.iter().any(|it| it.language == language)
+        })?;
     }
     Ok(())
 }

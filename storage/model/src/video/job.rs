@@ -22,6 +22,7 @@ use crate::moderation::copies::{self, Fingerprint};
 use crate::social::notification::{self, Kind};
 use crate::time::{self, Timestamp};
 use crate::video::BlobRef;
+use crate::video::details::{self, Captions};
 use crate::video::ladder::{self, Transcoded};
 use crate::video::media::{self, Rendition, Status};
 
@@ -55,6 +56,8 @@ pub enum Task {
     Thumbnail,
     /// Makes a rendition with AV1.
     Av1,
+    /// Makes automatic captions.
+    Transcribe,
 }
 
 /// Identifies a job. A video has at most one job of each task.
@@ -145,6 +148,8 @@ pub enum JobResult {
     Transcoded(Box<Transcoded>),
     /// Of [`Task::Downscale`] or [`Task::Av1`].
     Added(Vec<Rendition>),
+    /// It has no cues if nobody speaks.
+    Transcript(Captions),
 }
 
 /// If the cluster has no transcoder, makes processing videos ready unless they are withheld. Their jobs become
@@ -153,7 +158,7 @@ pub enum JobResult {
 pub struct SettleJobs {}
 
 impl Task {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Transcode,
         Self::Cover,
         Self::Backfill,
@@ -162,6 +167,7 @@ impl Task {
         Self::Downscale,
         Self::Thumbnail,
         Self::Av1,
+        Self::Transcribe,
     ];
 
     #[must_use]
@@ -190,6 +196,7 @@ impl Task {
             Self::Downscale => "downscale",
             Self::Thumbnail => "thumbnail",
             Self::Av1 => "av1",
+            Self::Transcribe => "transcribe",
         }
     }
 }
@@ -206,6 +213,15 @@ impl JobId {
             author,
             video,
         }
+    }
+}
+
+impl Transcoders {
+    /// Returns the nodes whose announcement is still valid at the request time `now`.
+    pub(super) fn current(mut self, now: Timestamp) -> Self {
+        self.0
+            .retain(|_, seen| seen.0.saturating_add(TRANSCODER_MS) > now.0);
+        self
     }
 }
 
@@ -269,11 +285,8 @@ pub fn next(view: &impl View, task: Task, previous: UserId) -> Result<Option<Job
 
 /// Returns the nodes that count as transcoders at the request time `now`.
 pub fn transcoders(view: &impl View, now: Timestamp) -> Result<Transcoders, Fault> {
-    let mut nodes = view.read(&key::Transcoding {})?.unwrap_or_default();
-    nodes
-        .0
-        .retain(|_, seen| seen.0.saturating_add(TRANSCODER_MS) > now.0);
-    Ok(nodes)
+    let nodes = view.read(&key::Transcoding {})?.unwrap_or_default();
+    Ok(nodes.current(now))
 }
 
 /// Returns whether [`transcoders`] has any.
@@ -351,6 +364,9 @@ fn finish(tx: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
         }
         (_, JobResult::Failed(reason), Some(media)) if is_awaited => {
             media.status = Status::Failed(reason);
+        }
+        (Task::Transcribe, JobResult::Transcript(it), _) => {
+            return Ok(details::add_transcript(tx, video, it)?);
         }
         (Task::Fingerprint, JobResult::Fingerprint(it), _) => {
             tx.db.put(&key::FingerprintOf { video }, &it);

@@ -1,5 +1,5 @@
-//! The order in which a video gets its files: the largest rendition, then the smaller ones and a thumbnail, and AV1
-//! once it is watched often. A job that has failed is repeated only by an operator.
+//! The order in which a video gets its files: the largest rendition, then the smaller ones and a thumbnail, automatic
+//! captions, and AV1 once it is watched often. A job that has failed is repeated only by an operator.
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::site;
@@ -17,7 +17,7 @@ use crate::moderation::outbox::{self, Hook};
 use crate::privacy::visibility::VideoState;
 use crate::video::job::{self, Task};
 use crate::video::media::{self, Media, Need, Properties, Rendition, Status};
-use crate::video::{self, BlobRef};
+use crate::video::{self, BlobRef, details};
 
 /// A cover up to this size needs no thumbnail.
 const SMALL_COVER_BYTES: u64 = 24_000;
@@ -57,11 +57,16 @@ pub fn missing(view: &impl View, video: VideoId, record: &Video) -> Result<Vec<T
         && views(view, video)? >= site::limit(view, &site::AV1_VIEWS)?.unwrap_or(u64::MAX);
     let needs_thumbnail =
         media.is_current && media.thumbnail.is_none() && record.cover.bytes > SMALL_COVER_BYTES;
+    // Without a transcriber, the queue would only grow.
+    let needs_transcript = media.is_current
+        && !details::transcribers(view)?.0.is_empty()
+        && details::get(view, video)?.wants_transcript();
     let mut tasks = Vec::new();
     for (task, is_needed) in [
         (Task::Backfill, !media.is_current),
         (Task::Thumbnail, needs_thumbnail),
         (Task::Av1, needs_av1),
+        (Task::Transcribe, needs_transcript),
     ] {
         if is_needed
             && !view.has(&task.of(record.author, video).key())?
@@ -96,6 +101,18 @@ pub(crate) fn queue_missing(
         job::enqueue(tx, task.of(record.author, video), None);
     }
     Ok(tasks.len())
+}
+
+/// Like [`queue_missing`], for automatic captions only.
+pub(super) fn queue_transcript(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &Video,
+) -> Result<(), Fault> {
+    if missing(&tx.db, video, record)?.contains(&Task::Transcribe) {
+        job::enqueue(tx, Task::Transcribe.of(record.author, video), None);
+    }
+    Ok(())
 }
 
 /// Replaces the cover, and drops the thumbnail of the old one.

@@ -79,6 +79,7 @@ fn world() -> World {
     world.run("alice", crate::upload::operations()[0].clone());
     add_account_data(&mut world, videos[5]);
     add_media_data(&mut world, users[2], videos[5]);
+    crate::details::add_data(&mut world, "alice", videos[0]);
     crate::viewing::add_data(&mut world);
     crate::privacy::add_data(&mut world, users[1], videos[1]);
     crate::deletion::add_data(&mut world, videos[4]);
@@ -246,6 +247,7 @@ const ALONE: &[&str] = &[
     "Request",
     "RetiredBlob",
     "Transcoding",
+    "Transcribing",
     "UsedKey",
     "Warned",
     "VideosCounted",

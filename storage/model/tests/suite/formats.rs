@@ -36,7 +36,12 @@ fn commands_are_encoded_as_before() {
         )
         .unwrap();
     }
-    for result in [crate::ladder::transcoded(), crate::ladder::added("av01")] {
+    let transcript = job::JobResult::Transcript(crate::details::captions("en", Some("c")));
+    for result in [
+        crate::ladder::transcoded(),
+        crate::ladder::added("av01"),
+        transcript,
+    ] {
         writeln!(
             out,
             "{:18}{}",
@@ -129,6 +134,7 @@ fn records_are_encoded_as_before() {
     crate::abuse::records(&mut out);
     crate::admin::records(&mut out);
     crate::ladder::records(&mut out);
+    crate::details::records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()

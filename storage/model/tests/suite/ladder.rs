@@ -56,6 +56,8 @@ pub(crate) fn trimmed() -> Operation {
     PublishVideo {
         video,
         upload: None,
+        details: Default::default(),
+        captions: Vec::new(),
         trim: Trim {
             start_ms: 1,
             end_ms: Some(2),

@@ -10,6 +10,7 @@ mod acme;
 mod admin;
 mod corruption;
 mod deletion;
+mod details;
 mod erasure;
 mod formats;
 mod keys;

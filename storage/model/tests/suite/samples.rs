@@ -204,6 +204,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::abuse::operations());
     operations.extend(crate::ladder::operations());
     operations.extend(crate::admin::operations());
+    operations.extend(crate::details::operations(VideoId(2)));
     operations
 }
 
@@ -562,6 +563,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     all.extend(crate::site::rejections());
     all.extend(crate::upload::REJECTIONS);
     all.extend(crate::abuse::REJECTIONS);
+    all.push(Rejection::TooManyCaptions);
     all
 }
 

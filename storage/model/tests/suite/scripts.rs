@@ -91,9 +91,13 @@ fn every_operation_has_a_script() {
 #[test]
 fn every_rejection_has_a_script() {
     let all: String = scripts().into_iter().map(|(_, text)| text).collect();
-    // These limits are too high for a script: see `limits.rs` and `site.rs`.
-    let is_scripted =
-        |it: &Rejection| !matches!(it, Rejection::ThreadFull | Rejection::TooManyInvitations);
+    // These limits are too high for a script: see `limits.rs`, `site.rs` and `details.rs`.
+    let is_scripted = |it: &Rejection| {
+        !matches!(
+            it,
+            Rejection::ThreadFull | Rejection::TooManyInvitations | Rejection::TooManyCaptions
+        )
+    };
     for rejection in samples::rejections().into_iter().filter(is_scripted) {
         let name = format!("{rejection:?}");
         let name = name.split(['(', ' ']).next().unwrap();

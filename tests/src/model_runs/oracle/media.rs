@@ -16,7 +16,9 @@ use super::{Expected, MINUTE_MS, Oracle, Video};
 pub(super) struct Processing {
     /// The leases of each job so far: id, length and expiry time.
     pub(super) jobs: BTreeMap<JobId, Vec<(u64, u64, u64)>>,
-    failed: Vec<JobId>,
+    pub(super) failed: Vec<JobId>,
+    /// Until when a node transcribes.
+    pub(super) transcribing: u64,
     transcoders: BTreeMap<NodeId, u64>,
     /// When each blob was replaced. These blobs also stay in `Oracle::used`.
     pub(super) replaced: BTreeMap<String, u64>,
@@ -155,7 +157,7 @@ impl Oracle {
         self.describe(it.video, it.properties, Status::Ready)
     }
 
-    /// Covers are small and views are few in histories, so only a backfill can be missing.
+    /// Covers are small and views are few in histories, so only a backfill or a transcript can be missing.
     fn queue_jobs(&mut self, it: &QueueJobs) -> Expected {
         let video = self.video(it.video)?;
         let (backfill, is_up) = (
@@ -189,8 +191,9 @@ impl Oracle {
         tasks
             .iter()
             .try_for_each(|task| self.enqueue(*task, it.video))?;
+        let transcripts = !it.repeats_failed && self.queue_transcript(it.video);
         Ok(Reply::Swept {
-            removed: tasks.len() as u64,
+            removed: tasks.len() as u64 + u64::from(transcripts),
         })
     }
 
@@ -276,6 +279,9 @@ impl Oracle {
                     .extend(old.into_iter().map(|it| (it.file.key, now)));
                 self.enqueue(Task::Downscale, job.video)?;
             }
+            JobResult::Transcript(it) if job.task == Task::Transcribe => {
+                self.video(job.video)?.details.add_transcript(it);
+            }
             JobResult::Failed(reason) => {
                 if is_transcode && self.media(job.video)?.status == Status::Processing {
                     self.media(job.video)?.status = Status::Failed(reason.clone());
@@ -287,6 +293,9 @@ impl Oracle {
             _ => return Err(Rejection::JobTaken),
         }
         self.processing.jobs.remove(&job);
+        if !matches!(result, JobResult::Failed(_)) {
+            self.queue_transcript(job.video);
+        }
         Ok(())
     }
 

@@ -49,6 +49,7 @@ impl Oracle {
             },
             hash: it.video.sha256,
             is_barred: false,
+            details: Default::default(),
         });
         Ok(Reply::Published { video, published })
     }

@@ -41,6 +41,9 @@ impl Oracle {
                 ) {
                     media.is_current = media.original.need == model::video::media::Need::Nothing;
                 }
+                if let Ok(Reply::Published { video, .. }) = reply {
+                    self.queue_transcript(video);
+                }
                 reply
             }
             Operation::PublishUpload(it) => actor.and_then(|me| {

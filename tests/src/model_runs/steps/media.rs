@@ -9,13 +9,16 @@ use model::id::{NodeId, UserId, VideoId};
 use model::privacy::erasure::{Place, ReportErasure};
 use model::time::Timestamp;
 use model::video::BlobRef;
+use model::video::details::{
+    AnnounceTranscriber, Captions, Changes, Cue, Cues, EditDetails, SetCaptions,
+};
 use model::video::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
 use model::video::ladder::{QueueJobs, Transcoded};
 use model::video::media::{ChooseCover, Need, Properties, RecordCleaning, Trim};
 use model::video::replaced::HoldBlobs;
-use model::video::{Publish, PublishVideo};
+use model::video::{EditVideo, Publish, PublishVideo};
 
 use super::{MINUTE_MS, Oracle, Steps, video};
 
@@ -64,6 +67,9 @@ impl Steps {
             video,
         });
         let (node, lease, flag) = (NodeId(rng.below(2)), rng.below(2), rng.in_thousand(700));
+        if oracle.has_v0_10() && rng.in_thousand(200) {
+            return details_operation(rng, video, node);
+        }
         if oracle.has_v0_10() && rng.in_thousand(150) {
             let need = [need, Need::Exposed, Need::Withheld][rng.index(3)];
             let publish = Publish {
@@ -80,6 +86,8 @@ impl Steps {
                     video: publish,
                     upload: None,
                     trim: Trim::default(),
+                    details: Changes::default(),
+                    captions: Vec::new(),
                 }
                 .into(),
             };
@@ -159,6 +167,33 @@ impl Steps {
     }
 }
 
+fn details_operation(rng: &mut Rng, video: VideoId, node: NodeId) -> Operation {
+    let mut text = |texts: [&str; 3]| texts.get(rng.index(4)).map(|it| (*it).to_owned());
+    let changes = Changes {
+        description: text(["", "a", "b"]),
+        language: text(["", "en", "de"]),
+        is_opted_out: [None, Some(false), Some(true)][rng.index(3)],
+    };
+    let (edit, captions) = (EditVideo::title(video, None), captions(rng));
+    match rng.below(3) {
+        0 => EditDetails { edit, changes }.into(),
+        1 => SetCaptions { video, captions }.into(),
+        _ => AnnounceTranscriber { node }.into(),
+    }
+}
+
+fn captions(rng: &mut Rng) -> Captions {
+    let cue = Cue {
+        start_ms: 0,
+        end_ms: 1,
+        text: "c".to_owned(),
+    };
+    Captions {
+        language: ["en", "de"][rng.index(2)].to_owned(),
+        cues: Cues(vec![cue; rng.index(3)]),
+    }
+}
+
 fn result(rng: &mut Rng, file: BlobRef, properties: Properties) -> JobResult {
     let (width, height) = (16, 9);
     let rendition = |file| Rendition {
@@ -166,7 +201,8 @@ fn result(rng: &mut Rng, file: BlobRef, properties: Properties) -> JobResult {
         width,
         height,
     };
-    match rng.below(7) {
+    match rng.below(8) {
+        7 => JobResult::Transcript(captions(rng)),
         0 => JobResult::Failed("reason".to_owned()),
         1 | 2 => JobResult::Cover(file),
         3 => JobResult::Renditions(vec![rendition(file)]),

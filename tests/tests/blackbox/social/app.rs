@@ -32,8 +32,8 @@ macro_rules! stories {
 }
 
 stories!(
-    abuse, accounts, community, discovery, inbox, live, meeting, playback, processing, screens,
-    upgrade
+    abuse, accounts, captions, community, discovery, inbox, live, meeting, playback, processing,
+    screens, upgrade
 );
 
 #[tokio::test]

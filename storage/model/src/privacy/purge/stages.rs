@@ -95,6 +95,7 @@ impl<V: View> Step<'_, '_, V> {
                 (Part::Video, 4) => self.each(video, |step, key: key::CommentOn, _| {
                     step.comment(video, key.comment.0)
                 }),
+                (Part::Video, 5) if self.tx.has_v0_10() => self.details(video),
                 (Part::Account, stage) => return self.account_stage(owner, stage),
                 (Part::Spam, _)
                     if visibility::standing(&self.tx.db, owner)?.state == UserState::Active =>
@@ -261,6 +262,16 @@ impl<V: View> Step<'_, '_, V> {
             replaced::add(self.tx, key);
         }
         self.tx.db.put(&key::VideoById { video }, &record.stub());
+        Ok(true)
+    }
+
+    fn details(&mut self, video: VideoId) -> Ended {
+        if let Some(details) = self.tx.db.read(&key::DetailsOf { video })? {
+            for language in details.tracks.into_iter().map(|it| it.language) {
+                self.tx.db.delete(&key::CaptionsOf { video, language });
+            }
+            self.tx.db.delete(&key::DetailsOf { video });
+        }
         Ok(true)
     }
 

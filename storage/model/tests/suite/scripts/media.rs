@@ -3,12 +3,13 @@ use model::engine::command::Operation;
 use model::id::{NodeId, UserId, VideoId};
 use model::moderation::copies::Fingerprint;
 use model::time::Timestamp;
-use model::video::Publish;
+use model::video::details::Changes;
 use model::video::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
-use model::video::media::{ChooseCover, Need, RecordCleaning};
+use model::video::media::{ChooseCover, Need, RecordCleaning, Trim};
 use model::video::replaced::HoldBlobs;
+use model::video::{Publish, PublishVideo};
 
 use super::line::Args;
 use crate::samples::{blob, properties, rendition};
@@ -65,16 +66,10 @@ pub(super) fn operation(
         }
         .into(),
         "finish_job" => {
-            let result = match (args.option("file"), args.option("cover")) {
-                (Some(key), _) => JobResult::Renditions(vec![rendition(key)]),
-                (_, Some(key)) => JobResult::Cover(blob(key, "image/jpeg")),
-                _ if job.task == Task::Fingerprint => {
-                    JobResult::Fingerprint(Fingerprint::new(vec![[1; 32]; 2]))
-                }
-                _ => JobResult::Failed("undecodable".to_owned()),
-            };
+            let result = result(args, task);
             FinishJob { job, lease, result }.into()
         }
+        "publish_video" if !args.words.is_empty() => publish_video(args).into(),
         "publish_video" => crate::ladder::trimmed(),
         "queue_jobs" => crate::ladder::retry(video),
         "settle_jobs" => SettleJobs {}.into(),
@@ -84,8 +79,35 @@ pub(super) fn operation(
             oldest: args.number("oldest").map(Timestamp),
         }
         .into(),
-        _ => return None,
+        _ => return crate::details::operation(word, args, video),
     })
+}
+
+fn result(args: &Args, task: Task) -> JobResult {
+    match (args.option("file"), args.option("cover")) {
+        (Some(key), _) => JobResult::Renditions(vec![rendition(key)]),
+        (_, Some(key)) => JobResult::Cover(blob(key, "image/jpeg")),
+        _ if task == Task::Fingerprint => {
+            JobResult::Fingerprint(Fingerprint::new(vec![[1; 32]; 2]))
+        }
+        _ if task == Task::Transcribe => {
+            JobResult::Transcript(crate::details::captions("en", args.option("text")))
+        }
+        _ => JobResult::Failed("undecodable".to_owned()),
+    }
+}
+
+fn publish_video(args: &Args) -> PublishVideo {
+    PublishVideo {
+        video: publish(args),
+        upload: None,
+        trim: Trim::default(),
+        details: Changes {
+            description: args.option("description").map(str::to_owned),
+            ..Changes::default()
+        },
+        captions: Vec::new(),
+    }
 }
 
 pub(crate) fn publish(args: &Args) -> Publish {

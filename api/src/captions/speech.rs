@@ -1,0 +1,219 @@
+//! Assembles cues from recognized speech.
+//!
+//! Whisper only estimates the times of tokens, and stretches the one next to a pause across it. Each word is therefore
+//! assigned to one of the parts in which a voice was detected, and cues begin and end with those parts.
+use std::ops::Range;
+
+use media::Speech;
+use model::video::details::{Cue, Cues, primary};
+use model::video::media::Trim;
+
+use super::{cut, plain};
+
+/// Two lines on a phone, counted in Latin letters.
+const WIDTH_MAX: usize = 64;
+const DURATION_MS_MAX: u64 = 6_000;
+/// A longer pause ends a cue.
+const PAUSE_MS_MAX: u64 = 700;
+/// A cue stays this long after its speech, unless the next one begins.
+const HOLD_MS: u64 = 500;
+
+struct Word {
+    time: Range<u64>,
+    /// With the space before it, and the punctuation after it.
+    text: String,
+    /// An index into [`Speech::voiced`].
+    part: usize,
+}
+
+/// Returns Whisper's code for a BCP 47 tag; `None` if the language must be detected.
+pub(crate) fn whisper_language(tag: &str) -> Option<&str> {
+    match primary(tag) {
+        "" | "mul" | "und" => None,
+        "fil" => Some("tl"),
+        "jv" => Some("jw"),
+        "nb" => Some("no"),
+        other => Some(other),
+    }
+}
+
+/// Returns the cues of `speech` in a video of this length and `language`, a BCP 47 tag.
+pub(crate) fn cues(speech: &Speech, language: &str, duration_ms: u64) -> Cues {
+    let mut cues: Vec<Cue> = Vec::new();
+    for Word { time, text, .. } in words(speech) {
+        match cues.last_mut() {
+            Some(cue) if continues(cue, &time, &text) => {
+                cue.text += &text;
+                cue.end_ms = time.end;
+            }
+            _ => cues.push(Cue {
+                start_ms: time.start,
+                end_ms: time.end,
+                text,
+            }),
+        }
+    }
+    let mut next_ms = u64::MAX;
+    // Whisper mixes both scripts of Chinese, and a prompt in one makes it omit sentences.
+    let is_simplified = primary(language) == "zh"
+        && !["Hant", "TW", "HK", "MO"]
+            .iter()
+            .any(|it| language.contains(it));
+    for cue in cues.iter_mut().rev() {
+        cue.end_ms = (cue.end_ms + HOLD_MS).min(std::mem::replace(&mut next_ms, cue.start_ms));
+        cue.text = plain(&cue.text);
+        if is_simplified {
+            cue.text = index::search::simplified(&cue.text);
+        }
+    }
+    // Whisper describes other sounds in brackets.
+    let is_speech = |it: &Cue| it.text.contains(char::is_alphanumeric) && !is_bracketed(&it.text);
+    let end_ms = Some(duration_ms).filter(|it| *it > 0);
+    cut(
+        cues.into_iter().filter(is_speech),
+        Trim {
+            start_ms: 0,
+            end_ms,
+        },
+    )
+}
+
+fn continues(cue: &Cue, time: &Range<u64>, text: &str) -> bool {
+    let width = |text: &str| {
+        text.chars()
+            .map(|it| 1 + usize::from(is_wide(it)))
+            .sum::<usize>()
+    };
+    let ends_clause =
+        cue.text.ends_with([',', '，', '、', ';', '；']) && width(&cue.text) > WIDTH_MAX / 2;
+    let is_full =
+        width(&cue.text) + width(text) > WIDTH_MAX || time.end > cue.start_ms + DURATION_MS_MAX;
+    // Words with the same start must share a cue, or the first would never be shown.
+    time.start <= cue.start_ms && width(&cue.text) < 2 * WIDTH_MAX
+        || !(is_full
+            || ends_clause
+            || ends_sentence(&cue.text)
+            || time.start > cue.end_ms + PAUSE_MS_MAX)
+}
+
+/// Joins tokens to words, whose times ascend and lie within the voiced parts.
+fn words(Speech { voiced, tokens, .. }: &Speech) -> Vec<Word> {
+    let (mut words, mut part) = (Vec::<Word>::new(), 0);
+    for (time, text) in tokens
+        .iter()
+        .filter(|it| !voiced.is_empty() && it.1.len() < 100)
+    {
+        let begins_word =
+            text.starts_with(|it: char| it == ' ' || is_wide(it) && it.is_alphanumeric());
+        if let Some(word) = words
+            .last_mut()
+            .filter(|it| !begins_word && it.text.len() < 100)
+        {
+            word.text += text;
+            word.time.end = word.time.end.max(time.end);
+            continue;
+        }
+        // Negative for a part that the token does not reach.
+        let overlap = |it: &Range<u64>| {
+            it.end.min(time.end).cast_signed() - it.start.max(time.start).cast_signed()
+        };
+        let reached = part..voiced.partition_point(|it| it.start < time.end).max(part) + 1;
+        part = reached
+            .filter(|it| *it < voiced.len())
+            .max_by_key(|it| overlap(&voiced[*it]))
+            .unwrap_or(part);
+        words.push(Word {
+            time: time.clone(),
+            text: text.clone(),
+            part,
+        });
+    }
+    // The first word of a sentence is often timed before the pause that precedes it.
+    for at in 2..words.len() {
+        if ends_sentence(&words[at - 2].text)
+            && words[at - 2].part == words[at - 1].part
+            && !ends_sentence(&words[at - 1].text)
+        {
+            words[at - 1].part = words[at].part;
+        }
+    }
+    let (mut previous, mut earliest) = (None, 0);
+    for word in &mut words {
+        let Range { start, end } = voiced[word.part];
+        let is_first = previous.replace(word.part) != Some(word.part);
+        earliest = if is_first {
+            start
+        } else {
+            word.time.start.min(end)
+        }
+        .max(earliest);
+        word.time = earliest..word.time.end.min(end).max(earliest);
+    }
+    words
+}
+
+/// Returns whether a character belongs to a script without spaces between words, from Thai on.
+fn is_wide(character: char) -> bool {
+    matches!(character, '\u{e00}'..='\u{fff}' | '\u{3000}'..='\u{9fff}' | '\u{ff00}'..='\u{ffef}')
+}
+
+fn ends_sentence(text: &str) -> bool {
+    text.ends_with(['.', '?', '!', '。', '？', '！', '؟', '।'])
+}
+
+fn is_bracketed(text: &str) -> bool {
+    text.starts_with(['[', '(', '（', '*']) && text.ends_with([']', ')', '）', '*'])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shown(language: &str, voiced: &[Range<u64>], tokens: &[(u64, u64, &str)]) -> String {
+        let speech = Speech {
+            detected: None,
+            voiced: voiced.to_vec(),
+            tokens: tokens
+                .iter()
+                .map(|it| (it.0..it.1, it.2.to_owned()))
+                .collect(),
+        };
+        let cues = cues(&speech, language, 22_000).0.into_iter();
+        Vec::from_iter(cues.map(|it| format!("{}-{} {}", it.start_ms, it.end_ms, it.text)))
+            .join("|")
+    }
+
+    #[test]
+    fn a_cue_after_a_pause_starts_with_its_speech() {
+        let voiced = [300..2_000, 20_000..30_000];
+        // The word is stretched across the pause, or lies before it.
+        for (start, end) in [(1_950, 20_400), (1_700, 1_990)] {
+            let tokens = [
+                (0, 900, " Hel"),
+                (900, 1_600, "lo"),
+                (1_600, 1_700, "."),
+                (start, end, " It"),
+                (20_400, 23_000, " works"),
+            ];
+            assert_eq!(
+                shown("en", &voiced, &tokens),
+                "300-2200 Hello.|20000-22000 It works"
+            );
+        }
+        assert_eq!(shown("en", &[], &[(0, 900, " Subscribe")]), "");
+        assert_eq!(
+            shown("en", &voiced, &[(0, 900, " ["), (900, 999, "Music]")]),
+            ""
+        );
+    }
+
+    #[test]
+    fn chinese_has_the_script_of_its_language() {
+        let (voiced, tokens) = (
+            [0..900, 950..1_000],
+            [(0, 500, "著名"), (500, 999, "工廠"), (999, 999, "。")],
+        );
+        assert_eq!(shown("zh", &voiced, &tokens), "0-1400 著名工厂。");
+        assert_eq!(shown("zh-TW", &voiced, &tokens), "0-1400 著名工廠。");
+    }
+}

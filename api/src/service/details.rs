@@ -1,0 +1,74 @@
+//! Validates a video's description and captions. The word filter treats both like titles.
+use model::video::details::{Captions, Changes};
+use model::video::media::Trim;
+
+use crate::captions;
+use crate::http::error::ApiError;
+use crate::options::WordAction;
+use crate::service::app::App;
+use crate::service::text::lines;
+use crate::upload::video::ReceivedVideo;
+
+const DESCRIPTION_CHARACTERS_MAX: usize = 2_200;
+
+/// Validates what a client sent, and returns it as it is stored.
+pub(crate) fn checked(app: &App, sent: &Changes) -> Result<Changes, ApiError> {
+    let description = sent.description.as_deref().map(|text| match text.trim() {
+        "" => Ok(String::new()),
+        text => {
+            let text = lines(
+                "description",
+                &text.replace('\t', " "),
+                DESCRIPTION_CHARACTERS_MAX,
+            )?;
+            app.filtered("description", text, |words| words.titles)
+        }
+    });
+    let language = sent.language.as_deref().map(|text| match text.trim() {
+        "" => Ok(String::new()),
+        text => captions::language(text),
+    });
+    Ok(Changes {
+        description: description.transpose()?,
+        language: language.transpose()?,
+        is_opted_out: sent.is_opted_out,
+    })
+}
+
+/// Applies the word filter to captions that the author has sent. An error names the cue.
+pub(crate) fn filtered(app: &App, mut captions: Captions) -> Result<Captions, ApiError> {
+    for cue in &mut captions.cues.0 {
+        let name = format!("the cue at {} s", cue.start_ms / 1_000);
+        let text = app.filtered(&name, std::mem::take(&mut cue.text), |words| words.titles);
+        cue.text = text.map_err(|error| error.about("body"))?;
+    }
+    Ok(captions)
+}
+
+/// Returns the captions in the subtitle tracks of an upload, as they are stored.
+pub(crate) async fn embedded(
+    app: &App,
+    video: &ReceivedVideo,
+    trim: Trim,
+    details: &Changes,
+) -> Result<Vec<Captions>, ApiError> {
+    let language = details.language.as_deref().unwrap_or_default();
+    let tracks = video.captions(&app.uploads, trim, language).await?;
+    tracks.into_iter().map(|it| masked(app, it)).collect()
+}
+
+/// Like [`filtered`], for captions from speech or from a subtitle track. It masks instead of
+/// rejecting, because the author could not correct a text that is not stored.
+pub(crate) fn masked(app: &App, mut captions: Captions) -> Result<Captions, ApiError> {
+    for cue in &mut captions.cues.0 {
+        cue.text = app.filtered(
+            "captions",
+            std::mem::take(&mut cue.text),
+            |words| match words.titles {
+                WordAction::Pass => WordAction::Pass,
+                WordAction::Mask | WordAction::Reject => WordAction::Mask,
+            },
+        )?;
+    }
+    Ok(captions)
+}

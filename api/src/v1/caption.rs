@@ -1,0 +1,97 @@
+//! A video's captions.
+use axum::extract::{Request, State};
+use axum::response::IntoResponse;
+use http::StatusCode;
+use model::engine::idempotency::fingerprint;
+use model::id::VideoId;
+use model::video::details::{Captions, Cues, SetCaptions};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::captions;
+use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::service::details;
+use crate::v1::V1;
+use crate::v1::call::V1Call;
+
+/// A video's captions in one language.
+#[derive(Serialize, ToSchema)]
+pub(super) struct CaptionTrack {
+    /// A BCP 47 tag; `und` if the language is unknown.
+    pub(super) language: String,
+    /// A WebVTT file with plain text. It is signed like `play_url`.
+    pub(super) url: String,
+    /// Whether speech recognition made them, and the author has not corrected them.
+    pub(super) automatic: bool,
+}
+
+/// The cue in which a search has found its words.
+#[derive(Serialize, ToSchema)]
+pub(super) struct SpokenMatch {
+    pub(super) start_ms: u64,
+    pub(super) text: String,
+    pub(super) language: String,
+}
+
+/// A WebVTT or SRT file of at most 1 MiB, in UTF-8, or in UTF-16 with a byte order mark.
+#[derive(ToSchema)]
+#[schema(value_type = String, format = Binary)]
+#[expect(dead_code, reason = "only describes the body")]
+struct CaptionFile(Vec<u8>);
+
+/// Set the captions of one of your videos
+///
+/// `language` is a BCP 47 tag. The file replaces the captions in that language, and automatic ones in any of its variants.
+/// Its times count from the start of the published video. Styles and positions are dropped. An error names the line, and
+/// changes nothing. Requires the feature `captions`.
+#[utoipa::path(
+    put, path = "/v1/videos/{id}/captions/{language}", tag = "videos",
+    request_body(content = inline(CaptionFile), content_type = "application/octet-stream"),
+    responses((status = 204, description = "The video has these captions"))
+)]
+pub(super) async fn set_captions(State(api): State<V1>, request: Request) -> HandlerResult {
+    let call = V1Call::receive(&api, request, captions::FILE_BYTES_MAX).await?;
+    let caller = call.authenticate_writer().await?;
+    let (video, language) = target(&call)?;
+    let file = call.body.clone();
+    let cues =
+        crate::runtime::run(&call.app.parts.blocking, move || captions::parse(&file)).await??;
+    let found = call.find(Code::VideoNotFound, |view, viewer| {
+        model::video::item(view, viewer, video)
+    });
+    let duration_ms = found.await?.1.media.map_or(0, |it| it.original.duration_ms);
+    // Files for broadcasting count from 01:00:00 or 10:00:00.
+    if (1..=cues.0[0].start_ms).contains(&duration_ms) {
+        let message =
+            "the first cue starts after the video has ended: count the times from its start";
+        return Err(ApiError::invalid(Code::CaptionsInvalid, "body", message));
+    }
+    let captions = Captions { language, cues };
+    let operation = |captions| SetCaptions { video, captions }.into();
+    let sent = fingerprint(&operation(captions.clone()));
+    let checked = details::filtered(&call.app, captions).map(operation);
+    call.write_checked(caller, sent, checked).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+/// Remove the captions of one of your videos
+///
+/// Requires the feature `captions`.
+#[utoipa::path(
+    delete, path = "/v1/videos/{id}/captions/{language}", tag = "videos",
+    responses((status = 204, description = "The video has no captions in this language"))
+)]
+pub(super) async fn delete_captions(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let ((video, language), cues) = (target(&call)?, Cues::default());
+    let captions = Captions { language, cues };
+    call.write_and_respond(caller, SetCaptions { video, captions })
+        .await
+}
+
+fn target(call: &V1Call) -> Result<(VideoId, String), ApiError> {
+    Ok((
+        call.id("id", VideoId)?,
+        captions::language(call.path("language")?)?,
+    ))
+}

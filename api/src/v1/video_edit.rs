@@ -1,0 +1,175 @@
+//! Editing and deleting videos.
+use axum::response::IntoResponse;
+use http::StatusCode;
+use model::engine::command::Operation;
+use model::engine::idempotency::fingerprint;
+use model::engine::key::VideoById;
+use model::engine::read::Read as _;
+use model::id::VideoId;
+use model::moderation::role;
+use model::privacy::Sharing;
+use model::privacy::deletion::{DeleteVideo, ForceDelete};
+use model::privacy::visibility::{self, Context, Labels, Role, VideoState};
+use model::video::EditVideo;
+use model::video::details::{Changes, EditDetails};
+use model::video::media::ChooseCover;
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::service::details::checked;
+use crate::service::video::{checked_title, new_link};
+use crate::v1::call::{V1Call, ok};
+use crate::v1::privacy::AUDIENCES;
+use crate::v1::video::Video;
+
+/// Changes to a video. An absent member stays unchanged.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct VideoUpdate {
+    #[schema(nullable = false, min_length = 1, max_length = 100)]
+    title: Option<String>,
+    /// An empty string clears this and `language`. This and the next two members require the feature `captions`.
+    #[schema(nullable = false, max_length = 2200)]
+    description: Option<String>,
+    /// A BCP 47 tag. Automatic captions in another language are made again.
+    #[schema(nullable = false)]
+    language: Option<String>,
+    /// `false` also removes the automatic captions.
+    #[schema(nullable = false)]
+    automatic_captions: Option<bool>,
+    /// A video gets a new `key` each time it becomes unlisted. This and the next members require the feature `privacy`.
+    #[schema(nullable = false, pattern = "^(public|unlisted|followers|private)$")]
+    audience: Option<String>,
+    #[schema(nullable = false)]
+    comments_enabled: Option<bool>,
+    /// `true` adds this label. Only a moderator can remove one, so `false` changes nothing.
+    #[schema(nullable = false)]
+    sensitive: Option<bool>,
+    /// Like `sensitive`.
+    #[schema(nullable = false)]
+    ai_generated: Option<bool>,
+}
+
+/// The frame to use as a video's cover.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct CoverChoice {
+    /// From the start of the video; at most its `duration_ms`.
+    time_ms: u64,
+}
+
+/// Edit one of your videos
+///
+/// Requires the feature `video_editing`.
+#[utoipa::path(
+    patch, path = "/v1/videos/{id}", tag = "videos", request_body = VideoUpdate,
+    responses((status = 200, description = "The edited video", body = Video))
+)]
+pub(super) async fn update_video(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let video = call.id("id", VideoId)?;
+    let update: VideoUpdate = call.json()?;
+    let sharing = Sharing {
+        audience: AUDIENCES.parse("audience", update.audience.as_deref())?,
+        comments_off: update.comments_enabled.map(|is_on| !is_on),
+        link: new_link(&call.app),
+    };
+    let labels = Labels {
+        is_sensitive: update.sensitive == Some(true),
+        is_ai_generated: update.ai_generated == Some(true),
+    };
+    let changes = Changes {
+        description: update.description,
+        language: update.language,
+        is_opted_out: update.automatic_captions.map(|is_on| !is_on),
+    };
+    let operation = |title, changes: Changes| {
+        let edit = EditVideo {
+            video,
+            title,
+            sharing,
+            labels,
+        };
+        match changes == Changes::default() {
+            true => Operation::from(edit),
+            false => EditDetails { edit, changes }.into(),
+        }
+    };
+    let title = update.title.as_deref().map(str::trim);
+    let sent = fingerprint(&operation(title.map(str::to_owned), changes.clone()));
+    let title = title
+        .map(|title| checked_title(&call.app, title))
+        .transpose();
+    let checked = title.and_then(|title| Ok(operation(title, checked(&call.app, &changes)?)));
+    let written = call.write_checked(caller, sent, checked).await?;
+    Ok(ok(&Video::written(&call, caller, &written, video).await?))
+}
+
+/// Delete a video
+///
+/// The video disappears immediately, with its likes and comments. This cannot be undone. Requires the feature
+/// `deletion`. An admin can also delete another user's video once it is taken down, to free its disk space.
+#[utoipa::path(
+    delete, path = "/v1/videos/{id}", tag = "videos",
+    responses((status = 204, description = "The video is deleted"))
+)]
+pub(super) async fn delete_video(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let video = call.id("id", VideoId)?;
+    let error = match call.write_and_respond(caller, DeleteVideo { video }).await {
+        Err(error)
+            if matches!(
+                error.code,
+                Code::NotTheAuthor | Code::VideoNotFound | Code::IdempotencyKeyReused
+            ) =>
+        {
+            error
+        }
+        response => return response,
+    };
+    // The takedown has recorded the reason, and informed the author.
+    let view = call.read_behind_barrier().await?.view;
+    let state = view.read(&VideoById { video })?.map(|it| it.access.state);
+    if !matches!(state, Some(VideoState::TakenDown | VideoState::Deleted))
+        || role::effective(&view, caller.user)? < Role::Admin
+    {
+        return Err(error);
+    }
+    call.write_and_respond(caller, ForceDelete::Video(video))
+        .await
+}
+
+/// Choose the cover of one of your videos
+///
+/// `cover_url` changes once a transcoding node has extracted the frame. While the site lacks the feature
+/// `transcoding`, the request stays queued.
+#[utoipa::path(
+    put, path = "/v1/videos/{id}/cover", tag = "videos", request_body = CoverChoice,
+    responses((status = 202, description = "The cover will be replaced"))
+)]
+pub(super) async fn choose_cover(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let video = call.id("id", VideoId)?;
+    let CoverChoice { time_ms } = call.json()?;
+    let found = call.find(Code::VideoNotFound, |view, viewer| {
+        visibility::video(view, viewer, video, Context::Direct)
+    });
+    let media = found.await?.1.media;
+    if media.as_ref().is_some_and(|it| it.is_unavailable()) {
+        return Err(ApiError::invalid(
+            Code::NumberInvalid,
+            "time_ms",
+            "the video has no frames yet: choose its cover once it is ready",
+        ));
+    }
+    if let Some(media) = media
+        && time_ms > media.original.duration_ms
+    {
+        let message = format!("time_ms must be at most {}", media.original.duration_ms);
+        return Err(ApiError::invalid(Code::NumberInvalid, "time_ms", message));
+    }
+    call.write(Some(caller.token), ChooseCover { video, time_ms }.into())
+        .await?;
+    Ok(StatusCode::ACCEPTED.into_response())
+}

@@ -1,0 +1,104 @@
+//! Samples and script syntax of descriptions and captions.
+use model::engine::command::{Operation, Reply};
+use model::error::Rejection;
+use model::id::{NodeId, VideoId};
+use model::video::EditVideo;
+use model::video::details::{
+    self, AnnounceTranscriber, Captions, Changes, Cue, Cues, EditDetails, SetCaptions,
+};
+
+use crate::scripts::line::Args;
+use crate::world::World;
+
+/// Has one cue, unless `text` is `None`.
+pub(crate) fn captions(language: &str, text: Option<&str>) -> Captions {
+    let cue = text.map(|text| Cue {
+        start_ms: 1,
+        end_ms: 300,
+        text: text.to_owned(),
+    });
+    Captions {
+        language: language.to_owned(),
+        cues: Cues(Vec::from_iter(cue)),
+    }
+}
+
+pub(crate) fn operations(video: VideoId) -> [Operation; 3] {
+    let changes = Changes {
+        description: Some("d".to_owned()),
+        language: Some("de".to_owned()),
+        is_opted_out: Some(true),
+    };
+    let (edit, captions) = (EditVideo::title(video, None), captions("en", Some("c")));
+    [
+        EditDetails { edit, changes }.into(),
+        SetCaptions { video, captions }.into(),
+        AnnounceTranscriber { node: NodeId(1) }.into(),
+    ]
+}
+
+pub(crate) fn operation(word: &str, args: &Args, video: VideoId) -> Option<Operation> {
+    let text = |name| args.option(name).map(str::to_owned);
+    Some(match word {
+        "edit_details" => {
+            let changes = Changes {
+                description: text("description"),
+                language: text("language"),
+                is_opted_out: args.option("automatic").map(|it| it == "no"),
+            };
+            EditDetails {
+                edit: EditVideo::title(video, None),
+                changes,
+            }
+            .into()
+        }
+        "set_captions" => SetCaptions {
+            video,
+            captions: captions(args.word(1), args.option("text")),
+        }
+        .into(),
+        "announce_transcriber" => AnnounceTranscriber { node: NodeId(1) }.into(),
+        _ => return None,
+    })
+}
+
+pub(crate) fn add_data(world: &mut World, author: &str, video: VideoId) {
+    for operation in operations(video) {
+        assert_eq!(world.run(author, operation), Reply::Done);
+    }
+}
+
+fn captioned() -> (World, VideoId) {
+    let mut world = World::default();
+    world.run(
+        "",
+        model::engine::level::raise(model::engine::level::LATEST),
+    );
+    world.register("alice");
+    let video = world.publish("alice", "v");
+    add_data(&mut world, "alice", video);
+    (world, video)
+}
+
+pub(crate) fn records(out: &mut String) {
+    let (world, video) = captioned();
+    crate::formats::line(out, "Details", &details::get(&world.memory, video).unwrap());
+    crate::formats::line(
+        out,
+        "Cues",
+        &details::cues(&world.memory, video, "en").unwrap(),
+    );
+}
+
+#[test]
+fn a_video_has_at_most_ten_languages() {
+    let (mut world, video) = captioned();
+    let mut set = |language: &str| {
+        let captions = captions(language, Some("new"));
+        world.run("alice", SetCaptions { video, captions }.into())
+    };
+    (1..details::TRACKS_MAX).for_each(|it| assert_eq!(set(&format!("l{it}")), Reply::Done));
+    assert_eq!(set("fr"), Reply::Rejected(Rejection::TooManyCaptions));
+    assert_eq!(set("en"), Reply::Done);
+    assert_eq!(world.recount().difference_count, 0);
+}

@@ -1,0 +1,133 @@
+//! Automatic captions with real processes.
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use harness::cluster::Node;
+use harness::process::path;
+use harness::{tier, wait};
+use reqwest::Method;
+use serde_json::Value;
+use tests::cluster::Cluster;
+
+use super::renditions::{download, publish, until_backlog};
+use crate::durability::backups::run;
+
+/// Prints what `whisper-cli` prints for one word after a pause. It starts no process, which the sandbox forbids.
+const STUB: &str = "#!/bin/sh
+echo 'vad: Final speech segments after filtering: 1
+vad: VAD segment 0: start = 0.50, end = 0.90 (duration: 0.40)
+auto-detected language: en (p = 0.9)
+total time = 1 ms' >&2
+echo '[00:00:00.000 --> 00:00:00.900]   Kelp'
+";
+
+/// Returns a video whose sound is the output of an ffmpeg filter.
+fn video(directory: &Path, sound: &str) -> Vec<u8> {
+    let (mut ffmpeg, file) = (Command::new("ffmpeg"), directory.join("video.mp4"));
+    ffmpeg.args("-v error -y -f lavfi -i color=s=64x64:r=5 -f lavfi -i".split(' '));
+    ffmpeg.args([sound, "-shortest", "-ar", "44100", path(&file)]);
+    harness::process::run(ffmpeg).expect("a video");
+    std::fs::read(file).expect("a video")
+}
+
+/// Installs the models in `from` on the last node, and restarts that node.
+async fn install(cluster: &mut Cluster, from: &Path) {
+    let last = cluster.nodes.len() - 1;
+    let data = cluster.nodes[last].data.clone();
+    let status =
+        |node: &Node| node.admin("status").expect("a status")["automatic_captions"].to_string();
+    assert!(status(&cluster.nodes[last]).contains("run `yin models`"));
+    let models = ["models", "--model", "tiny", "--data", path(&data), "--from"];
+    let missing = run(&[&models[..], &[path(&data)]].concat()).await;
+    assert!(
+        missing
+            .expect_err("no such file")
+            .contains("ggml-tiny-q8_0.bin")
+    );
+    run(&[&models[..], &[path(from)]].concat())
+        .await
+        .expect("installed");
+    cluster.stop(last).await;
+    cluster.run(last);
+    cluster.nodes[last].ready().await;
+    let status = status(&cluster.nodes[last]);
+    assert!(!status.contains("off on this node"), "{status}");
+}
+
+/// Waits until `word` finds a video on `node`, and returns that and its captions.
+async fn find(node: &Node, word: &str) -> (Value, String) {
+    let path = format!("/v1/search/videos?q={word}");
+    let video = wait::until("automatic captions", Duration::from_secs(900), || async {
+        let response = node.client().raw(Method::GET, &path).send().await.ok()?;
+        let page: Value = response.json().await.ok()?;
+        page["items"].get(0).cloned()
+    });
+    let video = video.await;
+    assert_eq!(video["captions"][0]["automatic"], true, "{video}");
+    let file = download(&video["captions"][0]["url"]).await;
+    (video, String::from_utf8(file).expect("UTF-8"))
+}
+
+#[tokio::test]
+async fn one_node_with_the_program_transcribes_the_earlier_videos_for_all() {
+    if tier::lacks(&["ffmpeg"]) {
+        return;
+    }
+    let stubs = tempfile::tempdir().expect("a directory");
+    let program = stubs.path().join("whisper-cli");
+    std::fs::write(&program, STUB).expect("written");
+    std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).expect("executable");
+    for model in ["ggml-tiny-q8_0.bin", "ggml-silero-v6.2.0.bin"] {
+        std::fs::write(stubs.path().join(model), "lmgg").expect("written");
+    }
+    let mut cluster =
+        Cluster::start_configured(2, &format!("[media]\nwhisper = {program:?}\n")).await;
+    let author = cluster.nodes[0].client().register("anna").await;
+    publish(&cluster.nodes[0], &author, video(stubs.path(), "sine=d=2")).await;
+    install(&mut cluster, stubs.path()).await;
+    for node in &cluster.nodes {
+        let (video, file) = find(node, "kelp").await;
+        assert_eq!(video["captions"][0]["language"], "en");
+        assert_eq!(file, "WEBVTT\n\n00:00:00.500 --> 00:00:01.400\nKelp\n");
+    }
+    cluster.verify().await;
+}
+
+#[tokio::test]
+#[ignore = "long: runs whisper.cpp with a real model"]
+async fn whisper_captions_speech_after_a_pause_and_no_silence() {
+    let Some(prefix) = std::env::var_os("YIN_WHISPER").filter(|it| !it.is_empty()) else {
+        return tier::skip("needs YIN_WHISPER; see tests/scripts/whisper.sh");
+    };
+    let (prefix, program) = (
+        Path::new(&prefix),
+        Path::new(&prefix).join("bin/whisper-cli"),
+    );
+    let mut cluster =
+        Cluster::start_configured(1, &format!("[media]\nwhisper = {program:?}\n")).await;
+    install(&mut cluster, prefix).await;
+    let (node, directory) = (&cluster.nodes[0], cluster.dir.path());
+    let author = node.client().register("anna").await;
+    let speech = "flite=voice=slt:text='The yellow bicycle is in the garden.',adelay=8000";
+    for sound in ["anullsrc=d=3", speech] {
+        publish(node, &author, video(directory, sound)).await;
+    }
+    let (video, file) = find(node, "bicycle+garden").await;
+    let start_ms = video["spoken"]["start_ms"].as_u64().expect("a time");
+    assert!((7_800..8_700).contains(&start_ms), "{file}");
+    let is_idle = |it: &Value| it["waiting"] == 0 && it["running"] == 0;
+    let is_done = |it: &Value| {
+        it["queues"]
+            .as_array()
+            .is_some_and(|it| it.iter().all(is_idle))
+    };
+    assert_eq!(
+        until_backlog(node, "all jobs", is_done).await["failures"],
+        Value::Array(Vec::new())
+    );
+    let feed = download(&format!("{}/v1/feeds/latest", node.url()).into()).await;
+    let feed: Value = serde_json::from_slice(&feed).expect("JSON");
+    assert_eq!(feed["items"][1]["captions"], Value::Array(Vec::new()));
+}
