@@ -6,7 +6,7 @@
 #   deploy/install-deps.sh --demo   also ffmpeg, which transcodes uploads
 #   deploy/install-deps.sh --check  also for `make check`: ffmpeg, git, Node.js and python3
 #   deploy/install-deps.sh --tests  also for the tests: mount, e2fsprogs, strace and python3 (disk faults), ffmpeg
-#                                   and exiftool (test videos), Chromium and Node.js (web app), aiosmtpd (mail)
+#                                   and exiftool (test videos), Chromium and Node.js (web app), aiosmtpd (mail), oathtool
 #   deploy/install-deps.sh --long   also for the long tests: mpv, Firefox, WebKitGTK, MariaDB and Redis (`yin import`), tini,
 #                                   Podman
 #   deploy/install-deps.sh --ci     for the tests, and the linters of .ci/run
@@ -41,7 +41,7 @@ case ${1:-} in
 esac
 
 if [[ ${1:-} =~ ^--(tests|long|ci)$ ]]; then
-    packages+=(python3-aiosmtpd)
+    packages+=(oathtool python3-aiosmtpd)
     command -v chromium >/dev/null || packages+=(chromium)
 fi
 if [[ ${1:-} =~ ^--(check|tests|long|ci)$ ]]; then

@@ -30,7 +30,7 @@ use self::seconds::LeaderTime;
 use crate::http::error::ApiError;
 use crate::http::response::JSON;
 use crate::http::route::RouteClass::{Login, Read, Upload, Write};
-use crate::http::route::{Route, Row, Tag, row};
+use crate::http::route::{PUBLIC, READ, Route, Row, Tag, UPLOAD, WRITE, row};
 use crate::service::app::App;
 
 /// The state of this API's handlers.
@@ -58,22 +58,22 @@ const NO_VIDEOS: &str = r#","video_list":[]"#;
 #[rustfmt::skip]
 pub(crate) fn routes() -> Vec<Row<Douyin>> {
     vec![
-        row(Read,   Method::GET,  "/douyin/feed",                   feed::feed).on_error(NO_FEED).tag(Tag::Feed),
-        row(Login,  Method::POST, "/douyin/user/register",          user::register).on_error(NO_SESSION).tag(Tag::Registration),
-        row(Login,  Method::POST, "/douyin/user/login",             user::login).on_error(NO_SESSION),
-        row(Read,   Method::GET,  "/douyin/user",                   user::profile).on_error(NO_USER),
-        row(Upload, Method::POST, "/douyin/publish/action",         publish::action),
-        row(Read,   Method::GET,  "/douyin/publish/list",           publish::list).on_error(NO_VIDEOS),
-        row(Write,  Method::POST, "/douyin/favorite/action",        favorite::action),
-        row(Read,   Method::GET,  "/douyin/favorite/list",          favorite::list).on_error(NO_VIDEOS),
-        row(Write,  Method::POST, "/douyin/comment/action",         comment::action).on_error(NO_COMMENT),
-        row(Read,   Method::GET,  "/douyin/comment/list",           comment::list).on_error(NO_COMMENTS),
-        row(Write,  Method::POST, "/douyin/relation/action",        relation::action),
-        row(Read,   Method::GET,  "/douyin/relation/follow/list",   relation::following).on_error(NO_USERS),
-        row(Read,   Method::GET,  "/douyin/relation/follower/list", relation::followers).on_error(NO_USERS),
-        row(Read,   Method::GET,  "/douyin/relation/friend/list",   relation::friends).on_error(NO_USERS),
-        row(Write,  Method::POST, "/douyin/message/action",         message::action),
-        row(Read,   Method::GET,  "/douyin/message/chat",           message::chat).on_error(NO_MESSAGES),
+        row(Read,   Method::GET,  "/douyin/feed",                   feed::feed).needs(READ).on_error(NO_FEED).tag(Tag::Feed),
+        row(Login,  Method::POST, "/douyin/user/register",          user::register).needs(PUBLIC).on_error(NO_SESSION).tag(Tag::Registration),
+        row(Login,  Method::POST, "/douyin/user/login",             user::login).needs(PUBLIC).on_error(NO_SESSION),
+        row(Read,   Method::GET,  "/douyin/user",                   user::profile).needs(READ).on_error(NO_USER),
+        row(Upload, Method::POST, "/douyin/publish/action",         publish::action).needs(UPLOAD),
+        row(Read,   Method::GET,  "/douyin/publish/list",           publish::list).needs(READ).on_error(NO_VIDEOS),
+        row(Write,  Method::POST, "/douyin/favorite/action",        favorite::action).needs(WRITE),
+        row(Read,   Method::GET,  "/douyin/favorite/list",          favorite::list).needs(READ).on_error(NO_VIDEOS),
+        row(Write,  Method::POST, "/douyin/comment/action",         comment::action).needs(WRITE).on_error(NO_COMMENT),
+        row(Read,   Method::GET,  "/douyin/comment/list",           comment::list).needs(READ).on_error(NO_COMMENTS),
+        row(Write,  Method::POST, "/douyin/relation/action",        relation::action).needs(WRITE),
+        row(Read,   Method::GET,  "/douyin/relation/follow/list",   relation::following).needs(READ).on_error(NO_USERS),
+        row(Read,   Method::GET,  "/douyin/relation/follower/list", relation::followers).needs(READ).on_error(NO_USERS),
+        row(Read,   Method::GET,  "/douyin/relation/friend/list",   relation::friends).needs(READ).on_error(NO_USERS),
+        row(Write,  Method::POST, "/douyin/message/action",         message::action).needs(WRITE),
+        row(Read,   Method::GET,  "/douyin/message/chat",           message::chat).needs(READ).on_error(NO_MESSAGES),
     ]
 }
 

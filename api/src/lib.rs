@@ -45,6 +45,7 @@ pub use crate::server::starting::starting;
 pub use crate::server::tuner::Tuner;
 pub use crate::service::app::{Load, NodeParts};
 pub use crate::service::health::{Health, Readiness, ReadyFor};
+pub use crate::service::login::oidc::{OidcOptions, OidcProvider};
 pub use crate::service::role::service_token;
 pub use crate::service::views::ViewRecorder;
 pub use crate::service::{codes, import, logins, names, operator, processing, search};
@@ -77,4 +78,12 @@ pub fn read_routes() -> impl Iterator<Item = &'static str> {
     routes
         .filter(|route| route.method == ::http::Method::GET)
         .map(|route| route.path)
+}
+
+/// Returns the method, the path pattern and the scope of each route of both APIs, for tests that must cover each one.
+/// The scope is that of an API token, or `public`, `session` or `recent login`.
+pub fn route_scopes() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
+    let routes = server::routes::all().iter();
+    let routes = routes.filter(|it| it.is_endpoint() && !it.path.starts_with("/edge/"));
+    routes.map(|it| (it.method.as_str(), it.path, it.access.name()))
 }

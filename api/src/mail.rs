@@ -209,6 +209,9 @@ impl Mailer {
             Alert::UrgentReport => "An urgent report awaits a moderator",
             Alert::SiteWarning => "The server has a new warning",
             Alert::ResetLinkCreated => "An admin has created a link that resets your password",
+            Alert::LoginMethodsChanged => "A way to log in was added or removed",
+            Alert::RecoveryCodeUsed => "A recovery code was used to log in",
+            Alert::ApiTokenCreated => "An API token was created",
         };
         let advice = match mail.alert {
             Alert::UrgentReport => format!("Review it here:\n\n{url}/#/moderation"),

@@ -18,6 +18,7 @@ pub mod import;
 pub(crate) mod indexes;
 pub(crate) mod listeners;
 pub(crate) mod live_options;
+pub(crate) mod login;
 pub mod logins;
 pub(crate) mod media_access;
 pub(crate) mod message;

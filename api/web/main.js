@@ -6,8 +6,8 @@ import { Feed } from "./feed/feed.js";
 import { pauseAll } from "./feed/players.js";
 import { Tabs } from "./feed/tabs.js";
 import { FEEDS, startingWith } from "./feed/videos.js";
-import { loginRequest } from "./lib/account.js";
 import { knownUser, knownVideo, nameOf, useRecords } from "./lib/records.js";
+import { confirmationRequest, loginRequest } from "./lib/account.js";
 import { decoded, query, route } from "./lib/route.js";
 import { siteName } from "./lib/site.js";
 import { useStore } from "./lib/store.js";
@@ -38,6 +38,7 @@ const PAGES = new Map([
   ["reset-password", ["ResetPassword", "resetPassword"]],
   ["verify-email", ["VerifyEmail", "verifyEmail"]],
   ["signup", ["SignUp", "register"]],
+  ["oidc", ["ProviderReturn", "logIn"]],
   ["about", ["About", "about"]],
   ["moderation", ["Moderation", "moderation"]],
   ["admin", ["Admin", "administration"]],
@@ -46,6 +47,7 @@ const PAGES = new Map([
 function App() {
   const parts = useStore(route);
   const isLoggingIn = useStore(loginRequest) !== null;
+  const isConfirming = useStore(confirmationRequest) !== null;
   useStore(locale);
   // The route may have changed since boot.js started a video.
   useEffect(() => { if (PAGES.has(parts[0])) pauseAll(); }, []);
@@ -58,6 +60,7 @@ function App() {
     <${Notice} />
     <${Modal} />
     ${isLoggingIn && html`<${Later} page="Login" />`}
+    ${isConfirming && html`<${Later} page="ConfirmLogin" />`}
   `;
 }
 
@@ -89,8 +92,8 @@ function Page({ parts: [page, id, kind, video] }) {
     const name = FEEDS.has(page) ? page : "";
     return html`<${Feed} list=${FEEDS.get(name)} key="feed ${name}"><${Tabs} current=${name} /><//>`;
   }
-  // The search field must outlive its query.
-  const key = page === "search" ? page : `${page} ${id} ${parameters}`;
+  // These pages must outlive their query.
+  const key = ["search", "oidc"].includes(page) ? page : `${page} ${id} ${parameters}`;
   return html`<${Later} page=${PAGES.get(page)[0]} id=${id} tab=${kind} key=${key} />`;
 }
 

@@ -6,7 +6,7 @@
 // LINK is the one that `yin up` prints for the first admin.
 import { strict as assert } from "node:assert";
 
-import { DESKTOP, PASSWORD, PHONE, Person, openBrowser, traceFailures } from "./people.mjs";
+import { DESKTOP, PASSWORD, PHONE, Person, addAuthenticator, openBrowser, traceFailures } from "./people.mjs";
 import { reachStory } from "./reach.mjs";
 import { call, logIn, register } from "./sample.mjs";
 import { lookAt } from "./screens.mjs";
@@ -20,7 +20,9 @@ const { origin } = new URL(link);
 
 traceFailures(out);
 const browser = await openBrowser(program);
-const ada = await Person.arrive(browser, link, PHONE);
+// Passkeys need a host name.
+const ada = await Person.arrive(browser, link.replace("127.0.0.1", "localhost"), PHONE);
+await addAuthenticator(ada);
 const row = (name) => ada.page.getByRole("button", { name: new RegExp(`^${name}`) });
 const save = async () => {
   await ada.press("Save");
@@ -55,6 +57,16 @@ await save();
 await ada.page.locator("input[type=file]").setInputFiles(ICON);
 await ada.page.waitForFunction(() => document.querySelector(".icon-editor img")?.naturalWidth === 96);
 await lookAt(ada, "settings", out);
+
+console.log("requires a second factor of staff, and adds a passkey");
+await ada.page.getByRole("switch", { name: "Two-step login for staff" }).click();
+await ada.reads("staff need a passkey");
+await ada.open("#/moderation");
+await ada.link("Add a passkey or two-step login").click();
+await ada.button("Add: Passkey").click();
+await ada.submit({ Password: PASSWORD });
+await ada.press("Create passkey");
+await ada.sees("Passkey for localhost");
 
 console.log("opens registration, undoes that, and closes it");
 const setRegistration = async (label) => {
@@ -107,6 +119,6 @@ assert.equal(await reader.page.locator("article p").first().textContent(), RULES
 console.log("a video is embedded in another site");
 await reachStory({ browser, origin, out, author: await logIn(origin, "bert", "another horse") });
 
-ada.hasNoErrors(400);
+ada.hasNoErrors(400, 403);
 guest.hasNoErrors();
 await browser.close();

@@ -210,3 +210,16 @@ export function loggedIn({ id, name, token }) {
   const store = (account) => location.host && localStorage.setItem("yin.account", account);
   return (context) => context.addInitScript(store, JSON.stringify({ id, name, token }));
 }
+
+/** Gives a person's Chromium a virtual authenticator that keeps passkeys and verifies its user. */
+export async function addAuthenticator(person) {
+  const devtools = await person.context.newCDPSession(person.page);
+  await devtools.send("WebAuthn.enable");
+  const options = { protocol: "ctap2", transport: "internal", hasResidentKey: true, hasUserVerification: true, isUserVerified: true };
+  const { authenticatorId } = await devtools.send("WebAuthn.addVirtualAuthenticator", { options });
+  const setProperties = async (properties) => {
+    const { credentials: [{ credentialId }] } = await devtools.send("WebAuthn.getCredentials", { authenticatorId });
+    await devtools.send("WebAuthn.setCredentialProperties", { authenticatorId, credentialId, ...properties });
+  };
+  return { setProperties };
+}

@@ -4,16 +4,19 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 
 import { DESKTOP, PHONE, Person, loggedIn } from "./people.mjs";
+import { until } from "./sample.mjs";
 import { glanceAt, lookAt } from "./screens.mjs";
 
 const TITLE = "Last boat home #boats";
 
 /** `author` is a client of the API. */
 export async function reachStory({ browser, origin, out, author }) {
-  const video = await author.publish(TITLE, new URL("clips/sea.mp4", import.meta.url));
+  const video = await author.publish(TITLE, new URL("clips/sea.mp4", import.meta.url), { description: "Across <the> bay" });
+  await author.call("PUT", `videos/${video.id}/captions/en`, new Blob(["1\n00:00:00,000 --> 00:00:05,000\nI <3 this boat\n"]));
   const guest = await Person.arrive(browser, video.share_url, PHONE);
   await guest.watches();
   assert.ok((await guest.page.title()).startsWith(`${TITLE} · `));
+  assert.equal(await guest.page.locator("meta[property='og:description']").getAttribute("content"), "Across <the> bay");
   await guest.choose("Embed");
   const code = await guest.page.locator(".codes code").textContent();
   await glanceAt(guest, "embed-code", out);
@@ -33,6 +36,8 @@ export async function reachStory({ browser, origin, out, author }) {
   await frame.locator("video").evaluate((video) => new Promise((resolve) => {
     video.addEventListener("timeupdate", () => video.currentTime > 0 && video.videoWidth > 0 && resolve(video.pause()));
   }));
+  const cue = () => frame.locator("video").evaluate((video) => video.textTracks[0].cues?.[0]?.getCueAsHTML().textContent);
+  assert.equal(await until(cue, Boolean), "I <3 this boat");
   await reader.page.screenshot({ path: `${out}/embedded.jpg` });
 
   const owner = await Person.arrive(browser, `${origin}/#/settings/privacy`, PHONE, loggedIn(author));

@@ -45,6 +45,7 @@ async fn delete(call: &DouyinCall, caller: Caller, video: VideoId) -> HandlerRes
 pub(crate) async fn list(call: DouyinCall) -> HandlerResult {
     let video = call.params.id("video_id", VideoId)?;
     let reader = call.read().await?;
+    reader.check_review(video.into())?;
     let viewer = reader.viewer();
     list::respond(&call, reader.view, UnderVideo { video, viewer }).await
 }

@@ -7,7 +7,7 @@ use crate::douyin::call::{DouyinCall, respond};
 use crate::douyin::wire::Shape;
 use crate::http::error::{Code, HandlerResult};
 use crate::service;
-use crate::service::user::NewSession;
+use crate::service::user::{FirstMethod, NewSession};
 
 /// `POST /douyin/user/register/`
 pub(crate) async fn register(call: DouyinCall) -> HandlerResult {
@@ -15,7 +15,8 @@ pub(crate) async fn register(call: DouyinCall) -> HandlerResult {
         call.params.input("username")?,
         call.params.input("password")?,
     );
-    let session = service::user::register(&call, name, password, None, &[]).await?;
+    let session =
+        service::user::register(&call, name, FirstMethod::Password(password), None, &[]).await?;
     respond_with_session(session)
 }
 
@@ -25,7 +26,7 @@ pub(crate) async fn login(call: DouyinCall) -> HandlerResult {
         call.params.input("username")?,
         call.params.input("password")?,
     );
-    respond_with_session(service::user::login(&call, name, password).await?)
+    respond_with_session(service::user::login(&call, name, password, None).await?)
 }
 
 /// `GET /douyin/user/`: any user's profile, or without `user_id` the caller's own.

@@ -66,8 +66,22 @@ codes! {
     2011 SessionNotFound       200 404 "no such session";
     2012 PasswordWrong         200 403 "the password is wrong";
     2013 MailDisabled          200 403 "this site does not send mail: use a recovery code, or ask the operator";
+    2014 SecondFactorRequired  200 401 "this account needs a second factor: use a passkey, or send a code from its authenticator app or a recovery code; an app without a field for it takes the six digits after the password";
+    2015 LoginTooOld           200 403 "this change needs a login within the last 10 minutes: log in again";
+    2016 ScopeMissing          200 403 "this API token lacks the scope for this request";
+    2017 ChallengeExpired      200 403 "this attempt has expired or was already used: begin again";
+    2018 TooManyCredentials    200 409 "this account has too many passkeys or API tokens: remove one first";
     2020 Suspended             200 403 "your account is suspended: see the reason in your account, where you can also appeal";
+    2030 PasskeysUnavailable   200 400 "passkeys need a domain name, not an IP address: use an authenticator app";
+    2031 PasskeyUnknown        200 404 "no account on this site has this passkey: log in another way";
+    2032 PasskeyRejected       200 403 "the passkey could not be verified: try again, or log in another way";
+    2033 ProviderDisabled      200 403 "this site has no OpenID provider";
+    2034 ProviderRejected      200 403 "the OpenID provider did not confirm the login: begin again, or ask the operator to check the log";
+    2035 IdentityUnknown       200 404 "no account is linked to this identity: create one, or log in and link it";
+    2036 IdentityTaken         200 409 "this identity is linked to another account";
+    2037 LastLoginMethod       200 409 "this account has no password: set one first";
     2040 RoleRequired          200 403 "your role does not allow this: ask an admin";
+    2041 StaffSecondFactor     200 403 "this site requires a second factor of its staff: add a passkey or an authenticator app in your settings";
     2060 RegistrationClosed    200 403 "registration is closed on this site";
     2061 InvitationRequired    200 403 "this site requires an invitation: open its link, or enter its code in the web app";
     2062 InvitationNotFound    200 404 "the invitation is unknown, used up or expired: ask for a new one";
@@ -133,6 +147,7 @@ codes! {
     5007 Internal              500 500 "internal server error: retry, and report it to the operator";
     5008 UpgradeInProgress     503 503 "this feature is unavailable until all nodes are upgraded: retry later";
     5009 MailFailed            503 503 "the mail could not be sent: check the address, or retry later";
+    5010 ProviderUnavailable   503 503 "the OpenID provider is unavailable: retry later, or ask the operator to check the log";
     5083 SearchUnavailable     503 503 "this node is building its search index: retry shortly, or use another node";
 }
 
@@ -309,6 +324,11 @@ impl From<Rejection> for ApiError {
             Rejection::TooManyInvitations => Code::TooManyInvitations,
             Rejection::NameConfusable => Code::NameConfusable,
             Rejection::TooManyCaptions => Code::TooManyCaptions,
+            Rejection::SecondFactorRequired => Code::SecondFactorRequired,
+            Rejection::ChallengeExpired => Code::ChallengeExpired,
+            Rejection::IdentityTaken => Code::IdentityTaken,
+            Rejection::LastLoginMethod => Code::LastLoginMethod,
+            Rejection::TooManyCredentials => Code::TooManyCredentials,
             Rejection::LastAdmin => Code::LastAdmin,
             Rejection::OwnCase => Code::OwnCase,
             Rejection::SubjectChanged => Code::SubjectChanged,

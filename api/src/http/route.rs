@@ -3,6 +3,7 @@ use axum::Router;
 use axum::handler::Handler;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use http::Method;
+use model::account::api_token::Scope;
 
 use self::RouteClass::{Health, Login, Read, Upload, Write};
 
@@ -14,6 +15,7 @@ pub(crate) struct Route {
     /// The path template, which is also the label in metrics and logs.
     pub(crate) path: &'static str,
     tag: Option<Tag>,
+    pub(crate) access: Access,
     /// JSON members that the route's error responses must contain, each preceded by a comma. Strict Douyin
     /// clients fail if a member is missing.
     pub(crate) error_members: &'static str,
@@ -41,6 +43,38 @@ impl RouteClass {
     /// retry would not be recognized as the same request.
     pub(crate) fn takes_idempotency_key(self) -> bool {
         matches!(self, Self::Write | Self::Upload)
+    }
+}
+
+/// Which tokens a route accepts. A route that declares nothing accepts no API token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Access {
+    /// It ignores tokens.
+    Public,
+    /// A session, or an API token with this scope.
+    Scope(Scope),
+    Session,
+    /// A session with a recent login.
+    Recent,
+}
+
+// Short names for the route tables.
+pub(crate) const PUBLIC: Access = Access::Public;
+pub(crate) const READ: Access = Access::Scope(Scope::Read);
+pub(crate) const WRITE: Access = Access::Scope(Scope::Write);
+pub(crate) const UPLOAD: Access = Access::Scope(Scope::Upload);
+pub(crate) const MODERATE: Access = Access::Scope(Scope::Moderate);
+pub(crate) const SESSION: Access = Access::Session;
+pub(crate) const RECENT: Access = Access::Recent;
+
+impl Access {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Public => "public",
+            Self::Scope(scope) => scope.name(),
+            Self::Session => "session",
+            Self::Recent => "recent login",
+        }
     }
 }
 
@@ -74,6 +108,7 @@ impl Route {
             method,
             path,
             tag: None,
+            access: SESSION,
             error_members: "",
         }
     }
@@ -152,6 +187,12 @@ impl<S> Row<S> {
     #[must_use]
     pub(crate) fn tag(mut self, tag: Tag) -> Self {
         self.route.tag = Some(tag);
+        self
+    }
+
+    #[must_use]
+    pub(crate) fn needs(mut self, access: Access) -> Self {
+        self.route.access = access;
         self
     }
 

@@ -6,7 +6,7 @@ use http::StatusCode;
 use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY};
 use http::request::Parts;
 use model::privacy::reach;
-use model::video::VideoItem;
+use model::video::{VideoItem, details};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
 
@@ -181,7 +181,20 @@ fn player(call: &Call, reader: &Reader, item: &VideoItem) -> Result<String, ApiE
         Identity::read(&reader.view)?.name,
     ]
     .map(|it| escape_html(&it));
-    let tracks = String::new();
+    let mut tracks = String::new();
+    for (number, track) in details::get(&reader.view, item.id)?
+        .tracks
+        .iter()
+        .enumerate()
+    {
+        // A relative URL, because a track from another origin would need CORS for the video too.
+        let url = urls
+            .captions(call.site(), item, track)
+            .replacen(call.site().as_str(), "..", 1);
+        let [url, language] = [&url, &track.language].map(|it| escape_html(it));
+        let default = if number == 0 { " default" } else { "" };
+        tracks += &format!(r#"<track kind="captions" src="{url}" srclang="{language}"{default}>"#);
+    }
     Ok(format!(
         r#"<a href="{page}" target="_blank" rel="noopener"><h1>{title}</h1><small>{author} · {site}</small></a>
 <video src="{source}" poster="{cover}" preload="none" controls playsinline>{tracks}</video>"#

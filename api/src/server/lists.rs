@@ -12,6 +12,7 @@ use model::video::{self, VideoItem, feed};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quick_xml::Writer;
 use quick_xml::events::{BytesDecl, BytesText, Event};
+use storage::state::SharedView;
 
 use crate::delivery::url;
 use crate::http::base_url::BaseUrl;
@@ -70,6 +71,7 @@ pub(crate) async fn user_feed(
         };
         rss(
             &call,
+            view,
             &channel,
             &reach::listed(view, videos.unwrap_or_default().items, FEED_VIDEOS)?,
         )
@@ -117,6 +119,7 @@ pub(crate) async fn tag_feed(
         };
         rss(
             &call,
+            view,
             &channel,
             &reach::listed(view, videos.items, FEED_VIDEOS)?,
         )
@@ -137,8 +140,8 @@ pub(crate) async fn sitemap(State(app): State<App>, head: Parts) -> Response {
         let (site, urls) = (call.site().clone(), MediaUrls::public(call.base().clone()));
         let write = move || match &part.map_or_else(|| reach::parts(&view), |it| Ok(vec![it]))?[..]
         {
-            [] => url_set(&site, &urls, &[]),
-            [part] => url_set(&site, &urls, &reach::part(&view, *part)?),
+            [] => url_set(&view, &site, &urls, &[]),
+            [part] => url_set(&view, &site, &urls, &reach::part(&view, *part)?),
             parts => xml("sitemapindex", &[SITEMAP], |out| {
                 let url = |part| format!("{}/sitemap.xml?part={part}", site.as_str());
                 parts
@@ -172,7 +175,12 @@ pub(crate) async fn robots(State(app): State<App>, head: Parts) -> Response {
 }
 
 /// Writes RSS 2.0. Readers find the file either as an enclosure or through Media RSS, so it has both.
-fn rss(call: &Call, channel: &Channel, videos: &[VideoItem]) -> Result<String, ApiError> {
+fn rss(
+    call: &Call,
+    view: &SharedView,
+    channel: &Channel,
+    videos: &[VideoItem],
+) -> Result<String, ApiError> {
     let urls = MediaUrls::public(call.base().clone());
     let attributes = [
         ("version", "2.0"),
@@ -193,7 +201,7 @@ fn rss(call: &Call, channel: &Channel, videos: &[VideoItem]) -> Result<String, A
         text(
             out,
             "description",
-            &escape_html(&summary(item)).replace('\n', "<br>"),
+            &escape_html(&summary(view, item).map_err(io::Error::other)?).replace('\n', "<br>"),
         )?;
         let common = [("url", &*source), ("type", &*file.content_type)];
         empty(
@@ -235,7 +243,12 @@ fn rss(call: &Call, channel: &Channel, videos: &[VideoItem]) -> Result<String, A
 
 /// Writes a sitemap with the pages of `videos` and of their authors. The home page keeps it from being empty, which
 /// is invalid.
-fn url_set(site: &BaseUrl, urls: &MediaUrls, videos: &[VideoItem]) -> Result<String, ApiError> {
+fn url_set(
+    view: &SharedView,
+    site: &BaseUrl,
+    urls: &MediaUrls,
+    videos: &[VideoItem],
+) -> Result<String, ApiError> {
     let mut pages = BTreeSet::from([format!("{}/", site.as_str())]);
     pages.extend(
         videos
@@ -253,7 +266,12 @@ fn url_set(site: &BaseUrl, urls: &MediaUrls, videos: &[VideoItem]) -> Result<Str
         text(
             out,
             "video:description",
-            &String::from_iter(summary(item).chars().take(2_048)),
+            &String::from_iter(
+                summary(view, item)
+                    .map_err(io::Error::other)?
+                    .chars()
+                    .take(2_048),
+            ),
         )?;
         text(
             out,

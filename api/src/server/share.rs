@@ -8,11 +8,13 @@ use http::StatusCode;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
 use model::account::user::Profile;
+use model::error::Fault;
 use model::id::VideoId;
 use model::privacy::reach;
 use model::privacy::visibility::VideoRef;
-use model::video::{self, VideoItem};
+use model::video::{self, VideoItem, details};
 use serde_json::json;
+use storage::state::SharedView;
 
 use crate::delivery::url;
 use crate::http::error::{ApiError, Code, HandlerResult};
@@ -76,9 +78,10 @@ pub(crate) async fn video(State(app): State<App>, head: Parts) -> HandlerResult 
         let call = admit(&app, &head)?;
         let (reader, item) = find_video(&call, &head.uri.to_string()).await?;
         let urls = MediaUrls::of(&call, &reader.view, None, std::slice::from_ref(&item))?;
+        let description = summary(&reader.view, &item)?;
         let mut content = Content {
             title: Some(item.title.clone()),
-            description: Some(summary(&item)),
+            description: Some(description.clone()),
             tags: Vec::from_iter(first_video(&app, &urls, &item)),
             body: None,
             is_unlisted: !reach::is_listed(&reader.view, &item)?,
@@ -96,7 +99,7 @@ pub(crate) async fn video(State(app): State<App>, head: Parts) -> HandlerResult 
         }
         if !content.is_unlisted {
             // Unescaped, `</script>` in a title would end the element.
-            let data = linked_data(&call, &urls, &item)
+            let data = linked_data(&call, &urls, &item, &description)
                 .to_string()
                 .replace('<', "\\u003c");
             content.tags.push(format!(
@@ -131,8 +134,12 @@ pub(super) async fn find_video(
 }
 
 /// Returns the description of a video, or else its author.
-pub(super) fn summary(item: &VideoItem) -> String {
-    label(&item.author)
+pub(super) fn summary(view: &SharedView, item: &VideoItem) -> Result<String, Fault> {
+    let description = details::get(view, item.id)?.description;
+    Ok(match description.is_empty() {
+        true => label(&item.author),
+        false => description,
+    })
 }
 
 /// Returns the width and height of a video in pixels, and its duration in whole seconds, rounded up. A video whose file
@@ -153,14 +160,19 @@ pub(super) fn published(item: &VideoItem) -> jiff::Timestamp {
 }
 
 /// Describes a listed video as a `VideoObject` of schema.org.
-fn linked_data(call: &Call, urls: &MediaUrls, item: &VideoItem) -> serde_json::Value {
+fn linked_data(
+    call: &Call,
+    urls: &MediaUrls,
+    item: &VideoItem,
+    description: &str,
+) -> serde_json::Value {
     let (site, date) = (call.site(), published(item).to_string());
     let count = |action: &str, count: u64| json!({"@type": "InteractionCounter", "interactionType": {"@type": action}, "userInteractionCount": count});
     let mut data = json!({
         "@context": "https://schema.org",
         "@type": "VideoObject",
         "name": item.title,
-        "description": summary(item),
+        "description": description,
         "url": url::video_page(site, item),
         "embedUrl": url::embed_page(site, item),
         "contentUrl": urls.url("video", item, item.playable()),

@@ -227,7 +227,9 @@ async fn mail_reset_code(app: &App, mailer: &Mailer, name: &str) -> Result<(), A
     Ok(())
 }
 
-/// Verifies the caller's password, and returns the stored hash that it matched.
+/// Authorises a sensitive change, and returns the stored password hash.
+///
+/// An account with a password needs it. One without a password, or with a second factor, needs a recent login.
 pub(crate) async fn confirm_password(
     call: &Call,
     caller: Caller,
@@ -248,6 +250,13 @@ pub(crate) async fn confirm_password(
     account::token::user(&view, caller.token)?.ok_or(Code::TokenInvalid)?;
     let name = name_of(&view, caller.user)?;
     let stored = account::password_hash(&view, caller.user)?.ok_or(Code::TokenInvalid)?;
+    let methods = account::methods::of(&view, caller.user)?;
+    if methods.is_passwordless || methods.has_second_factor() {
+        call.check_recent_login(&view, caller)?;
+    }
+    if methods.is_passwordless {
+        return Ok(stored);
+    }
     let (app, address) = (&call.app, call.origin.address);
     let mut attempt = PendingLogin::begin(app, &name, address).await?;
     let check = app
@@ -278,7 +287,7 @@ async fn check_code(
     }
 }
 
-fn name_of(view: &storage::state::SharedView, user: UserId) -> Result<String, ApiError> {
+pub(crate) fn name_of(view: &storage::state::SharedView, user: UserId) -> Result<String, ApiError> {
     Ok(user::profile(view, Some(user), user)?
         .ok_or(Code::UserNotFound)?
         .name)

@@ -38,6 +38,7 @@ use crate::service::feed::NewestVideos;
 use crate::service::health::Health;
 use crate::service::listeners::Listeners;
 use crate::service::live_options::{LiveOptions, ParsedOptions};
+use crate::service::login::oidc::OidcProvider;
 use crate::service::logins::Logins;
 use crate::service::operator::Operator;
 use crate::service::password::Hasher;
@@ -70,6 +71,8 @@ pub struct NodeParts {
     pub cover_worker: CoverWorker,
     /// `None` if no SMTP server is configured.
     pub mailer: Option<Mailer>,
+    /// `None` if no OpenID provider is configured.
+    pub oidc: Option<OidcProvider>,
     /// A directory only for uploads in progress. Its contents are deleted at startup.
     pub spool: PathBuf,
     /// Measures the disk of the spool, and of local videos.

@@ -24,6 +24,7 @@ use crate::limits::rate_limit::LimitScope;
 use crate::runtime;
 use crate::service::app::{App, RequestSlot};
 use crate::service::idempotency::idempotency_key;
+use crate::service::role::check_scope;
 use crate::service::session::{
     self, Caller, ConsistencyLevel, POSITION_HEADER, Reader, UnverifiedToken,
 };
@@ -422,8 +423,8 @@ impl Call {
         mut reader: Reader,
         token: UnverifiedToken,
     ) -> Result<Reader, ApiError> {
-        let mut user = model::account::token::user(&reader.view, token.hash)?;
-        if user.is_none() && token.birth > reader.position.index {
+        let mut record = model::account::token::valid(&reader.view, token.hash)?;
+        if record.is_none() && token.birth > reader.position.index {
             let birth = Position {
                 index: token.birth,
                 ..reader.position
@@ -431,18 +432,22 @@ impl Call {
             match self.reader(Consistency::Session(Some(birth))).await {
                 Ok(newer) => {
                     reader = newer;
-                    user = model::account::token::user(&reader.view, token.hash)?;
+                    record = model::account::token::valid(&reader.view, token.hash)?;
                 }
                 // Beyond the end of the log: the client invented it.
                 Err(error) if error.code == Code::PositionFuture => {}
                 Err(error) => return Err(error),
             }
         }
-        reader.caller = user.map(|user| Caller {
-            user,
+        self.trace.set_user(record.map(|it| it.user));
+        reader.caller = record.map(|it| Caller {
+            user: it.user,
             token: token.hash,
+            scopes: it.scopes,
         });
-        self.trace.set_user(user);
+        if let Some(caller) = reader.caller.filter(|it| !it.scopes.is_session()) {
+            check_scope(caller, self.access())?;
+        }
         Ok(reader)
     }
 

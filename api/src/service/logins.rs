@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use model::account::user::canonical_name;
+use model::id::UserId;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -132,7 +133,11 @@ impl Logins for Tally {
 
 impl LoginAttempt {
     fn new(name: &str, address: IpAddr) -> Self {
-        let digest: [u8; 32] = Sha256::digest(canonical_name(name)).into();
+        Self::keyed(canonical_name(name).as_bytes(), address)
+    }
+
+    fn keyed(key: &[u8], address: IpAddr) -> Self {
+        let digest: [u8; 32] = Sha256::digest(key).into();
         Self {
             name: *digest.first_chunk().expect("16 of 32 bytes"),
             address: subnet(address),
@@ -162,8 +167,32 @@ impl PendingLogin {
     /// # Errors
     /// [`Code::RateLimited`] after too many wrong passwords.
     pub(crate) async fn begin(app: &App, name: &str, address: IpAddr) -> Result<Self, ApiError> {
+        Self::admit(
+            app,
+            LoginAttempt::new(name, address),
+            "passwords for this name",
+        )
+        .await
+    }
+
+    /// Begins a try of a second factor. These have a count of their own, which a right password does not reset.
+    pub(crate) async fn begin_code(
+        app: &App,
+        user: UserId,
+        address: IpAddr,
+    ) -> Result<Self, ApiError> {
+        // No name contains this byte.
+        let key = [&[0xff][..], &user.0.to_be_bytes()].concat();
+        Self::admit(
+            app,
+            LoginAttempt::keyed(&key, address),
+            "codes for this account",
+        )
+        .await
+    }
+
+    async fn admit(app: &App, attempt: LoginAttempt, what: &str) -> Result<Self, ApiError> {
         let logins = Arc::clone(&app.parts.logins);
-        let attempt = LoginAttempt::new(name, address);
         let until = Instant::now() + Duration::from_millis(app.options().password.wait_ms);
         // If the client disconnects now, its try may stay open and count as wrong.
         let verdict = loop {
@@ -187,7 +216,7 @@ impl PendingLogin {
         let error = ApiError::after(Code::RateLimited, after).by(WRONG_PASSWORDS);
         let seconds = error.retry_after_s().unwrap_or_default();
         Err(ApiError {
-            message: format!("too many wrong passwords for this name: try again in {seconds} s"),
+            message: format!("too many wrong {what}: try again in {seconds} s"),
             ..error
         })
     }

@@ -1,14 +1,18 @@
-//! Authorisation by role, and tokens for service accounts.
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD_NO_PAD;
+//! Authorisation by role, scope and the age of the login, and tokens for service accounts.
+use model::account::api_token::Scope;
+use model::account::login;
+use model::engine::level;
 use model::moderation::{IssueServiceToken, role};
-use model::privacy::visibility::Role;
+use model::privacy::visibility::{self, Role, VideoRef};
+use storage::state::SharedView;
 
 use crate::http::error::{ApiError, Code};
+use crate::http::route::{Access, MODERATE, RECENT, SESSION};
 use crate::limits::rate_limit::LimitScope;
-use crate::runtime::{self, Random};
+use crate::runtime::Random;
 use crate::service::call::Call;
 use crate::service::session::{Caller, NewToken, Reader};
+use crate::service::user::unusable_hash;
 
 impl Call {
     /// Returns a view for a caller who has at least the role `needed`. The view has every committed write, so a
@@ -27,16 +31,69 @@ impl Call {
         Ok(caller)
     }
 
-    async fn authorize(&self, caller: Caller, needed: Role) -> Result<Reader, ApiError> {
+    /// Checks the role, and what its use requires: the scope, a second factor, and on some routes a recent login.
+    pub(crate) async fn authorize(&self, caller: Caller, needed: Role) -> Result<Reader, ApiError> {
         let mut reader = self.read_behind_barrier().await?;
         model::account::token::user(&reader.view, caller.token)?.ok_or(Code::TokenInvalid)?;
         if role::effective(&reader.view, caller.user)? < needed {
             let message = format!("this requires the role {}: ask an admin", needed.name());
             return Err(ApiError::new(Code::RoleRequired, message));
         }
+        check_scope(caller, MODERATE)?;
+        if role::lacks_second_factor(&reader.view, caller.user)? {
+            return Err(Code::StaffSecondFactor.into());
+        }
+        if self.access() == RECENT {
+            self.check_recent_login(&reader.view, caller)?;
+        }
         reader.caller = Some(caller);
         Ok(reader)
     }
+
+    /// Fails with [`Code::LoginTooOld`] unless the caller has just logged in. `view` must be current.
+    pub(crate) fn check_recent_login(
+        &self,
+        view: &SharedView,
+        caller: Caller,
+    ) -> Result<(), ApiError> {
+        // Before that level, a session cannot be confirmed.
+        if level::of(view)? >= level::V0_10 && !login::is_recent(view, caller.token)? {
+            return Err(Code::LoginTooOld.into());
+        }
+        Ok(())
+    }
+
+    pub(crate) fn access(&self) -> Access {
+        self.trace.steps().route.map_or(SESSION, |it| it.access)
+    }
+}
+
+impl Reader {
+    /// Hides a video that only the caller's role would show, from an API token without the scope `moderate`.
+    pub(crate) fn check_review(&self, video: VideoRef) -> Result<(), ApiError> {
+        match self.caller.filter(|it| !it.scopes.allows(Scope::Moderate)) {
+            Some(it) if visibility::needs_role(&self.view, it.user, video)? => {
+                Err(Code::VideoNotFound.into())
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Fails with [`Code::ScopeMissing`] unless the caller's token has `access`.
+pub(crate) fn check_scope(caller: Caller, access: Access) -> Result<(), ApiError> {
+    let message = match access {
+        _ if caller.scopes.is_session() => return Ok(()),
+        Access::Scope(scope) if caller.scopes.allows(scope) => return Ok(()),
+        Access::Scope(scope) => format!(
+            "this API token lacks the scope `{}`: create one that has it",
+            scope.name()
+        ),
+        Access::Public | Access::Session | Access::Recent => {
+            "no scope allows this request: log in, and use the token of that session".to_owned()
+        }
+    };
+    Err(ApiError::new(Code::ScopeMissing, message))
 }
 
 /// Returns the command that issues a token for the service account `name`, and a function that returns the token,
@@ -46,11 +103,9 @@ pub fn service_token(
     random: &dyn Random,
 ) -> (IssueServiceToken, impl FnOnce(u64) -> String + use<>) {
     let token = NewToken::new(random);
-    // The hash is random, so no password is known for it.
-    let [salt, hash] = [(); 2].map(|()| STANDARD_NO_PAD.encode(runtime::random::<32>(random)));
     let issue = IssueServiceToken {
         name,
-        password_hash: format!("$argon2id$v=19$m=19456,t=2,p=1${salt}${hash}"),
+        password_hash: unusable_hash(random),
         token: token.hash(),
     };
     (issue, move |birth| token.text_at(birth))

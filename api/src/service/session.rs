@@ -5,6 +5,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName};
+use model::account::api_token::Scopes;
 use model::account::token::TokenHash;
 use model::id::UserId;
 use raft::interface::Consistency;
@@ -140,6 +141,7 @@ pub(crate) fn consistency(
 pub(crate) struct Caller {
     pub(crate) user: UserId,
     pub(crate) token: TokenHash,
+    pub(crate) scopes: Scopes,
 }
 
 /// A view to read from, and its caller.

@@ -1,7 +1,11 @@
 //! Registration and login.
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
+use model::account::login::{Challenge, Proof};
+use model::account::methods::{self, ExternalIdentity, RegisterIdentity};
 use model::account::registration;
 use model::account::registration::Register;
-use model::account::user::{self, Login, Profile};
+use model::account::user::{self, Profile};
 use model::engine::command::Reply;
 use model::engine::view::View;
 use model::error::Fault;
@@ -9,7 +13,9 @@ use model::id::UserId;
 use raft::interface::Written;
 
 use crate::http::error::{ApiError, Code};
+use crate::runtime::{self, Random};
 use crate::service::call::Call;
+use crate::service::login::{self, Verified, totp};
 use crate::service::logins::{self, PendingLogin};
 use crate::service::session::NewToken;
 use crate::service::text::{Input, check_direction, check_line, check_password};
@@ -29,6 +35,12 @@ pub(crate) struct NewSession {
     pub(crate) token: String,
     /// The write that began it.
     pub(crate) written: Written,
+}
+
+/// How a new account logs in.
+pub(crate) enum FirstMethod<'a> {
+    Password(Input<'a>),
+    Identity(ExternalIdentity, Challenge),
 }
 
 /// Returns the profile of the user with this name, which may be any text from a client.
@@ -55,13 +67,15 @@ pub(crate) fn id_of(view: &impl View, name: &str) -> Result<Option<UserId>, Faul
 pub(crate) async fn register(
     call: &Call,
     name: Input<'_>,
-    password: Input<'_>,
+    method: FirstMethod<'_>,
     invitation: Option<&str>,
     recovery_codes: &[String],
 ) -> Result<NewSession, ApiError> {
     let (app, field, name) = (&call.app, name.field, name.value.trim());
     check_line(field, name, NAME_CHARACTERS_MAX)?;
-    check_password(password.field, password.value, PASSWORD_CHARACTERS_MAX)?;
+    if let FirstMethod::Password(password) = method {
+        check_password(password.field, password.value, PASSWORD_CHARACTERS_MAX)?;
+    }
     let invitation = invitation.filter(|it| !it.is_empty()).map(codes::hash);
     call.precheck(|view| {
         registration::check_admission(view, invitation, call.now(view)?).map(drop)
@@ -86,14 +100,26 @@ pub(crate) async fn register(
     let token = NewToken::new(&*app.parts.random);
     let register = Register {
         name: name.to_owned(),
-        password_hash: hash_password(call, password.value).await?,
+        password_hash: match method {
+            FirstMethod::Password(password) => hash_password(call, password.value).await?,
+            FirstMethod::Identity(..) => unusable_hash(&*app.parts.random),
+        },
         token: token.hash(),
         user_agent: user_agent(call),
         recovery_codes: recovery_codes.iter().map(|it| codes::hash(it)).collect(),
         invitation,
         forms,
     };
-    let written = call.write(None, register.into()).await?;
+    let operation = match method {
+        FirstMethod::Password(_) => register.into(),
+        FirstMethod::Identity(identity, challenge) => RegisterIdentity {
+            register,
+            identity,
+            challenge,
+        }
+        .into(),
+    };
+    let written = call.write(None, operation).await?;
     let Reply::Registered { user } = written.reply else {
         return Err(call.unexpected(&written.reply));
     };
@@ -107,11 +133,12 @@ pub(crate) async fn register(
 }
 
 /// Verifies the password and begins a session. An unknown name and a wrong password produce the same error in the
-/// same time.
+/// same time. `code` is the second factor, if the account has one.
 pub(crate) async fn login(
     call: &Call,
     name: Input<'_>,
     password: Input<'_>,
+    code: Option<&str>,
 ) -> Result<NewSession, ApiError> {
     let name = Input {
         value: name.value.trim(),
@@ -129,10 +156,10 @@ pub(crate) async fn login(
     }
     let (name, password) = (name.value, password.value);
     let mut attempt = PendingLogin::begin(&call.app, name, call.origin.address).await?;
-    match try_login(call, name, password, &mut attempt).await {
+    match try_login(call, name, password, code, &mut attempt).await {
         // A concurrent login has rehashed the password: verify it against the new hash.
         Err(error) if error.code == Code::PasswordChanged => {
-            try_login(call, name, password, &mut attempt).await
+            try_login(call, name, password, code, &mut attempt).await
         }
         result => result,
     }
@@ -142,6 +169,7 @@ async fn try_login(
     call: &Call,
     name: &str,
     password: &str,
+    code: Option<&str>,
     attempt: &mut PendingLogin,
 ) -> Result<NewSession, ApiError> {
     // The user may just have registered on another node.
@@ -150,6 +178,12 @@ async fn try_login(
     let stored = account
         .as_ref()
         .map(|account| account.password_hash.as_str());
+    let methods = account.as_ref().map(|it| methods::of(&reader.view, it.id));
+    let totp = methods.transpose()?.and_then(|it| it.totp);
+    let appended = totp
+        .filter(|_| code.is_none())
+        .and_then(|it| totp::split_code(call, it, password));
+    let (password, code) = appended.map_or((password, code), |it| (it.0, Some(it.1)));
     let random = &*call.app.parts.random;
     let hasher = &call.app.hasher;
     let address = call.origin.address;
@@ -159,24 +193,12 @@ async fn try_login(
     let Some(account) = account.filter(|_| check.is_right) else {
         return Err(Code::CredentialsWrong.into());
     };
-    let token = NewToken::new(random);
-    let login = Login {
+    let verified = Verified {
         user: account.id,
-        verified_hash: account.password_hash,
+        proof: Proof::Password,
         rehashed: check.rehashed,
-        token: token.hash(),
-        user_agent: user_agent(call),
     };
-    let written = call.write(None, login.into()).await?;
-    let Reply::LoggedIn { user } = written.reply else {
-        return Err(call.unexpected(&written.reply));
-    };
-    let token = token.text(written.position);
-    Ok(NewSession {
-        user,
-        token,
-        written,
-    })
+    login::begin_session(call, &reader.view, verified, code).await
 }
 
 /// Validates a password that is set through `/v1`.
@@ -197,7 +219,13 @@ pub(crate) async fn hash_password(call: &Call, password: &str) -> Result<String,
     call.trace.time("password", hash).await
 }
 
-fn user_agent(call: &Call) -> String {
+/// Returns a PHC string that matches no known password, because its hash is random.
+pub(crate) fn unusable_hash(random: &dyn Random) -> String {
+    let [salt, hash] = [(); 2].map(|()| STANDARD_NO_PAD.encode(runtime::random::<32>(random)));
+    format!("$argon2id$v=19$m=19456,t=2,p=1${salt}${hash}")
+}
+
+pub(crate) fn user_agent(call: &Call) -> String {
     let header = call.user_agent.as_ref().map(|value| value.as_bytes());
     let text = String::from_utf8_lossy(header.unwrap_or_default());
     text.chars().take(USER_AGENT_CHARACTERS_MAX).collect()

@@ -6,6 +6,7 @@ use utoipa::ToSchema;
 
 use crate::http::error::HandlerResult;
 use crate::service::text::Input;
+use crate::service::user::FirstMethod;
 use crate::service::{self, account, codes};
 use crate::v1::call::{V1Call, created};
 use crate::v1::me::respond_after;
@@ -26,7 +27,7 @@ struct NewUser {
 
 /// A new account, logged in.
 #[derive(Serialize, ToSchema)]
-struct Registration {
+pub(super) struct Registration {
     user: User,
     token: String,
     /// Each code can reset the password once. They are shown only here. Empty without the feature `accounts`.
@@ -44,6 +45,7 @@ struct PasswordChange {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct PasswordConfirmation {
+    /// Ignored if the account has none.
     pub(super) password: String,
 }
 
@@ -60,7 +62,7 @@ struct SecurityReset {
 
 #[derive(Serialize, ToSchema)]
 struct RecoveryCodes {
-    /// Each code can reset the password once. They are shown only here.
+    /// Each code can once reset the password, or replace a second factor. They are shown only here.
     recovery_codes: Vec<String>,
 }
 
@@ -108,13 +110,31 @@ pub(super) async fn create_user(call: V1Call) -> HandlerResult {
         password,
         invite,
     } = call.json()?;
-    let (name, password) = (Input::new("name", &name), Input::new("password", &password));
+    let password = Input::new("password", &password);
     service::user::check_new_password(password)?;
-    let recovery_codes = codes::recovery_set(&*call.app.parts.random);
-    let session =
-        service::user::register(&call, name, password, invite.as_deref(), &recovery_codes).await?;
+    register(
+        &call,
+        &name,
+        FirstMethod::Password(password),
+        invite.as_deref(),
+    )
+    .await
+}
+
+/// Creates an account with recovery codes, and responds with its first session.
+pub(super) async fn register(
+    call: &V1Call,
+    name: &str,
+    method: FirstMethod<'_>,
+    invite: Option<&str>,
+) -> HandlerResult {
+    let (name, recovery_codes) = (
+        Input::new("name", name),
+        codes::recovery_set(&*call.app.parts.random),
+    );
+    let session = service::user::register(call, name, method, invite, &recovery_codes).await?;
     Ok(created(&Registration {
-        user: User::logged_in(&call, &session).await?,
+        user: User::logged_in(call, &session).await?,
         token: session.token,
         recovery_codes,
     }))
@@ -122,7 +142,7 @@ pub(super) async fn create_user(call: V1Call) -> HandlerResult {
 
 /// Change your password
 ///
-/// Ends all other sessions. Requires the feature `accounts`.
+/// Ends all other sessions, and revokes all API tokens. Requires the feature `accounts`.
 #[utoipa::path(
     put, path = "/v1/me/password", tag = "accounts", request_body = PasswordChange,
     responses((status = 204, description = "The password was changed"))
@@ -139,7 +159,8 @@ pub(super) async fn change_password(call: V1Call) -> HandlerResult {
 /// Secure your account after a theft
 ///
 /// Replaces the password and the recovery codes. Ends all sessions, including this one, and with them all push
-/// subscriptions. Cancels pending codes and your invitations. Log in again afterwards.
+/// subscriptions. Removes passkeys, the authenticator app, the OpenID identity and API tokens. Cancels pending codes
+/// and your invitations. Log in again afterwards.
 #[utoipa::path(
     post, path = "/v1/me/security-reset", tag = "accounts", request_body = SecurityReset,
     responses((status = 201, description = "The new codes", body = RecoveryCodes))
@@ -226,7 +247,7 @@ pub(super) async fn request_password_reset(call: V1Call) -> HandlerResult {
 
 /// Reset a password with a code
 ///
-/// Ends all sessions. Requires the feature `accounts`.
+/// Ends all sessions, and revokes all API tokens. Only an operator's code also removes a second factor. Requires the feature `accounts`.
 #[utoipa::path(
     post, path = "/v1/password-resets", tag = "accounts", request_body = PasswordReset,
     responses((status = 204, description = "The password was changed"))

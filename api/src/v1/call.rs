@@ -135,7 +135,16 @@ impl V1Call {
         query: impl Fn(&SharedView, Option<UserId>) -> Result<Option<T>, Fault>,
     ) -> Result<(Reader, T), ApiError> {
         let found = self.shared.find(self.read().await?, query).await?;
-        Ok(found.ok_or(missing)?)
+        let (reader, found) = found.ok_or(missing)?;
+        if self
+            .trace
+            .steps()
+            .route
+            .is_some_and(|it| it.path.starts_with("/v1/videos/{id}"))
+        {
+            reader.check_review(self.video()?)?;
+        }
+        Ok((reader, found))
     }
 
     /// Writes `operation`, and responds with 204.

@@ -3,6 +3,7 @@ use axum::extract::{Request, State};
 use model::account;
 use model::account::profile::SetAvatar;
 use model::account::user;
+use model::moderation::role;
 use model::privacy::reach;
 use model::privacy::visibility::Role;
 use raft::interface::Written;
@@ -52,6 +53,16 @@ struct OwnSettings {
     pending_email: Option<String>,
     /// The number of unused recovery codes.
     recovery_code_count: u64,
+    /// False for an account that OpenID Connect created, until it sets one.
+    has_password: bool,
+    has_totp: bool,
+    passkey_count: u64,
+    /// The issuer of the linked OpenID identity.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    identity_issuer: Option<String>,
+    /// Whether your role has no effect until you add a second factor.
+    needs_second_factor: bool,
 }
 
 /// Absent members stay unchanged. An empty string clears one.
@@ -74,6 +85,8 @@ fn respond(call: &V1Call, reader: &Reader, caller: Caller) -> HandlerResult {
     let profile =
         user::profile(&reader.view, Some(caller.user), caller.user)?.ok_or(Code::TokenInvalid)?;
     let recovery = account::recovery(&reader.view, caller.user)?;
+    let methods = account::methods::of(&reader.view, caller.user)?;
+    let is_staff = profile.standing.role > Role::User;
     Ok(ok(&Me {
         settings: OwnSettings {
             role: ROLES.name(profile.standing.role),
@@ -82,6 +95,11 @@ fn respond(call: &V1Call, reader: &Reader, caller: Caller) -> HandlerResult {
             email: recovery.email,
             pending_email: recovery.pending_email,
             recovery_code_count: recovery.codes.len() as u64,
+            has_password: !methods.is_passwordless,
+            has_totp: methods.totp.is_some(),
+            passkey_count: methods.passkeys.len() as u64,
+            identity_issuer: methods.identity.map(|it| it.issuer),
+            needs_second_factor: is_staff && role::lacks_second_factor(&reader.view, caller.user)?,
         },
         user: User::new(call, profile, Some(false)),
     }))

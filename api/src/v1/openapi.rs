@@ -14,13 +14,13 @@ use utoipa::{PartialSchema, ToSchema};
 use utoipa_axum::router::UtoipaMethodRouter;
 
 use crate::http::response::json;
-use crate::http::route::{Route, RouteClass, Row, Tag};
+use crate::http::route::{Access, Route, RouteClass, Row, Tag};
 use crate::v1::event::Event;
 use crate::v1::problem::{self, Problem};
 use crate::v1::{ENDPOINTS, V1};
 
 const DESCRIPTION: &str = "Short videos, users, comments and chat. Ids are strings, and times are RFC 3339 in UTC. \
-    Optional members are absent, never null, and later versions may add members. Send the token of a session as \
+    Optional members are absent, never null, and later versions may add members. Send a token as \
     `Authorization: Bearer TOKEN`. A list has `items` and, unless it is the last page, `next_cursor`. Errors are \
     `application/problem+json` (RFC 9457). For resumable uploads, point a tus 1.0 client at `/v1/uploads`.";
 const IDEMPOTENCY_KEY: &str = "A unique key of 1 to 255 characters. A retry with the same key within an hour, \
@@ -43,6 +43,7 @@ pub(super) enum Auth {
 /// A row of the route table.
 pub(super) struct Endpoint {
     class: RouteClass,
+    access: Access,
     tag: Option<Tag>,
     method: Method,
     path: String,
@@ -55,6 +56,7 @@ pub(super) struct Endpoint {
 pub(super) fn endpoint(
     class: RouteClass,
     auth: Auth,
+    access: Access,
     (schemas, mut paths, handler): UtoipaMethodRouter<V1>,
 ) -> Endpoint {
     let (path, mut item) = paths.paths.pop_first().expect("a handler has a path");
@@ -71,8 +73,10 @@ pub(super) fn endpoint(
     let (method, operation) = found.expect("a handler has a method");
     let takes_key = !matches!(auth, Auth::Public | Auth::Optional) && class.takes_idempotency_key();
     complete(operation, &path, auth, takes_key);
+    describe_access(operation, access);
     Endpoint {
         class,
+        access,
         tag: None,
         method,
         path,
@@ -95,7 +99,7 @@ impl Endpoint {
             route: Route::new(self.class, self.method.clone(), &self.path),
             handler: self.handler.clone(),
         };
-        self.tag.into_iter().fold(row, Row::tag)
+        self.tag.into_iter().fold(row.needs(self.access), Row::tag)
     }
 }
 
@@ -152,6 +156,19 @@ fn complete(operation: &mut Operation, path: &str, auth: Auth, takes_key: bool) 
         .responses
         .responses
         .insert("default".to_owned(), error.into());
+}
+
+/// Names the scope in the description, and as `x-scope`.
+fn describe_access(operation: &mut Operation, access: Access) {
+    let sentence = match access {
+        Access::Public => return,
+        Access::Scope(scope) => format!("An API token needs the scope `{}`.", scope.name()),
+        Access::Session => "API tokens are rejected.".to_owned(),
+        Access::Recent => "Needs a session whose login was within the last 10 minutes.".to_owned(),
+    };
+    let paragraphs = operation.description.take().into_iter().chain([sentence]);
+    operation.description = Some(paragraphs.collect::<Vec<_>>().join("\n\n"));
+    operation.extensions = Some([("x-scope", access.name())].into_iter().collect());
 }
 
 fn document() -> OpenApi {

@@ -1,4 +1,5 @@
 //! Logging in and out, and the list of the caller's sessions.
+use model::account::login::ConfirmSession;
 use model::account::token::{self, EndSession, SessionId, SessionItem};
 use model::account::user::Logout;
 use model::time::Timestamp;
@@ -7,7 +8,9 @@ use utoipa::ToSchema;
 
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service;
+use crate::service::session::{Caller, UnverifiedToken};
 use crate::service::text::Input;
+use crate::service::user::NewSession;
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::paging::{Paging, page};
 use crate::v1::scalar::Time;
@@ -21,11 +24,21 @@ const CURSOR_ID_BITS: u32 = 20;
 struct Credentials {
     name: String,
     password: String,
+    /// For an account with a second factor: a code from its authenticator app, or a recovery code.
+    #[schema(nullable = false)]
+    code: Option<String>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SessionConfirmation {
+    /// The token of a new session of the same account.
+    token: String,
 }
 
 /// A session that has just begun.
 #[derive(Serialize, ToSchema)]
-struct Login {
+pub(super) struct Login {
     user: User,
     token: String,
 }
@@ -56,13 +69,42 @@ page!(SessionPage of Session);
     responses((status = 201, description = "The new session", body = Login))
 )]
 pub(super) async fn create_session(call: V1Call) -> HandlerResult {
-    let Credentials { name, password } = call.json()?;
+    let Credentials {
+        name,
+        password,
+        code,
+    } = call.json()?;
     let (name, password) = (Input::new("name", &name), Input::new("password", &password));
-    let session = service::user::login(&call, name, password).await?;
+    respond(
+        &call,
+        service::user::login(&call, name, password, code.as_deref()).await?,
+    )
+    .await
+}
+
+pub(super) async fn respond(call: &V1Call, session: NewSession) -> HandlerResult {
     Ok(created(&Login {
-        user: User::logged_in(&call, &session).await?,
+        user: User::logged_in(call, &session).await?,
         token: session.token,
     }))
+}
+
+/// Confirm this session with a new login
+///
+/// After `login_too_old`, log in by any method, and send the new token here. That session ends, and this one takes
+/// over its login time.
+#[utoipa::path(
+    post, path = "/v1/me/session-confirmations", tag = "sessions", request_body = SessionConfirmation,
+    responses((status = 204, description = "This session has a recent login"))
+)]
+pub(super) async fn confirm_session(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let SessionConfirmation { token } = call.json()?;
+    let token = UnverifiedToken::parse(&token)
+        .ok_or(Code::SessionNotFound)?
+        .hash;
+    call.write_and_respond(caller, ConfirmSession { token })
+        .await
 }
 
 /// List your sessions
@@ -85,6 +127,7 @@ pub(super) async fn list_sessions(call: V1Call) -> HandlerResult {
                         id,
                         expires,
                         origin,
+                        ..
                     }| Session {
         id: format!("{:016x}", id.0),
         current: id == caller.token.into(),
@@ -107,14 +150,17 @@ pub(super) async fn list_sessions(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn delete_session(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
-    let session = match call.path("id")? {
-        "current" => {
-            return call
-                .write_and_respond(caller, Logout { everywhere: false })
-                .await;
-        }
-        id => u64::from_str_radix(id, 16).map(SessionId),
-    };
+    if call.path("id")? == "current" {
+        return call
+            .write_and_respond(caller, Logout { everywhere: false })
+            .await;
+    }
+    end(&call, caller).await
+}
+
+/// Ends the session or the API token in the path.
+pub(super) async fn end(call: &V1Call, caller: Caller) -> HandlerResult {
+    let session = u64::from_str_radix(call.path("id")?, 16).map(SessionId);
     let session = session.map_err(|_| ApiError::from(Code::SessionNotFound))?;
     call.write_and_respond(caller, EndSession { session }).await
 }

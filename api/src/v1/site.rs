@@ -22,6 +22,7 @@ const FEATURES: &[(&str, u32)] = &[
     ("deletion", level::UNSET),
     ("discovery", level::UNSET),
     ("email", level::UNSET),
+    ("login_methods", level::V0_10),
     ("moderation", level::UNSET),
     ("notifications", level::UNSET),
     ("privacy", level::UNSET),
@@ -61,6 +62,10 @@ struct Site {
     contact: Option<String>,
     /// Known values: `open`, `invite`, `closed`.
     registration: String,
+    /// The name of the OpenID provider, if users can log in with one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    oidc_provider: Option<String>,
     quotas: Quotas,
     /// The `applicationServerKey` for push subscriptions, in base64url. Absent without the feature `push`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -75,8 +80,8 @@ struct Site {
     /// The minimum number of characters in a new password.
     min_password_length: u64,
     /// The available features. Known values: `accounts`, `admin`, `automatic_captions`, `captions`, `conversations`,
-    /// `conversion`, `deletion`, `discovery`, `email`, `moderation`, `notifications`, `privacy`, `push`, `reach`,
-    /// `replies`, `resumable_uploads`, `search`, `transcoding`, `video_editing`.
+    /// `conversion`, `deletion`, `discovery`, `email`, `login_methods`, `moderation`, `notifications`, `privacy`, `push`,
+    /// `reach`, `replies`, `resumable_uploads`, `search`, `transcoding`, `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
     features: Vec<&'static str>,
 }
@@ -152,6 +157,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
         privacy: text(&site::PRIVACY)?,
         contact: text(&site::CONTACT)?,
         registration: text(&site::REGISTRATION)?.unwrap_or_default(),
+        oidc_provider: call.app.parts.oidc.as_ref().map(|it| it.name.clone()),
         quotas: Quotas {
             stored_bytes: site::limit(&view, &site::STORED_BYTES)?,
             uploads_per_day: site::limit(&view, &site::UPLOADS)?,

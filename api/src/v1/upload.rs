@@ -14,7 +14,7 @@ use tokio::time;
 
 use crate::http::body::{content_type, declared, too_large};
 use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::http::route::{Route, RouteClass, Row, Tag, row};
+use crate::http::route::{Route, RouteClass, Row, Tag, UPLOAD, row};
 use crate::limits::rate_limit::LimitScope;
 use crate::runtime;
 use crate::service::app::App;
@@ -42,7 +42,7 @@ pub(super) fn routes() -> [Row<V1>; 5] {
         row(RouteClass::Upload, Method::POST, ONE, resume),
         row(RouteClass::Write, Method::DELETE, ONE, resume),
     ];
-    rows.map(|row| row.tag(Tag::Tus))
+    rows.map(|row| row.tag(Tag::Tus).needs(UPLOAD))
 }
 
 /// Returns the HTTP status of an error. After most statuses that mean "retry", tus clients give up or start again

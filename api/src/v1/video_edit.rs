@@ -136,6 +136,7 @@ pub(super) async fn delete_video(call: V1Call) -> HandlerResult {
     {
         return Err(error);
     }
+    call.authorize(caller, Role::Admin).await?;
     call.write_and_respond(caller, ForceDelete::Video(video))
         .await
 }

@@ -197,6 +197,7 @@ impl Node {
         let parts = api::NodeParts {
             cache: None,
             mailer: None,
+            oidc: None,
             node: NodeId(id),
             cluster: CLUSTER.to_owned(),
             replica: replica.for_clients(),

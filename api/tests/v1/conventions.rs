@@ -109,9 +109,11 @@ async fn send_invalid_parameters(api: &Api, operation: &Operation) {
     {
         let name = parameter["name"].as_str().unwrap();
         let mut values = vec!["%ff"];
-        // Names and keys are free text, and session ids are not numbers.
-        if !["name", "key", "q", "tag", "endpoint"].contains(&name) && !route.contains("/sessions/")
-        {
+        // Names and keys are free text, and the ids of credentials are not numbers.
+        let is_credential = ["/sessions/", "/tokens/", "/passkeys/"]
+            .iter()
+            .any(|it| route.contains(it));
+        if !["name", "key", "q", "tag", "endpoint"].contains(&name) && !is_credential {
             values.extend([
                 "-1",
                 "1.5",

@@ -8,6 +8,7 @@ mod deletion;
 mod discovery;
 mod export;
 mod live;
+mod login;
 mod moderation;
 mod push;
 mod reach;

@@ -21,7 +21,7 @@ impl Api {
     }
 
     /// Applies an operator's measure to this user.
-    async fn decide(&self, cluster: &Cluster, measure: Measure) {
+    pub(super) async fn decide(&self, cluster: &Cluster, measure: Measure) {
         let subject = Some(Subject::User(UserId(self.user.as_ref().unwrap().id)));
         let (reason, is_operator) = ("a test".to_owned(), true);
         let decide = Decide {

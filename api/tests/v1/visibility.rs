@@ -199,6 +199,7 @@ fn path(route: &str, user: &str, name: &str, video: &str, comment: &str) -> Opti
         "/media/",
         "/static/",
         "/v1/exports/",
+        "/v1/oidc/",
         "/v1/reports/",
     ];
     if others.iter().any(|start| route.starts_with(start)) {

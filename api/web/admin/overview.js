@@ -11,6 +11,7 @@ import { useStore } from "../lib/store.js";
 import { short, sizeOf, t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { VideoLink } from "../moderation/action.js";
+import { SecondFactorNeeded } from "../pages/login_methods.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
@@ -38,12 +39,14 @@ function Area({ page, setting }) {
   const { me, failure, reload } = useMe();
   if (!me) return html`<div class="page"><${ListEnd} failure=${failure} more=${reload} /></div>`;
   if (me.role !== "admin") return html`<div class="page"><${Empty} icon="lock" title=${t("adminsOnly")} /></div>`;
+  if (me.needs_second_factor) return html`<${SecondFactorNeeded} />`;
   if (page === "settings") return html`<${Subpage} title=${t("siteSettings")} parent="/admin"><${SiteSettings} opened=${setting} /><//>`;
   if (page === "history") return html`<${Subpage} title=${t("settingHistory")} parent="/admin"><${SettingHistory} /><//>`;
-  return html`<${Subpage} title=${t("administration")} parent="/moderation/manage"><${Overview} /><//>`;
+  return html`<${Subpage} title=${t("administration")} parent="/moderation/manage"><${Overview} me=${me} /><//>`;
 }
 
-function Overview() {
+/** @param {Props} props */
+function Overview({ me }) {
   const health = useResource("admin/health");
   const stats = useResource("moderation/stats");
   useEffect(() => { loadSite(); }, []);
@@ -57,7 +60,7 @@ function Overview() {
       <h2>${t("health")}</h2>
       ${value && counts ? html`<${Health} health=${value} counts=${counts} />` : html`<${ListEnd} ...${failed ?? health} />`}
       ${value?.failed_jobs.length > 0 && html`<${FailedJobs} jobs=${value.failed_jobs} onDone=${health.more} />`}
-      ${counts && html`<${Checklist} counts=${counts} />`}
+      ${counts && html`<${Checklist} me=${me} counts=${counts} />`}
       <h2>${t("tab.manage")}</h2>
       <ul class="sheet menu">${TOOLS.map(([to, icon, text]) => html`<${LinkRow} to=${to} icon=${icon} text=${t(text)} />`)}</ul>
       ${value && counts && html`
@@ -111,9 +114,11 @@ function FailedJobs({ jobs, onDone }) {
 }
 
 /** It disappears when all is done. */
-function Checklist({ counts }) {
+/** @param {Props} props */
+function Checklist({ counts, me }) {
   const loaded = useStore(site);
   const steps = loaded && [
+    ["factor", me.has_totp || me.passkey_count > 0, "settings/login"],
     ["name", loaded.name !== "yin", "admin/settings/site.name"],
     ["rules", loaded.rules, "admin/settings/site.rules"],
     ["privacy", loaded.privacy, "admin/settings/site.privacy"],

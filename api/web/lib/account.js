@@ -1,5 +1,5 @@
 // The account that is logged in at this browser, and requests to /v1 in its name.
-import { request } from "./server.js";
+import { Failure, request } from "./server.js";
 import { Store, removeStored, persistentStore } from "./store.js";
 import { t, textsLoaded } from "./texts.js";
 import { showNotice } from "../ui/notice.js";
@@ -12,6 +12,11 @@ export const account = persistentStore("account", null);
 
 /** While the login dialog is open: the function that closes it. */
 export const loginRequest = new Store(null);
+
+/** While the user is asked to log in again for a sensitive change: the function that ends this, with its success. */
+export const confirmationRequest = new Store(null);
+export const SECOND_FACTOR_REQUIRED = 2014;
+const LOGIN_TOO_OLD = 2015;
 
 /** The name of the account whose session has ended without a logout here, until the next login. */
 export const endedName = new Store(undefined);
@@ -29,12 +34,16 @@ export function expectChanges() {
   announcedAt = performance.now();
 }
 
-/** Returns `send(token)`; without a login, the token is undefined. If the session has ended, forgets it and throws. */
+/**
+ * Returns `send(token)`; without a login, the token is undefined. If the session has ended, forgets it and throws.
+ * If the request needs a recent login, asks for one and repeats the request.
+ */
 export async function withToken(send) {
   const token = account.value?.token;
   try {
     return await send(token);
   } catch (failure) {
+    if (failure.code === LOGIN_TOO_OLD && (await isConfirmed())) return withToken(send);
     if (failure.status === 401 && token && account.value?.token === token) {
       endedName.value = account.value.name;
       account.value = null;
@@ -94,8 +103,30 @@ export async function asUser(send) {
   }
 }
 
-export async function logIn(name, password) {
-  begin(await request("POST", "v1/sessions", { body: { name, password }, ...SLOW }));
+/** Returns a new session for `begin` or `confirmSession`. `code` is the second factor. */
+export function createSession(name, password, code) {
+  return request("POST", "v1/sessions", { body: { name, password, code }, ...SLOW });
+}
+
+/** Makes the current session count as recent, at the cost of a new one. */
+export async function confirmSession({ user, token }) {
+  if (user.id === account.value?.id) return call("POST", "me/session-confirmations", { body: { token }, ...SLOW });
+  await request("DELETE", "v1/me/sessions/current", { token });
+  throw Object.assign(new Failure({}), { text: "otherAccount" });
+}
+
+function isConfirmed() {
+  confirmationRequest.value?.(false);
+  return new Promise((resolve) => {
+    confirmationRequest.value = (isConfirmed) => {
+      confirmationRequest.value = null;
+      resolve(isConfirmed);
+    };
+  });
+}
+
+async function logIn(name, password) {
+  begin(await createSession(name, password));
 }
 
 /** Creates an account and logs in. Returns its recovery codes. */
@@ -142,7 +173,7 @@ export async function secureAccount(body, show) {
   await logIn(name, body.new_password);
 }
 
-/** Sets a new password with a one-time code, and logs in. */
+/** Sets a new password with a one-time code, and logs in. For an account with a second factor, the login fails. */
 export async function resetPassword(name, code, new_password) {
   try {
     await request("POST", "v1/password-resets", { body: { name, code, new_password }, ...SLOW });
@@ -183,10 +214,13 @@ export async function deleteAccount(password) {
 
 /** A retry was rejected with `failure`, perhaps because the first attempt succeeded. Then the password works. */
 function logInAfterLostResponse(name, password, failure) {
-  return logIn(name, password).catch((rejection) => { throw rejection.isRejection ? failure : rejection; });
+  return logIn(name, password).catch((rejection) => {
+    throw rejection.isRejection && rejection.code !== SECOND_FACTOR_REQUIRED ? failure : rejection;
+  });
 }
 
-function begin({ user, token }) {
+/** Makes a new session the one of this browser. */
+export function begin({ user, token }) {
   endedName.value = undefined;
   account.value = { id: user.id, name: user.name, token };
 }

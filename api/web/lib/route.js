@@ -13,6 +13,7 @@
 //   #/settings             also /profile, /password, /recovery-codes, /email, /sessions, /privacy, /reports and more
 //   #/reset-password       links in emails add ?name=…&code=…
 //   #/verify-email         likewise
+//   #/oidc                 where the OpenID provider returns to
 //   #/signup               invitations add ?invite=…
 //   #/moderation           the reports; also /review, /appeals, /manage, /log, /invites, /people, /user/5
 //   #/admin                health and a checklist; also /settings, /settings/site.name, /history

@@ -18,6 +18,7 @@ const BACKOFF_MAX_MS = 5_000;
 const PATH_UNKNOWN = 4001;
 /** All nodes use the same mail server, and each attempt counts against the account's limit of codes. */
 const MAIL_FAILED = 5009;
+const PROVIDER_UNAVAILABLE = 5010;
 
 /** The URL of this page, with a slash at the end. */
 export const home = new URL("./", document.baseURI).href;
@@ -36,6 +37,8 @@ export class Failure extends Error {
   backoffMs = 0;
   /** The time at which the server allows another attempt, as a `Date`, if it named one. */
   retryAt = null;
+  /** The name of a text that explains a failure within the app. */
+  text = undefined;
 
   constructor({ status = 0, code = 0, name = "", detail = "", errors = [] }) {
     super(errors[0]?.detail ?? detail);
@@ -54,7 +57,7 @@ export class Failure extends Error {
 
   /** Every node would reject the request. An unknown path does not count: a newer node may know it. */
   get isRejection() {
-    if (this.isUpgrading || this.code === MAIL_FAILED) return true;
+    if (this.isUpgrading || [MAIL_FAILED, PROVIDER_UNAVAILABLE].includes(this.code)) return true;
     return this.status >= 400 && this.status < 500 && this.code !== PATH_UNKNOWN;
   }
 }

@@ -66,6 +66,8 @@ export function explain(failure, quota) {
 }
 
 function causeOf(failure) {
+  if (failure.text) return t(failure.text);
+  if (failure.field === "scopes") return t("chooseScope");
   if (failure.isUpgrading) return t("upgrading");
   if (failure.field === "email") return t("wrongEmail");
   const name = `error${failure.code}`;

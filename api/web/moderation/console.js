@@ -10,6 +10,7 @@ import { account, call } from "../lib/account.js";
 import { useMe } from "../lib/me.js";
 import { Store, useStore } from "../lib/store.js";
 import { explain, short, sizeOf, t } from "../lib/texts.js";
+import { SecondFactorNeeded } from "../pages/login_methods.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
@@ -49,6 +50,7 @@ function Console({ page, user }) {
   const isAllowed = useStore(isModerator);
   if (!me) return html`<div class="page"><${ListEnd} failure=${failure} more=${reload} /></div>`;
   if (!isAllowed) return html`<div class="page"><${Empty} icon="lock" title=${t("moderatorsOnly")} /></div>`;
+  if (me.needs_second_factor) return html`<${SecondFactorNeeded} />`;
   if (page === "user" && user) {
     return html`
       <${Subpage} title=${t("target.user")} parent="/moderation"><${UserPage} id=${user} me=${me} key=${user} /><//>

@@ -8,7 +8,7 @@ import { loadSite, site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, sizeOf, t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
-import { Form, PasswordField } from "../ui/form.js";
+import { Form, OwnPassword } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { ListEnd, useResource } from "../ui/lists.js";
@@ -64,7 +64,7 @@ export function Export() {
   return html`
     <${Form} action=${t("createExport")} onSubmit=${create}>
       <p class="hint">${t("exportHint")}</p>
-      <${PasswordField} />
+      <${OwnPassword} />
     <//>
   `;
 }
@@ -84,7 +84,7 @@ export function DeleteAccount({ me }) {
       <div class="warning"><${Icon} name="warning" /><p><b>${t("cannotUndo")}</b></p></div>
       <ul class="points">${["hidden", "removed", "name"].map((name) => html`<li>${t(`deletion.${name}`, me)}</li>`)}</ul>
       <p><a class="link" href="#/settings/export">${t("exportFirst")}</a></p>
-      <${PasswordField} />
+      <${OwnPassword} />
     <//>
   `;
 }

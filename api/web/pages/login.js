@@ -1,15 +1,20 @@
-// The dialog to log in or sign up, and the page that an invitation leads to.
+// The dialogs to log in, sign up or confirm a session, and the page that an invitation leads to.
 import { useEffect, useState } from "preact/hooks";
 
 import { SiteTexts } from "./about.js";
-import { account, endedName, isLoggedIn, logIn, loginRequest, register } from "../lib/account.js";
+import {
+  SECOND_FACTOR_REQUIRED, account, begin, confirmSession, confirmationRequest, createSession, endedName, isLoggedIn,
+  loginRequest, register,
+} from "../lib/account.js";
+import { canUsePasskeys, logInWithPasskey, visitProvider } from "../lib/logins.js";
+import { useMe } from "../lib/me.js";
 import { go, query, route } from "../lib/route.js";
 import { loadSite, site, siteName } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { Codes } from "../ui/codes.js";
 import { Dialog } from "../ui/dialog.js";
-import { Field, Form, NameField, PasswordField } from "../ui/form.js";
+import { CodeField, Field, Form, NameField, PasswordField } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { showNotice } from "../ui/notice.js";
@@ -41,6 +46,12 @@ export function Login() {
   const [codes, setCodes] = useState(null);
   const [ended] = useState(endedName.value);
   const close = () => loginRequest.value?.();
+  const adopt = (session) => {
+    begin(session);
+    close();
+  };
+  const { logIn, secondStep } = usePasswordLogin(adopt);
+  if (secondStep) return html`<${Dialog} title=${t("secondStep")} icon="shield" onClose=${close} isSticky key="code">${secondStep}<//>`;
   if (codes) {
     return html`
       <${Dialog} title=${t("saveCodes")} icon="key" onClose=${close} isSticky key="codes">
@@ -49,7 +60,7 @@ export function Login() {
     `;
   }
   const submit = async ({ name, password, invite }) => {
-    if (!isNew) return logIn(name.trim(), password).then(close);
+    if (!isNew) return logIn(name.trim(), password);
     const codes = await register(name.trim(), password, invite && codeOf(invite));
     // The user may have closed the dialog while waiting.
     if (codes.length > 0 && loginRequest.value) return setCodes(codes);
@@ -62,9 +73,7 @@ export function Login() {
       <${NameField} defaultValue=${ended} autofocus />
       <${PasswordField} isNew=${isNew} />
       ${isNew && registration === "invite" && html`
-        <${Field} label=${t("inviteCode")} name="invite" required hint=${t(isForAdmin() ? "adminInvite" : "inviteOnly")}
-          autocomplete="off" autocapitalize="none" spellcheck=${false}
-          defaultValue=${new URLSearchParams(query.value).get("invite")} />
+        <${InviteField} defaultValue=${new URLSearchParams(query.value).get("invite")} />
       `}
       ${isNew && html`<${SiteTexts} />`}
       ${isNew && rules && html`<small class="other">${t("agreeToRules")}</small>`}
@@ -76,6 +85,8 @@ export function Login() {
   return html`
     <${Dialog} title=${title} icon="logo" onClose=${close}>
       ${isNew && registration === "closed" ? closed : form}
+      ${!isNew && html`<${PasskeyButton} onSession=${adopt} />`}
+      <${ProviderButton} purpose="login" />
       <p class="other">${t(isNew ? "hasAccount" : "noAccount")}
         <button class="link" onClick=${() => setNew(!isNew)}>${t(isNew ? "logIn" : "register")}</button>
       </p>
@@ -83,7 +94,61 @@ export function Login() {
   `;
 }
 
+/** Asks for a new login before a sensitive change. */
+export function ConfirmLogin() {
+  const { me } = useMe();
+  const end = (isConfirmed) => confirmationRequest.value?.(isConfirmed);
+  const adopt = (session) => confirmSession(session).then(() => end(true));
+  const { logIn, secondStep } = usePasswordLogin(adopt);
+  const methods = me && html`
+    <p class="hint">${t("confirmLoginHint")}</p>
+    ${me.has_password && html`
+      <${Form} action=${t("confirm")} onSubmit=${({ password }) => logIn(me.name, password)}><${PasswordField} /><//>
+    `}
+    ${me.passkey_count > 0 && html`<${PasskeyButton} onSession=${adopt} />`}
+    ${me.identity_issuer && html`<${ProviderButton} purpose="confirm" />`}
+  `;
+  return html`<${Dialog} title=${t("confirmLogin")} icon="shield" onClose=${() => end(false)} isSticky>${secondStep || methods}<//>`;
+}
+
+/** Completes a login with a code, which it passes to `logIn`, or with a passkey. */
+export function SecondFactor({ logIn, onSession }) {
+  return html`
+    <${Form} action=${t("logIn")} onSubmit=${({ code }) => logIn(code).then(onSession)}>
+      <p class="hint">${t("secondStepHint")}</p>
+      <${CodeField} autofocus />
+    <//>
+    <${PasskeyButton} onSession=${onSession} />
+  `;
+}
+
+export function InviteField({ defaultValue }) {
+  return html`
+    <${Field} label=${t("inviteCode")} name="invite" required hint=${t(isForAdmin() ? "adminInvite" : "inviteOnly")}
+      autocomplete="off" autocapitalize="none" spellcheck=${false} defaultValue=${defaultValue} />
+  `;
+}
+
+/** `secondStep` is the form that must follow `logIn`, if any. */
+function usePasswordLogin(onSession) {
+  const [pending, setPending] = useState(null);
+  const logIn = (name, password) => createSession(name, password).then(onSession, (failure) => {
+    if (failure.code !== SECOND_FACTOR_REQUIRED) throw failure;
+    setPending({ logIn: (code) => createSession(name, password, code) });
+  });
+  return { logIn, secondStep: pending && html`<${SecondFactor} ...${pending} onSession=${onSession} />` };
+}
+
+function PasskeyButton({ onSession }) {
+  return canUsePasskeys && html`<${Form} action=${t("usePasskey")} isSecondary onSubmit=${() => logInWithPasskey().then(onSession)} />`;
+}
+
+function ProviderButton({ purpose }) {
+  const provider = useStore(site)?.oidc_provider;
+  return provider && html`<${Form} action=${t("continueWith", { provider })} isSecondary onSubmit=${() => visitProvider(purpose)} />`;
+}
+
 /** People also paste the whole link of an invitation. */
-function codeOf(invite) {
+export function codeOf(invite) {
   return invite.replace(/^.*[?&]invite=/, "").trim();
 }

@@ -1,7 +1,8 @@
 // The pages that take a one-time code and need no login. Links in emails fill in their fields.
 import { useState } from "preact/hooks";
 
-import { SLOW, account, resetPassword } from "../lib/account.js";
+import { SecondFactor } from "./login.js";
+import { SECOND_FACTOR_REQUIRED, SLOW, account, begin, createSession, resetPassword } from "../lib/account.js";
 import { go, query } from "../lib/route.js";
 import { request } from "../lib/server.js";
 import { site } from "../lib/site.js";
@@ -23,11 +24,22 @@ export function ResetPassword() {
     setMailedName(name.trim());
     setWantsMail(false);
   };
+  const [login, setLogin] = useState(null);
+  const leave = () => go("/me", { isReplacing: true });
   const reset = async ({ name, code, new_password }) => {
-    await resetPassword(name.trim(), code.trim(), new_password);
+    await resetPassword(name.trim(), code.trim(), new_password).then(leave, (failure) => {
+      if (failure.code !== SECOND_FACTOR_REQUIRED) throw failure;
+      setLogin({ logIn: (code) => createSession(name.trim(), new_password, code) });
+    });
     showNotice(t("passwordChanged"));
-    go("/me", { isReplacing: true });
   };
+  if (login) {
+    return html`
+      <${Subpage} title=${t("logIn")} parent="/">
+        <div class="stack"><${SecondFactor} ...${login} onSession=${(session) => { begin(session); leave(); }} /></div>
+      <//>
+    `;
+  }
   const byMail = html`
     <${Form} action=${t("sendCode")} onSubmit=${mail} key="mail">
       <p class="hint">${t("mailCodeHint")}</p>

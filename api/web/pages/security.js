@@ -8,7 +8,7 @@ import { goBack } from "../lib/route.js";
 import { t } from "../lib/texts.js";
 import { Codes } from "../ui/codes.js";
 import { Dialog } from "../ui/dialog.js";
-import { CodeField, Field, Form, PasswordField, Switch } from "../ui/form.js";
+import { CodeField, Field, Form, OwnPassword, PasswordField, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { closeModal, modal } from "../ui/modal.js";
@@ -27,7 +27,7 @@ export function Password({ me }) {
       <p class="hint">${t("changePasswordHint")}</p>
       <a class="link" href="#/settings/secure">${t("secureInstead")}</a>
       <input hidden autocomplete="username" value=${me.name} />
-      <${PasswordField} label=${t("currentPassword")} name="old_password" />
+      <${OwnPassword} label=${t("currentPassword")} name="old_password" />
       <${PasswordField} label=${t("newPassword")} name="new_password" isNew />
     <//>
   `;
@@ -51,7 +51,7 @@ export function SecureAccount({ me }) {
     <${Form} action=${t("secureAccount")} onSubmit=${save}>
       <p class="hint">${t("secureHint")}</p>
       <input hidden autocomplete="username" value=${me.name} />
-      <${PasswordField} label=${t("currentPassword")} name="old_password" />
+      <${OwnPassword} label=${t("currentPassword")} name="old_password" />
       <${PasswordField} label=${t("newPassword")} name="new_password" isNew />
       ${me.email && html`
         <div class="switches">
@@ -76,7 +76,7 @@ export function RecoveryCodes({ me }) {
     <${Form} action=${t("newCodes")} onSubmit=${create}>
       <p class="hint">${t("codesPurpose")}</p>
       <p class="note"><${Icon} name="key" />${count ? t("codesReplace", { count }) : t("noCodes")}</p>
-      <${PasswordField} />
+      <${OwnPassword} />
     <//>
   `;
 }
@@ -109,7 +109,7 @@ export function Email({ me }) {
       <${Form} action=${t("save")} onSubmit=${save} isSecondary=${me.pending_email}>
         <${Field} label=${t(hasAddress ? "newEmail" : "emailAddress")} name="email" type="email" autocomplete="email"
           required=${!hasAddress} hint=${hasAddress ? t("removeEmailHint") : undefined} />
-        <${PasswordField} />
+        <${OwnPassword} />
       <//>
     </div>
   `;

@@ -59,7 +59,7 @@ function Session({ session: { user_agent = "", created_at, expires_at, current }
   `;
 }
 
-function deviceOf(agent) {
+export function deviceOf(agent) {
   const find = (patterns) => Object.keys(patterns).find((name) => patterns[name].test(agent));
   const [browser, system] = [find(BROWSERS), find(SYSTEMS)];
   return browser && system ? t("device", { browser, system }) : agent.split(" ")[0] || t("unknownDevice");

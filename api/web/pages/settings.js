@@ -1,6 +1,8 @@
 // The settings of the account, and of this browser.
+import { ApiTokens } from "./api_tokens.js";
 import { DeleteAccount, Export, Usage } from "./data.js";
 import { EditProfile } from "./edit_profile.js";
+import { LoginMethods } from "./login_methods.js";
 import { NotificationSettings } from "./notifications.js";
 import { Blocked, FollowRequests, Muted, Privacy } from "./privacy.js";
 import { History, WatchedVideos } from "./recommendations.js";
@@ -30,6 +32,8 @@ import { theme } from "../ui/theme.js";
 const SUBPAGES = new Map([
   ["profile", [EditProfile, "editProfile"]],
   ["password", [Password, "changePassword"]],
+  ["login", [LoginMethods, "loginMethods"]],
+  ["tokens", [ApiTokens, "apiTokens"]],
   ["secure", [SecureAccount, "secureAccount"]],
   ["recovery-codes", [RecoveryCodes, "recoveryCodes"]],
   ["email", [Email, "email"]],
@@ -91,6 +95,7 @@ function Overview({ own }) {
       ${own && html`
         <ul class="sheet menu">
           <${Entry} to="storage" icon="disk" />
+          <${Entry} to="tokens" icon="link" />
           <${Entry} to="export" icon="download" />
           <${Entry} to="delete" icon="trash" />
         </ul>
@@ -124,6 +129,7 @@ function Account({ name }) {
       <${Entry} to="notifications" icon="bell" />
       <${Entry} to="history" icon="sparkle" />
       <${Entry} to="password" icon="lock" />
+      <${Entry} to="login" icon="phone" />
       <${Entry} to="secure" icon="shield" />
       <${Entry} to="recovery-codes" icon="key" value=${me && (count ? t("codesLeft", { count }) : t("notSet"))} />
       ${hasEmail && html`<${Entry} to="email" icon="mail" value=${me && email} />`}

@@ -3,6 +3,7 @@ import { useEffect, useId, useState } from "preact/hooks";
 
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
+import { me } from "../lib/me.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
@@ -114,4 +115,10 @@ export function PasswordField({ label = t("password"), name = "password", isNew 
       </button>
     <//>
   `;
+}
+
+/** The password that authorises a change. An account without one needs a recent login instead. */
+export function OwnPassword({ label = t("password"), name = "password" }) {
+  if (useStore(me)?.has_password === false) return html`<input type="hidden" name=${name} value="" />`;
+  return html`<${PasswordField} label=${label} name=${name} />`;
 }

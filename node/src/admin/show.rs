@@ -25,6 +25,7 @@ const SECRET: &[&str] = &[
     "AccountOf",
     "ClusterIdentity",
     "Invited",
+    "MethodsOf",
     "PushOf",
     "RecoveryOf",
     "WebhookOf",

@@ -5,6 +5,7 @@ use api::runtime::SystemRandom;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
+use model::account::methods::{ExternalIdentity, LinkIdentity};
 use model::account::{CODE_LIFETIME_MS, IssueResetCode};
 use model::id::UserId;
 use serde::{Deserialize, Serialize};
@@ -42,6 +43,19 @@ pub(crate) async fn issue_reset_code(
         code,
         expires_in_s: CODE_LIFETIME_MS / 1_000,
     }))
+}
+
+/// Links the user with this name to an identity, and returns the user's id.
+pub(crate) async fn link_identity(
+    ReadyNode(admin): ReadyNode,
+    Json((name, identity)): Json<(String, ExternalIdentity)>,
+) -> Result<Json<u64>, Response> {
+    let user = named(&admin, name.trim()).await?;
+    admin
+        .propose(LinkIdentity { user, identity }.into())
+        .await?;
+    tracing::info!(target: "audit", user = user.0, "an identity was linked by an operator");
+    Ok(Json(user.0))
 }
 
 /// Returns the user with this name.

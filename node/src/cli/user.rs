@@ -1,6 +1,7 @@
 //! `yin user`: manages accounts.
 use anyhow::Result;
 use clap::{Args, Subcommand};
+use model::account::methods::ExternalIdentity;
 
 use crate::admin::deletion::Deleted;
 use crate::admin::users::ResetCode;
@@ -11,8 +12,11 @@ use crate::cli::{moderation, output};
 pub(crate) enum UserCommand {
     /// Prints a single-use code with which a user chooses a new password. It is valid for 24 hours, and replaces
     /// earlier reset codes. The old password and all sessions remain valid until the code is used.
-    /// Using it also removes the recovery codes and the email address.
+    /// Using it also removes the recovery codes, the email address, passkeys, the authenticator app, the OpenID
+    /// identity and API tokens.
     ResetPassword(UserArgs),
+    /// Lets an OpenID identity log in to an account, in place of its previous one. Use it after a change of provider.
+    Link(LinkArgs),
     /// Deletes an account with its videos, comments, likes, follows and message texts. This cannot be undone, and
     /// the name cannot be registered again.
     Delete(UserArgs),
@@ -28,10 +32,37 @@ pub(crate) struct UserArgs {
     name: String,
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct LinkArgs {
+    #[command(flatten)]
+    user: UserArgs,
+    /// The provider, exactly as in `oidc.issuer`.
+    #[arg(long, value_parser = issuer)]
+    issuer: String,
+    /// The person's id at the provider: the claim `sub`.
+    #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    subject: String,
+}
+
+fn issuer(text: &str) -> Result<String, &'static str> {
+    let is_url = text.starts_with("http") && !text.contains(' ');
+    is_url.then(|| text.to_owned()).ok_or("must be a URL")
+}
+
 pub(crate) async fn run(command: &UserCommand) -> Result<()> {
     match command {
         UserCommand::Moderate(action) => moderation::run_for_user(action).await,
         UserCommand::ResetPassword(flags) => reset_password(flags).await,
+        UserCommand::Link(LinkArgs {
+            user,
+            issuer,
+            subject,
+        }) => {
+            let (issuer, subject) = (issuer.clone(), subject.clone());
+            let link = (&user.name, ExternalIdentity { issuer, subject });
+            let id: u64 = client::post(&user.admin.data, "/user/identity", &link).await?;
+            output::print(&user.admin, &id, |id| format!("user {id} is linked"))
+        }
         UserCommand::Delete(UserArgs { admin, name }) => {
             let deleted: Deleted = client::post(&admin.data, "/user/delete", name).await?;
             output::print(admin, &deleted, |it| it.text("user"))

@@ -26,7 +26,10 @@ pub(crate) const PUBLIC_PRESET: [(&str, &str); 9] = [
 pub(crate) const COMMUNITY: [(&str, &[&str]); 5] = [
     ("identity", &["site.name", "site.description", "site.color"]),
     ("texts", &["site.rules", "site.privacy", "site.contact"]),
-    ("access", &["registration", "review", "chat.friends_only", "site.reach", "names.reserved", "names.confusable"]),
+    ("access", &[
+        "registration", "review", "login.staff_second_factor", "chat.friends_only", "site.reach", "names.reserved",
+        "names.confusable",
+    ]),
     ("quotas", &[
         "quota.stored_bytes", "api.upload.bytes_max", "api.upload.duration_s_max", "quota.uploads_per_day",
         "quota.comments_per_day", "quota.identical_comments_per_day", "quota.conversations_per_day",

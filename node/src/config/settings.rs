@@ -45,6 +45,8 @@ pub(crate) struct Config {
     pub(crate) media: MediaConfig,
     /// The SMTP server for password recovery.
     pub(crate) mail: api::MailOptions,
+    /// The provider for login with OpenID Connect.
+    pub(crate) oidc: api::OidcOptions,
     pub(crate) admin: AdminConfig,
     pub(crate) trace: TraceConfig,
     pub(crate) pprof: PprofConfig,
@@ -412,6 +414,7 @@ impl Config {
         self.api.check()?;
         self.https.check()?;
         self.mailer()?;
+        self.oidc_provider()?;
         self.trace.collector()?;
         let timing = self.timing();
         if timing.heartbeat_ms == 0
@@ -444,6 +447,17 @@ impl Config {
         let password = password.filter(|password| !password.is_empty());
         api::Mailer::new(&self.mail, password, self.api.public_url.as_deref())
             .map_err(|invalid| anyhow::anyhow!("mail.{}: {}", invalid.name, invalid.reason))
+    }
+
+    /// Returns the OpenID provider, if one is configured.
+    ///
+    /// # Errors
+    /// When a setting is invalid, or the file with the secret cannot be read.
+    pub(crate) fn oidc_provider(&self) -> Result<Option<api::OidcProvider>> {
+        let file = self.oidc.client_secret_file.as_deref();
+        let secret = environment_secret("YIN_OIDC_CLIENT_SECRET", file)?;
+        api::OidcProvider::new(&self.oidc, secret.filter(|it| !it.is_empty()))
+            .map_err(|invalid| anyhow::anyhow!("oidc.{}: {}", invalid.name, invalid.reason))
     }
 
     /// Returns the join token: from its setting, which may be `@FILE` (`@-`: standard input), or from its

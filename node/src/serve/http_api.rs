@@ -107,6 +107,7 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
         logins: Arc::new(parts.logins),
         cover_worker: parts.cover_worker,
         mailer: parts.config.mailer()?,
+        oidc: parts.config.oidc_provider()?,
         spool: parts.data.join("spool"),
         space: Arc::new(move || disks.space()),
         on_bad_blob: Arc::new(move |key| integrity.suspect(key)),

@@ -4,6 +4,9 @@
 //! codes enter the log. A command that requires the password carries the stored hash against which
 //! the entry node verified it, and is rejected if that hash has changed since.
 pub mod alert;
+pub mod api_token;
+pub mod login;
+pub mod methods;
 pub mod profile;
 pub mod quota;
 pub mod registration;
@@ -93,8 +96,8 @@ pub struct ChangePassword {
     pub password_hash: String,
 }
 
-/// The actor ends every way into the account that a thief may have: the password, all codes, all sessions with their
-/// push subscriptions, and the account's invitations.
+/// The actor ends every way into the account that a thief may have: the password, all codes, the other login
+/// methods, all sessions with their push subscriptions, all API tokens, and the account's invitations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecureAccount {
     pub verified_hash: String,
@@ -138,8 +141,8 @@ pub struct IssueResetCode {
 
 /// Uses up a recovery or reset code, replaces the password, and ends all sessions. Needs no session.
 ///
-/// An operator's code also removes the recovery codes and the address. They were of no use to the
-/// owner, and may belong to somebody who has taken over the account.
+/// An operator's code also removes the recovery codes, the address and the other login methods. They were of no
+/// use to the owner, and may belong to somebody who has taken over the account. Any other code keeps a second factor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResetPassword {
     pub user: UserId,
@@ -186,6 +189,7 @@ impl SecureAccount {
             ..Recovery::default()
         };
         set_password(tx, user, self.password_hash, recovery)?;
+        methods::remove_all(tx, user)?;
         registration::withdraw_all(tx, user)?;
         let sessions = token::end_sessions(tx, user, |_| true)?;
         Ok(Reply::SessionsEnded { sessions })
@@ -273,6 +277,7 @@ impl ResetPassword {
             .is_some_and(|it| it.hash == self.code)
         {
             recovery = Recovery::default();
+            methods::remove_all(tx, self.user)?;
         }
         Alert::PasswordReset.send(tx, self.user)?;
         recovery.codes.retain(|code| *code != self.code);
@@ -307,7 +312,7 @@ pub(crate) fn verified_actor(
     tx: &Transaction<'_, impl View>,
     verified_hash: &str,
 ) -> Result<UserId, Error> {
-    let (_, user) = tx.token()?;
+    let (_, user) = tx.session()?;
     if of(&tx.db, user)?.password_hash != verified_hash {
         return Err(Rejection::PasswordChanged.into());
     }
@@ -320,7 +325,7 @@ fn set_password(
     user: UserId,
     password_hash: String,
     mut recovery: Recovery,
-) -> Result<(), Fault> {
+) -> Result<(), Error> {
     let account = Account {
         password_hash,
         ..of(&tx.db, user)?
@@ -329,7 +334,10 @@ fn set_password(
     recovery.resets.clear();
     recovery.operator_reset = None;
     recovery.pending_email = None;
-    store(tx, user, &recovery)
+    store(tx, user, &recovery)?;
+    let mut methods = methods::of(&tx.db, user)?;
+    (methods.is_passwordless, methods.pending_totp) = (false, None);
+    methods::store(tx, user, &methods)
 }
 
 fn add_code(

@@ -148,6 +148,18 @@ pub enum Rejection {
     NewAccountLimit { limit: u64, retry_ms: u64 },
     #[error("this video has captions in the maximum number of languages: remove some first")]
     TooManyCaptions,
+
+    // Login methods and API tokens.
+    #[error("this account needs a passkey or a code to log in")]
+    SecondFactorRequired,
+    #[error("this attempt has expired or was already used: begin again")]
+    ChallengeExpired,
+    #[error("this identity is linked to another account")]
+    IdentityTaken,
+    #[error("this account has no password: set one first")]
+    LastLoginMethod,
+    #[error("this account has too many passkeys or API tokens: remove one first")]
+    TooManyCredentials,
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

@@ -366,6 +366,7 @@ fn router(replica: &Replica, dir: &std::path::Path) -> Router {
     let parts = api::NodeParts {
         cache: None,
         mailer: None,
+        oidc: None,
         node: NodeId(1),
         cluster: "0123456789abcdef0123456789abcdef".to_owned(),
         replica: replica.clone(),

@@ -350,6 +350,7 @@ impl Boot {
             api::NodeParts {
                 cache: None,
                 mailer: None,
+                oidc: None,
                 node: NodeId(self.id),
                 cluster: CLUSTER.to_owned(),
                 replica: replica.clone(),

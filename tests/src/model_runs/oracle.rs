@@ -8,6 +8,7 @@ mod decisions;
 mod deletion;
 mod details;
 mod import;
+mod login;
 mod media;
 mod moderation;
 mod privacy;
@@ -19,6 +20,8 @@ mod viewing;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::account::api_token::Scopes;
+use model::account::login::{Authenticate, Proof};
 use model::account::registration::Register;
 use model::account::token::TokenHash;
 use model::account::user::{Login, fold_name};
@@ -115,6 +118,10 @@ pub(super) struct Oracle {
     sessions: BTreeMap<TokenHash, (UserId, u64)>,
     /// The user agent of each session that has one.
     agents: BTreeMap<TokenHash, String>,
+    /// The scopes of those sessions that are API tokens.
+    scopes: BTreeMap<TokenHash, Scopes>,
+    /// Whether the running command has an API token.
+    is_api_token: bool,
     tickets: BTreeMap<TokenHash, ValidJoinToken>,
     videos: Vec<Video>,
     comments: Vec<Comment>,
@@ -226,6 +233,11 @@ impl Oracle {
     fn act(&mut self, command: &Command, now: u64, request_time: u64) -> Expected {
         let stamp = command.stamp;
         self.site.now = now;
+        self.scopes
+            .retain(|token, _| self.sessions.contains_key(token));
+        self.is_api_token = command
+            .actor
+            .is_some_and(|it| self.scopes.contains_key(&it));
         let actor = self.actor(command.actor, now);
         match &command.operation {
             Operation::Login(it) => self.login(it, now),
@@ -274,6 +286,7 @@ impl Oracle {
                 .or_else(|| self.act_on_privacy(command, now, request_time))
                 .or_else(|| self.act_on_views(command, now, request_time))
                 .or_else(|| self.act_on_moderation(other, &actor, (stamp, now)))
+                .or_else(|| self.act_on_login(command, now, request_time))
                 .or_else(|| self.act_on_site(command, now))
                 .or_else(|| self.act_on_deletion(other, &actor, now))
                 .unwrap_or_else(|| self.act_on_account(other, command.actor, actor, now)),
@@ -360,18 +373,8 @@ impl Oracle {
     }
 
     fn login(&mut self, it: &Login, now: u64) -> Expected {
-        self.user(it.user)?;
-        let user = self.users.iter().position(|user| user.id == it.user);
-        let place = user.ok_or(Rejection::UserNotFound)?;
-        if self.users[place].password != it.verified_hash {
-            return Err(Rejection::PasswordChanged);
-        }
-        self.is_token_free(it.token)?;
-        if let Some(new) = &it.rehashed {
-            self.users[place].password.clone_from(new);
-        }
-        self.grant(it.user, it.token, &it.user_agent, now);
-        Ok(Reply::LoggedIn { user: it.user })
+        let (login, proof, code) = (it.clone(), Proof::Password, None);
+        self.authenticate(&Authenticate { login, proof, code }, Ok(()), now)
     }
 
     /// Expired requests first, then tokens of both kinds; oldest first.

@@ -1,6 +1,7 @@
 //! Chooses the next command: any operation, mostly about the same few objects, sometimes an earlier
 //! request again. Clocks jump and disagree.
 mod deletion;
+mod login;
 mod media;
 mod moderation;
 mod privacy;
@@ -90,6 +91,8 @@ impl Steps {
         } else if rng.in_thousand(40) {
             let video = video(rng, oracle);
             oracle.views_operation(rng, video)
+        } else if rng.in_thousand(60) {
+            self.login_operation(rng, oracle, me)
         } else if rng.in_thousand(170) {
             self.moderation_operation(rng, oracle)
         } else if rng.in_thousand(100) {

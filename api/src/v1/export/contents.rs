@@ -21,6 +21,8 @@ use storage::state::SharedView;
 
 use crate::delivery::url;
 use crate::http::response::variant_name;
+use crate::v1::api_token::ApiToken;
+use crate::v1::login_method::Passkey;
 use crate::v1::notification::NotificationPreferences;
 use crate::v1::scalar::{Id, Time};
 
@@ -42,6 +44,11 @@ pub(super) type Document = (Value, Vec<(String, BlobRef)>);
 /// The files that are JSON arrays.
 pub(super) const LISTS: &[(&str, List)] = &[
     ("sessions.json", sessions),
+    ("tokens.json", |view, user, _| {
+        let all = token::api_tokens(view, user)?.into_iter();
+        let items = all.map(|it| json!(ApiToken::new(it))).collect();
+        Ok(Page { items, next: None })
+    }),
     ("push.json", |view, user, _| {
         let all = model::social::push::subscriptions(view, user)?.into_iter();
         let items = all.map(|it| json!({"endpoint": it.endpoint})).collect();
@@ -84,6 +91,7 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
     let (recovery, privacy) = (account::recovery(view, user)?, record.standing.privacy);
     let today = quota::today(view, user, time::log_time(view)?)?.counts;
     let feed = viewing::preferences(view, user)?;
+    let methods = account::methods::of(view, user)?;
     let account = json!({
         "id": Id(user.0),
         "name": record.name,
@@ -96,6 +104,9 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
         "pending_email": recovery.pending_email,
         "recovery_code_count": recovery.codes.len(),
         "reach_limited": model::privacy::reach::is_limited(view, user)?,
+        "has_totp": methods.totp.is_some(),
+        "passkeys": methods.passkeys.into_iter().map(Passkey::from).collect::<Vec<_>>(),
+        "identity": methods.identity,
         "privacy": {
             "private": privacy.is_private,
             "hide_likes": privacy.hides_likes,

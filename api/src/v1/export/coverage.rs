@@ -4,7 +4,7 @@ use model::engine::key::TABLE;
 /// The kinds of keys whose content is exported, by the path that `README.txt` names.
 #[rustfmt::skip]
 const EXPORTED: &[(&str, &str)] = &[
-    ("account.json", "UserById LimitedReach FeedOf RecoveryOf StoredBy UsedToday"),
+    ("account.json", "UserById LimitedReach FeedOf RecoveryOf MethodsOf StoredBy UsedToday"),
     ("avatar.jpg", "AvatarOf"),
     ("sessions.json", "SessionOf SessionStart"),
     ("push.json", "PushOf"),
@@ -30,7 +30,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ("names no user", "ViewProgress Watermarks ClusterIdentity Member Joining Configured ConfiguredAt BucketKnown Renewed CurrentTimeline \
         Backups OwnBackup BlobHolds Transcoding Transcribing RetiredBlob ReplacedBlob FeedRevision FeedTraffic Moderated \
         Invited NamesIndexed VideosCounted WebhookOf Erasure IconTag IconFile Warned"),
-    ("an index or a count of exported data", "UserCount UserByName Session Expiry UsedAvatar Feed UsedBlob Favorite \
+    ("an index or a count of exported data", "UserCount UserByName UserByIdentity Session Expiry UsedAvatar Feed UsedBlob Favorite \
         ReplyTo Follows Friend ConversationOf NameForm SizeOf InForce SuspensionEnd Staff"),
     ("an unfinished upload, which expires", "UploadOf UploadExpiry"),
     ("a secret", "AccountOf Acme"),

@@ -32,6 +32,11 @@ pub enum Alert {
     SiteWarning,
     /// An admin has created a link that resets the password.
     ResetLinkCreated,
+    /// A passkey, an authenticator app or an external identity was added or removed.
+    LoginMethodsChanged,
+    /// A recovery code replaced the second factor in a login.
+    RecoveryCodeUsed,
+    ApiTokenCreated,
 }
 
 /// A queued mail. A later one with the same alert and address replaces it.
@@ -58,7 +63,7 @@ impl Mail {
 }
 
 impl Alert {
-    const NAMED: [(&str, Self); 8] = [
+    const NAMED: [(&str, Self); 11] = [
         ("password_changed", Self::PasswordChanged),
         ("password_reset", Self::PasswordReset),
         ("recovery_codes_changed", Self::RecoveryCodesChanged),
@@ -67,6 +72,9 @@ impl Alert {
         ("urgent_report", Self::UrgentReport),
         ("site_warning", Self::SiteWarning),
         ("reset_link_created", Self::ResetLinkCreated),
+        ("login_methods_changed", Self::LoginMethodsChanged),
+        ("recovery_code_used", Self::RecoveryCodeUsed),
+        ("api_token_created", Self::ApiTokenCreated),
     ];
 
     /// Returns the name in the API.

@@ -2,6 +2,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::account;
+use crate::account::api_token::{API_TOKENS_MAX, Scopes};
 use crate::engine::command::Reply;
 use crate::engine::key;
 use crate::engine::read::{MultiGet, Read};
@@ -40,38 +41,65 @@ pub struct EndSession {
     pub session: SessionId,
 }
 
-/// A session as its user sees it.
+/// A session or an API token, as its user sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionItem {
     pub id: SessionId,
     pub expires: Timestamp,
+    pub scopes: Scopes,
     /// `None` if no login created the session.
     pub origin: Option<SessionOrigin>,
 }
 
 /// Returns up to `limit` unexpired sessions of `user` in descending order of expiry time and id, starting
-/// below `before`. Reads at most [`SESSIONS_PER_USER_MAX`] keys.
+/// below `before`. Scans at most [`SESSIONS_PER_USER_MAX`] keys.
 pub fn sessions(
     view: &impl View,
     user: UserId,
     before: Option<(Timestamp, SessionId)>,
     limit: usize,
 ) -> Result<Vec<SessionItem>, Fault> {
-    let now = crate::time::log_time(view)?;
-    let all = view.list::<key::SessionOf>(user, None);
-    let all = all.collect::<Result<Vec<_>, _>>()?;
-    let page = all.into_iter().rev().filter(|(key, ())| {
-        key.expires > now && before.is_none_or(|before| (key.expires, key.token.into()) < before)
-    });
+    unexpired(view, user, limit, |hash, it| {
+        it.scopes.is_session() && before.is_none_or(|before| (it.expires, hash.into()) < before)
+    })
+}
+
+/// Returns the unexpired API tokens of `user`, in the order of [`sessions`].
+pub fn api_tokens(view: &impl View, user: UserId) -> Result<Vec<SessionItem>, Fault> {
+    unexpired(view, user, usize::MAX, |_, it| !it.scopes.is_session())
+}
+
+fn unexpired(
+    view: &impl View,
+    user: UserId,
+    limit: usize,
+    is_listed: impl Fn(TokenHash, &Token) -> bool,
+) -> Result<Vec<SessionItem>, Fault> {
+    let (now, all) = (crate::time::log_time(view)?, all(view, user)?.into_iter());
+    let page = all
+        .rev()
+        .filter(|(hash, it)| it.expires > now && is_listed(*hash, it));
     page.take(limit)
-        .map(|(key::SessionOf { expires, token, .. }, ())| {
+        .map(|(token, it)| {
             Ok(SessionItem {
                 id: token.into(),
-                expires,
+                expires: it.expires,
+                scopes: it.scopes,
                 origin: view.read(&key::SessionStart { token })?,
             })
         })
         .collect()
+}
+
+/// Returns the stored tokens of `user`, first to expire first.
+pub(crate) fn all(view: &impl View, user: UserId) -> Result<Vec<(TokenHash, Token)>, Fault> {
+    let listed = view.list::<key::SessionOf>(user, None);
+    let hashes = listed.map(|entry| entry.map(|(key, ())| key.token));
+    let hashes = hashes.collect::<Result<Vec<_>, _>>()?;
+    let records = view.read_many(hashes.iter().map(|&token| key::Session { token }))?;
+    let pairs = hashes.into_iter().zip(records);
+    let all: Option<_> = pairs.map(|(hash, it)| Some((hash, it?))).collect();
+    all.ok_or_else(|| Fault(format!("a session of user {user} is listed but not stored")))
 }
 
 impl EndSession {
@@ -97,7 +125,7 @@ pub(crate) fn end_sessions(
     let mut ended = Vec::new();
     for (key::SessionOf { expires, token, .. }, ()) in all {
         if is_ended(token) {
-            remove(tx, token, &Token { user, expires })?;
+            remove(tx, token, user, expires)?;
             account.tokens = account.tokens.saturating_sub(1);
             ended.push(token.into());
         }
@@ -108,6 +136,11 @@ pub(crate) fn end_sessions(
 
 /// Returns the user of a token that `view` knows and that has not expired by log time.
 pub fn user(view: &impl View, token: TokenHash) -> Result<Option<UserId>, Fault> {
+    Ok(valid(view, token)?.map(|it| it.user))
+}
+
+/// Like [`user`], but returns the whole record.
+pub fn valid(view: &impl View, token: TokenHash) -> Result<Option<Token>, Fault> {
     let mut reads = MultiGet::default();
     let session = reads.add([key::Session { token }]);
     let totals = reads.add([key::Watermarks {}]);
@@ -119,9 +152,7 @@ pub fn user(view: &impl View, token: TokenHash) -> Result<Option<UserId>, Fault>
         .flatten()
         .unwrap_or_default()
         .clock;
-    Ok(session
-        .filter(|session| session.expires > clock)
-        .map(|session| session.user))
+    Ok(session.filter(|session| session.expires > clock))
 }
 
 /// Rejects a token that exists already: its secret was not random.
@@ -140,27 +171,40 @@ pub(crate) fn grant(
     count: u32,
     lifetime_days: u32,
 ) -> Result<u32, Fault> {
-    let mut count = count;
+    let record = Token {
+        user,
+        expires: expiry(tx.now, lifetime_days),
+        scopes: Scopes::default(),
+    };
+    insert(tx, token, record, count)
+}
+
+pub(crate) fn expiry(now: Timestamp, lifetime_days: u32) -> Timestamp {
+    Timestamp(now.0.saturating_add(u64::from(lifetime_days) * DAY_MS))
+}
+
+/// Like [`grant`], for any token.
+pub(crate) fn insert(
+    tx: &mut Transaction<'_, impl View>,
+    token: TokenHash,
+    record: Token,
+    mut count: u32,
+) -> Result<u32, Fault> {
+    let Token { user, expires, .. } = record;
     if count >= SESSIONS_PER_USER_MAX {
-        let first = tx
-            .db
-            .list::<key::SessionOf>(user, None)
-            .next()
-            .transpose()?;
-        if let Some((session, ())) = first {
-            remove(
-                tx,
-                session.token,
-                &Token {
-                    user,
-                    expires: session.expires,
-                },
-            )?;
-            count -= 1;
+        // API tokens are few, and are never displaced.
+        let listed = tx.db.list::<key::SessionOf>(user, None);
+        for entry in listed.take(API_TOKENS_MAX + 1).collect::<Vec<_>>() {
+            let (first, ()) = entry?;
+            let stored = tx.db.read(&key::Session { token: first.token })?;
+            if stored.is_some_and(|it| it.scopes.is_session() || it.expires <= tx.now) {
+                remove(tx, first.token, user, first.expires)?;
+                count -= 1;
+                break;
+            }
         }
     }
-    let expires = Timestamp(tx.now.0.saturating_add(u64::from(lifetime_days) * DAY_MS));
-    tx.db.put(&key::Session { token }, &Token { user, expires });
+    tx.db.put(&key::Session { token }, &record);
     tx.db.put(
         &key::SessionOf {
             user,
@@ -178,9 +222,9 @@ pub(crate) fn grant(
 pub(crate) fn remove(
     tx: &mut Transaction<'_, impl View>,
     token: TokenHash,
-    session: &Token,
+    user: UserId,
+    expires: Timestamp,
 ) -> Result<(), Fault> {
-    let Token { user, expires } = *session;
     tx.db.delete(&key::Session { token });
     tx.db.delete(&key::SessionOf {
         user,

@@ -3,6 +3,7 @@ use caseless::default_case_fold_str;
 use serde::{Deserialize, Serialize};
 use unicode_normalization::UnicodeNormalization;
 
+use crate::account::login::{Authenticate, Proof};
 use crate::account::token::{self, TokenHash};
 use crate::cluster;
 use crate::engine::command::Reply;
@@ -316,6 +317,16 @@ pub(crate) fn create(
 
 impl Login {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let authenticate = Authenticate {
+            login: self,
+            proof: Proof::Password,
+            code: None,
+        };
+        authenticate.apply(tx)
+    }
+
+    /// Only [`Authenticate`] may call this, because it does not check the second factor.
+    pub(super) fn begin_session(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let user = self.user;
         let key = key::AccountOf { user };
         let account = tx.db.read(&key)?.ok_or(Rejection::UserNotFound)?;

@@ -15,6 +15,18 @@ pub const REGISTRATION: SettingSpec = SettingSpec {
     default: Some("open"),
     purpose: "Who may create an account: anybody, holders of an invitation, or nobody.",
 };
+pub const STAFF_SECOND_FACTOR: SettingSpec = SettingSpec {
+    name: "login.staff_second_factor",
+    kind: SettingKind::Switch,
+    unit: "",
+    default: Some("false"),
+    purpose: "Whether moderators and admins need a passkey or an authenticator app to use their role.",
+};
+pub const PASSKEY_DOMAIN: SettingSpec = text(
+    "login.passkey_domain",
+    253,
+    "The domain below which all nodes have their host names, so that a passkey works at each. Default: one host name.",
+);
 pub const CONFUSABLE_NAMES: SettingSpec = SettingSpec {
     name: "names.confusable",
     kind: SettingKind::Word(&["non_ascii", "all"]),
@@ -108,8 +120,10 @@ pub const PRIVACY: SettingSpec = text(
     "The privacy policy of the site, as plain text of several lines.",
 );
 
-pub static SETTINGS: [SettingSpec; 17] = [
+pub static SETTINGS: [SettingSpec; 19] = [
     REGISTRATION,
+    STAFF_SECOND_FACTOR,
+    PASSKEY_DOMAIN,
     CONFUSABLE_NAMES,
     RESERVED_NAMES,
     STORED_BYTES,

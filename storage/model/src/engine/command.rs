@@ -205,6 +205,15 @@ commands! {
     EditDetails in video::details [since V0_10],
     SetCaptions in video::details [since V0_10],
     AnnounceTranscriber in video::details [since V0_10],
+
+    // Login methods and API tokens.
+    Authenticate in account::login [since V0_10],
+    ConsumeChallenge in account::login [since V0_10],
+    ConfirmSession in account::login [since V0_10],
+    ChangeLoginMethod in account::methods [since V0_10],
+    RegisterIdentity in account::methods [since V0_10],
+    LinkIdentity in account::methods [since V0_10],
+    CreateApiToken in account::api_token [since V0_10],
 }
 
 impl Operation {
@@ -243,6 +252,8 @@ impl Operation {
             // Access to accounts.
             | O::Login(_) | O::Logout(_) | O::EndSession(_) | O::ChangePassword(_)
             | O::IssueResetCode(_) | O::ResetPassword(_) | O::SetRecoveryCodes(_) | O::IssueServiceToken(_)
+            | O::Authenticate(_) | O::ConsumeChallenge(_) | O::ConfirmSession(_) | O::ChangeLoginMethod(_)
+            | O::LinkIdentity(_)
             // Privacy and moderation.
             | O::EditVideo(_) | O::SetPrivacy(_) | O::SetBlock(_) | O::RemoveFollower(_) | O::UnsubscribePush(_)
             | O::LimitReach(_) | O::FileReport(_) | O::Decide(_) | O::WithdrawInvitation(_) | O::SetWebhook(_)

@@ -13,6 +13,7 @@ use smallvec::SmallVec;
 use self::part::part_from_text;
 use crate::account::Recovery;
 use crate::account::alert::Mail;
+use crate::account::methods::LoginMethods;
 use crate::account::profile::AvatarId;
 use crate::account::quota::DailyUse;
 use crate::account::registration::Invitation;
@@ -237,7 +238,7 @@ keys! {
     0x06 ConfiguredAt { revision: Newest<u64> } => SettingChange;
     /// What is known of the bucket that holds the videos.
     0x07 BucketKnown {} => Bucket;
-    /// The reply to a request, kept for repeats; swept in the order of issue.
+    /// The reply to a request, kept for repeats, or a used login challenge; swept in the order of issue.
     0x08 Request { issued: Timestamp, request: RequestId } => Reply;
     /// A node's newest certificate; absent: its first.
     0x09 Renewed { node: NodeId } => Renewal;
@@ -276,6 +277,10 @@ keys! {
     0x1a AvatarOf { user: UserId, tag: u64 } => BlobRef;
     /// A blob that is an avatar.
     0x1b UsedAvatar { key: String } => AvatarId;
+    /// A user's passkeys, authenticator app and external identity; absent: a password alone.
+    0x1c MethodsOf { user: UserId } => LoginMethods;
+    /// Whose external identity this is: the issuer, a space, and the subject.
+    0x1d UserByIdentity { identity: String } => UserId;
     /// The account of an outside classifier, whose actions are automated.
     0x1f ServiceAccount { user: UserId } => ();
 

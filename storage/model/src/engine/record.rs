@@ -9,6 +9,8 @@ use smallvec::SmallVec;
 
 use crate::account::Recovery;
 use crate::account::alert::Mail;
+use crate::account::api_token::Scopes;
+use crate::account::methods::LoginMethods;
 use crate::account::profile::AvatarId;
 use crate::account::quota::DailyUse;
 use crate::account::registration::Invitation;
@@ -108,9 +110,9 @@ macro_rules! records {
 records! {
     (), u64, UserId, VideoId, Timestamp, Reply, Identity, Node,
     Account, Bucket, Conversation, Expiring, JoinToken, KeyedReply, Renewal, Setting,
-    BackupStatus, Timeline, Token, Traffic, UserCounts,
+    BackupStatus, Timeline, Traffic, UserCounts,
     AvatarId, BlobRef, Recovery, SessionOrigin, Unread, Holds, Job, Transcoders,
-    Barrier,
+    Barrier, LoginMethods,
 
     // Automatic HTTPS.
     crate::cluster::acme::AcmeState,
@@ -181,6 +183,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 extended_record!(Invitation: creator);
+extended_record!(Token: scopes);
 extended_record!(DailyUse: new_account_actions);
 extended_record!(Message: video);
 extended_record!(Comment: reply_to, reply_count);
@@ -298,7 +301,7 @@ impl User {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionOrigin {
     pub created: Timestamp,
-    /// The client's `User-Agent` header, truncated by the entry node; may be empty.
+    /// The client's `User-Agent` header, truncated by the entry node; may be empty. For an API token, its name.
     pub user_agent: String,
 }
 
@@ -335,6 +338,8 @@ pub struct Account {
 pub struct Token {
     pub user: UserId,
     pub expires: Timestamp,
+    /// This field came with version 2.
+    pub scopes: Scopes,
 }
 
 /// Which kind of token expires.

@@ -145,7 +145,7 @@ fn end_session(tx: &mut Transaction<'_, impl View>, key: &key::Expiry) -> Result
             session.user
         ))
     })?;
-    token::remove(tx, token, &session)?;
+    token::remove(tx, token, session.user, session.expires)?;
     account.tokens = account.tokens.saturating_sub(1);
     tx.db.put(&account_key, &account);
     Ok(())

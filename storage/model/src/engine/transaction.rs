@@ -73,6 +73,15 @@ impl<'a, V: View> Transaction<'a, V> {
         }
     }
 
+    /// Like [`Self::token`], for changes of credentials: rejects an API token.
+    pub(crate) fn session(&self) -> Result<(TokenHash, UserId), Error> {
+        let (token, user) = self.token()?;
+        match self.db.read(&key::Session { token })? {
+            Some(record) if record.scopes.is_session() => Ok((token, user)),
+            _ => Err(Rejection::InvalidToken.into()),
+        }
+    }
+
     /// Returns the user that sent the command.
     pub(crate) fn actor(&self) -> Result<UserId, Error> {
         match self.acting {

@@ -7,11 +7,12 @@ use crate::account;
 use crate::account::registration;
 use crate::account::token::{self, TokenHash};
 use crate::account::user;
+use crate::cluster::site;
 use crate::engine::command::Reply;
-use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
+use crate::engine::{key, level};
 use crate::error::{Error, Fault, Rejection};
 use crate::id::UserId;
 use crate::privacy::visibility::{self, Role, Standing, UserState};
@@ -38,6 +39,16 @@ pub fn effective(view: &impl View, user: UserId) -> Result<Role, Fault> {
     let standing = visibility::standing(view, user)?;
     let is_active = standing.state == UserState::Active;
     Ok(if is_active { standing.role } else { Role::User })
+}
+
+/// Returns whether the site requires a second factor of staff, and `user` has none. Service accounts are exempt.
+pub fn lacks_second_factor(view: &impl View, user: UserId) -> Result<bool, Fault> {
+    Ok(
+        site::value(view, &site::STAFF_SECOND_FACTOR)?.as_deref() == Some("true")
+            && level::of(view)? >= level::V0_10
+            && !account::methods::of(view, user)?.has_second_factor()
+            && !view.has(&key::ServiceAccount { user })?,
+    )
 }
 
 /// Returns the active users with at least the role `needed`, without service accounts.

@@ -13,8 +13,8 @@ use crate::engine::record;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
-use crate::moderation::Subject;
 use crate::moderation::queue::Queue;
+use crate::moderation::{Subject, role};
 use crate::privacy::block::{self, Barrier};
 
 /// Whom the author wants to see a video.
@@ -355,6 +355,7 @@ pub fn video(
                 ..Viewpoint::default()
             };
             from.reviews = is_moderator(view, viewer)?
+                && !role::lacks_second_factor(view, user)?
                 && (guest.sees_video(access, &author, context)
                     || is_reviewable(view, video, &record)?);
             // A reported video is evidence until it is purged, even if its author has deleted it.
@@ -372,6 +373,17 @@ pub fn video(
             && (is_moderated || view.has(&Subject::Video(video).open_case())?);
     }
     Ok(from.sees_video(access, &author, context).then_some(record))
+}
+
+/// Returns whether `viewer` could open `video` only through the role of moderator.
+pub fn needs_role(view: &impl View, viewer: UserId, video: VideoRef) -> Result<bool, Fault> {
+    let Some(record) = view.read(&key::VideoById { video: video.id })? else {
+        return Ok(false);
+    };
+    let mut from = Viewpoint::read(view, Some(viewer), record.author)?;
+    from.has_link = record.access.link != 0 && video.link == Some(record.access.link);
+    let author = standing(view, record.author)?;
+    Ok(!from.sees_video(&record.access, &author, Context::Direct))
 }
 
 /// Returns whether the role of moderator alone gives access to a video: its author has made it public or submitted

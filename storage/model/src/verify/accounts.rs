@@ -1,5 +1,6 @@
-//! Checks session origins, recovery data and avatars.
+//! Checks session origins, recovery data, login methods and avatars.
 use super::Audit;
+use crate::account::methods::{self, LoginMethods, PASSKEYS_MAX};
 use crate::account::profile::{AvatarId, avatar_tag};
 use crate::account::{OPEN_CODES_MAX, Recovery};
 use crate::engine::key::{self, Key as _};
@@ -27,7 +28,31 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             &true,
         );
     }
+    methods(audit)?;
     avatars(audit)
+}
+
+/// Uses no lookup that would report a record, because that has secrets.
+fn methods<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list::<key::MethodsOf>((), None) {
+        let (key @ key::MethodsOf { user }, it) = entry?;
+        audit.expect_that(&key, &key::AccountOf { user }, "an account", |_| true)?;
+        let is_valid = it != LoginMethods::default()
+            && it.passkeys.len() <= PASSKEYS_MAX
+            && (it.identity.is_some() || !it.is_passwordless);
+        let what = || format!("user {user} login methods are valid");
+        audit.compare(what, &is_valid, &true);
+        if let Some(identity) = it.identity {
+            audit.expect(&key, &identity.key(), user)?;
+        }
+    }
+    for entry in audit.view.list::<key::UserByIdentity>((), None) {
+        let (key, user) = entry?;
+        let linked = methods::of(audit.view, user)?.identity.map(|it| it.key());
+        let what = || format!("user {user} identity");
+        audit.compare(what, &linked, &Some(key));
+    }
+    Ok(())
 }
 
 fn avatars<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {

@@ -14,7 +14,7 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
 
 fn sessions<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {
-        let (key, Token { user, expires }): (key::Session, _) = entry?;
+        let (key, Token { user, expires, .. }): (key::Session, _) = entry?;
         let token = key.token;
         audit.expect(
             &key,

@@ -94,7 +94,8 @@ impl<'v> Lists<'v> {
                 expires,
                 token,
             } = session;
-            audit.expect(&session, &key::Session { token }, Token { user, expires })
+            let is_same = move |it: &Token| (it.user, it.expires) == (user, expires);
+            audit.expect_that(&session, &key::Session { token }, "this session", is_same)
         })?;
         let stored = account.map(|account| account.tokens);
         audit.compare(

@@ -88,6 +88,7 @@ fn world() -> World {
     crate::moderation::take_down(&mut world, videos[4]);
     world.run("", crate::acme::update(1));
     crate::admin::add_data(&mut world, users[1]);
+    crate::login::add_data(&mut world, users[0]);
     crate::abuse::add_data(&mut world, users[1], videos[3]);
 
     world
@@ -265,6 +266,7 @@ const OPTIONAL: &[&str] = &[
     "Invited",
     "LegalHold",
     "LimitedReach",
+    "MethodsOf",
     "PushOf",
     "RecoveryOf",
     "ServiceAccount",

@@ -135,6 +135,7 @@ fn records_are_encoded_as_before() {
     crate::admin::records(&mut out);
     crate::ladder::records(&mut out);
     crate::details::records(&mut out);
+    crate::login::records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()
@@ -309,6 +310,7 @@ fn people(out: &mut String) {
         &record::Token {
             user: UserId(1025),
             expires: Timestamp(9),
+            scopes: model::account::api_token::Scopes::default(),
         },
     );
     line(out, "Expiring", &record::Expiring::Session);

@@ -17,6 +17,7 @@ mod keys;
 mod ladder;
 mod laws;
 mod limits;
+mod login;
 mod marks;
 mod moderation;
 mod names;

@@ -205,6 +205,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::ladder::operations());
     operations.extend(crate::admin::operations());
     operations.extend(crate::details::operations(VideoId(2)));
+    operations.extend(crate::login::operations());
     operations
 }
 
@@ -564,6 +565,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     all.extend(crate::upload::REJECTIONS);
     all.extend(crate::abuse::REJECTIONS);
     all.push(Rejection::TooManyCaptions);
+    all.extend(crate::login::REJECTIONS);
     all
 }
 

@@ -91,11 +91,14 @@ fn every_operation_has_a_script() {
 #[test]
 fn every_rejection_has_a_script() {
     let all: String = scripts().into_iter().map(|(_, text)| text).collect();
-    // These limits are too high for a script: see `limits.rs`, `site.rs` and `details.rs`.
+    // These limits are too high for a script: see `limits.rs`, `login.rs`, `site.rs` and `details.rs`.
     let is_scripted = |it: &Rejection| {
         !matches!(
             it,
-            Rejection::ThreadFull | Rejection::TooManyInvitations | Rejection::TooManyCaptions
+            Rejection::ThreadFull
+                | Rejection::TooManyInvitations
+                | Rejection::TooManyCaptions
+                | Rejection::TooManyCredentials
         )
     };
     for rejection in samples::rejections().into_iter().filter(is_scripted) {
@@ -185,6 +188,7 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
         ", reply_to: None, reply_count: 0",
         ", media: None",
         ", view_count: 0",
+        ", scopes: Scopes(0)",
         &format!(", standing: {:?}", Standing::default()),
         &format!(", access: {:?}", Access::default()),
     ];

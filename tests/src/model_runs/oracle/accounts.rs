@@ -7,6 +7,7 @@ use model::id::UserId;
 use model::privacy::visibility::UserState;
 use model::video::BlobRef;
 
+use super::login::Methods;
 use super::{DAY_MS, Expected, HOUR_MS, Oracle, User};
 
 /// What a user can edit. Times are expiry times.
@@ -23,6 +24,7 @@ pub(in super::super) struct Account {
     pub(in super::super) email: Option<String>,
     pub(in super::super) pending: Option<(String, CodeHash, u64)>,
     verification_mails: Vec<u64>,
+    pub(super) methods: Methods,
 }
 
 impl Oracle {
@@ -70,6 +72,7 @@ impl Oracle {
                 user.set_password(&it.password_hash);
                 user.account.codes.clone_from(&it.codes);
                 user.account.verification_mails.clear();
+                user.account.methods = Methods::default();
                 user.account
                     .email
                     .take_if(|email| Some(&*email) != it.kept_email.as_ref());
@@ -113,6 +116,7 @@ impl Oracle {
         }
         if own.from_operator.is_some_and(|(code, _)| code == it.code) {
             (own.codes, own.email, own.verification_mails) = (Vec::new(), None, Vec::new());
+            own.methods = Methods::default();
         }
         own.codes.retain(|code| *code != it.code);
         user.set_password(&it.password_hash);
@@ -126,6 +130,9 @@ impl Oracle {
     }
 
     pub(super) fn verified(&mut self, id: UserId, password: &str) -> Result<&mut User, Rejection> {
+        if self.is_api_token {
+            return Err(Rejection::InvalidToken);
+        }
         let user = Some(self.user(id)?).filter(|user| user.password == password);
         user.ok_or(Rejection::PasswordChanged)
     }
@@ -147,7 +154,7 @@ impl Oracle {
             .sessions_of(user)
             .into_iter()
             .rev()
-            .filter(|it| it.0 > self.clock);
+            .filter(|it| it.0 > self.clock && !self.scopes.contains_key(&it.1));
         valid
             .map(|(end, token)| (end, token.into(), self.agents.get(&token).cloned()))
             .collect()
@@ -222,6 +229,8 @@ impl User {
     fn set_password(&mut self, hash: &str) {
         hash.clone_into(&mut self.password);
         self.account.from_operator = None;
+        self.account.methods.is_passwordless = false;
+        self.account.methods.is_totp_pending = false;
         (self.account.pending, self.account.resets) = (None, Vec::new());
     }
 }

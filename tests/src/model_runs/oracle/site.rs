@@ -144,7 +144,7 @@ impl Oracle {
         Ok(())
     }
 
-    fn join(&mut self, it: &Register, now: u64) -> Expected {
+    pub(super) fn join(&mut self, it: &Register, now: u64) -> Expected {
         let invitation = self.admission(it.invitation)?;
         let name = fold_name(&it.name);
         let is_taken = self

@@ -3,11 +3,16 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use harness::process::{words, yin};
+use harness::cluster::Node;
+use harness::ports::free_address;
+use harness::process::{path, words, yin};
 use harness::tier;
 use tests::cluster::Cluster;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
+use tokio::time::timeout;
 
+use crate::durability::backups;
 use crate::http::accounts::start_mail_server;
 
 /// Time limit for a story, also on an overloaded machine, and for the npm registry.
@@ -39,6 +44,64 @@ stories!(
 #[tokio::test]
 async fn uploads_survive_a_tunnel_and_a_dead_node() {
     play("uploads.mjs", "uploads", "chromium").await;
+}
+
+#[tokio::test]
+async fn login_methods_work_at_every_node_and_after_a_restore() {
+    let Some(browser) = require_browser("chromium").filter(|_| !tier::lacks(&["oathtool"])) else {
+        return;
+    };
+    let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join("app/chromium/login");
+    std::fs::create_dir_all(&out).expect("a folder");
+    let (secret, issuer) = (out.join("secret"), free_address().expect("a port"));
+    std::fs::write(&secret, "s3cret/+ :\n").expect("written");
+    let settings = format!(
+        "[oidc]\nissuer = 'http://{issuer}'\nclient_id = 'yin'\nclient_secret_file = {secret:?}\nname = 'School'\n"
+    );
+    let cluster = Cluster::start_configured(4, &settings).await;
+    let tools = run(&mut Command::new(root().join("tests/scripts/app-tools.sh"))).await;
+    let mut script = Command::new("node");
+    script
+        .args([root().join("tests/app/login.mjs"), browser, out])
+        .arg(format!("http://{issuer}"))
+        .args(cluster.nodes.iter().map(Node::url))
+        .env("YIN_APP_PROGRAM", yin())
+        .env("YIN_APP_DATA", &cluster.nodes[0].data)
+        .env("YIN_APP_TOOLS", tools.trim());
+    let script = script
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .kill_on_drop(true);
+    let mut script = script.spawn().expect("it can be started");
+    let mut lines = BufReader::new(script.stdout.take().expect("a pipe")).lines();
+    let mut restored = None;
+    while let Some(line) = timeout(TIMEOUT, lines.next_line())
+        .await
+        .expect("it ends")
+        .expect("text")
+    {
+        println!("{line}");
+        if line == "restore" {
+            let [place, new] = ["backups", "new"].map(|it| cluster.dir.path().join(it));
+            let data = path(&cluster.nodes[0].data);
+            run(Command::new(yin()).args(["backup", "--data", data, "--to", path(&place)])).await;
+            run(Command::new(yin()).args([
+                "restore",
+                "--latest",
+                "--from",
+                path(&place),
+                "--data",
+                path(&new),
+            ]))
+            .await;
+            let url = restored
+                .insert(backups::start(&cluster, &new, &[]).await)
+                .url();
+            let input = script.stdin.as_mut().expect("a pipe");
+            input.write_all(url.as_bytes()).await.expect("written");
+        }
+    }
+    assert!(script.wait().await.expect("it ends").success());
 }
 
 #[tokio::test]
@@ -112,7 +175,7 @@ async fn play(script: &str, story: &str, program: &str) -> Option<PathBuf> {
 /// Runs a program to its end and returns its output.
 pub(crate) async fn run(command: &mut Command) -> String {
     command.stdin(Stdio::null()).kill_on_drop(true);
-    let output = tokio::time::timeout(TIMEOUT, command.output()).await;
+    let output = timeout(TIMEOUT, command.output()).await;
     let output = output.expect("it ends").expect("it can be started");
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();
     let errors = String::from_utf8_lossy(&output.stderr);

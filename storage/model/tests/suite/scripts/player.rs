@@ -333,7 +333,8 @@ impl Player {
                 password_hash,
             }
             .into(),
-            _ => self.social_operation(word, args),
+            _ => crate::login::operation(word, args, user)
+                .unwrap_or_else(|| self.social_operation(word, args)),
         }
     }
 

@@ -1,0 +1,175 @@
+//! What all login methods have in common: the second factor, the new session, and ceremonies.
+//!
+//! A *ceremony* takes two requests, which may reach different nodes. The client carries its signed state from the
+//! first to the second, and the log accepts its challenge once.
+pub(crate) mod oidc;
+pub(crate) mod passkey;
+pub(crate) mod totp;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use model::account::login::{Authenticate, Challenge, Proof, SecondFactor};
+use model::account::methods::{self, ChangeLoginMethod, MethodChange};
+use model::account::user::Login;
+use model::account::{self};
+use model::engine::command::{Reply, RequestId};
+use model::id::UserId;
+use model::time;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use storage::state::SharedView;
+use url::Url;
+
+use crate::http::error::{ApiError, Code};
+use crate::runtime;
+use crate::service::call::Call;
+use crate::service::codes;
+use crate::service::logins::PendingLogin;
+use crate::service::session::{Caller, NewToken};
+use crate::service::signing::SigningKey;
+use crate::service::text::Input;
+use crate::service::user::{NewSession, user_agent};
+
+/// An account whose first proof this node has verified.
+pub(crate) struct Verified {
+    pub(crate) user: UserId,
+    pub(crate) proof: Proof,
+    /// A hash with the current parameters, to replace the stored one.
+    pub(crate) rehashed: Option<String>,
+}
+
+/// Checks the second factor if one is needed, and begins a session. `view` is the one that `verified` was checked in.
+pub(crate) async fn begin_session(
+    call: &Call,
+    view: &SharedView,
+    verified: Verified,
+    code: Option<&str>,
+) -> Result<NewSession, ApiError> {
+    let (user, proof) = (verified.user, verified.proof);
+    let code = match proof {
+        Proof::Passkey { .. } => None,
+        Proof::Password | Proof::Identity(..) => second_factor(call, view, user, code).await?,
+    };
+    let token = NewToken::new(&*call.app.parts.random);
+    let login = Login {
+        user,
+        verified_hash: account::password_hash(view, user)?.ok_or(Code::UserNotFound)?,
+        rehashed: verified.rehashed,
+        token: token.hash(),
+        user_agent: user_agent(call),
+    };
+    let operation = match (&proof, code) {
+        // This command also works during an upgrade.
+        (Proof::Password, None) => login.into(),
+        _ => Authenticate { login, proof, code }.into(),
+    };
+    let written = call.write(None, operation).await?;
+    let Reply::LoggedIn { user } = written.reply else {
+        return Err(call.unexpected(&written.reply));
+    };
+    Ok(NewSession {
+        user,
+        token: token.text(written.position),
+        written,
+    })
+}
+
+/// Changes a login method of the caller, whose password is `verified_hash`.
+pub(crate) async fn change(
+    call: &Call,
+    caller: Caller,
+    verified_hash: String,
+    change: MethodChange,
+) -> Result<(), ApiError> {
+    let change = ChangeLoginMethod {
+        verified_hash,
+        change,
+    };
+    call.write(Some(caller.token), change.into()).await?;
+    tracing::info!(target: "audit", user = caller.user.0, "a login method was changed");
+    Ok(())
+}
+
+async fn second_factor(
+    call: &Call,
+    view: &SharedView,
+    user: UserId,
+    code: Option<&str>,
+) -> Result<Option<SecondFactor>, ApiError> {
+    let methods = methods::of(view, user)?;
+    if !methods.has_second_factor() {
+        return Ok(None);
+    }
+    let Some(code) = code.filter(|it| !it.trim().is_empty()) else {
+        return Err(ApiError::from(Code::SecondFactorRequired).about("code"));
+    };
+    let mut attempt = PendingLogin::begin_code(&call.app, user, call.origin.address).await?;
+    let matched = methods.totp.and_then(|it| {
+        let matched = totp::verify(call, it.secret, code)?;
+        (matched.step > it.step).then_some(SecondFactor::Totp(matched))
+    });
+    let hash = codes::hash(code);
+    let is_recovery_code = account::recovery(view, user)?.codes.contains(&hash);
+    let factor = matched.or(is_recovery_code.then_some(SecondFactor::RecoveryCode(hash)));
+    attempt.evaluate(&format!("user {user}"), factor.is_some());
+    Ok(Some(factor.ok_or(Code::InvalidCode)?))
+}
+
+/// The state of a ceremony. Its client can read it, but not change it.
+struct Ceremony<T> {
+    challenge: Challenge,
+    state: T,
+}
+
+impl<T: Serialize + DeserializeOwned> Ceremony<T> {
+    /// `view` must be current, or the ceremony has less time.
+    fn new(call: &Call, view: &SharedView, state: T) -> Result<Self, ApiError> {
+        let challenge = Challenge {
+            issued: time::request_time(view)?,
+            id: RequestId(runtime::random(&*call.app.parts.random)),
+        };
+        Ok(Self { challenge, state })
+    }
+
+    /// Returns the text for the client. It is valid only for `purpose`.
+    fn sign(&self, view: &SharedView, purpose: &str) -> Result<String, ApiError> {
+        let body = URL_SAFE_NO_PAD.encode(to_json(&(self.challenge, &self.state)));
+        let signature = SigningKey::of(view, purpose)?.sign(body.as_bytes());
+        Ok(format!("{body}.{signature}"))
+    }
+
+    fn verify(view: &SharedView, purpose: &str, text: Input<'_>) -> Result<Self, ApiError> {
+        let key = SigningKey::of(view, purpose)?;
+        let signed = text.value.split_once('.');
+        let signed = signed.filter(|(body, signature)| key.verify(body.as_bytes(), signature));
+        let body = signed.and_then(|(body, _)| URL_SAFE_NO_PAD.decode(body).ok());
+        let parsed = body.and_then(|body| serde_json::from_slice(&body).ok());
+        let (challenge, state) =
+            parsed.ok_or_else(|| ApiError::from(Code::ChallengeExpired).about(text.field))?;
+        Ok(Self { challenge, state })
+    }
+}
+
+/// Returns the URL of the web app in which a ceremony runs, with a slash at the end. That page may come from
+/// another node than this one.
+fn app_url(call: &Call, given: Option<&str>) -> Result<Url, ApiError> {
+    let site = call.site().as_str();
+    let parse = |text: &str| Url::parse(&format!("{}/", text.trim_end_matches('/'))).ok();
+    let nodes = call.app.parts.edge.nodes();
+    let is_own = |url: &Url| {
+        let mut own = nodes.nodes.values().map(|it| &*it.url).chain([site]);
+        // Without a public URL, a node does not know its names.
+        call.app.parsed.public.is_none()
+            || url.domain().and_then(|it| it.rsplit('.').next()) == Some("localhost")
+            || own.any(|it| parse(it).as_ref() == Some(url))
+    };
+    let url = parse(given.unwrap_or(site)).filter(is_own);
+    url.ok_or_else(|| {
+        let message = format!("this is not the site's address: open {site}");
+        ApiError::invalid(Code::ValueUnknown, "app_url", message)
+    })
+}
+
+fn to_json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("these types are JSON")
+}
