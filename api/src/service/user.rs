@@ -180,15 +180,22 @@ async fn try_login(
         .map(|account| account.password_hash.as_str());
     let methods = account.as_ref().map(|it| methods::of(&reader.view, it.id));
     let totp = methods.transpose()?.and_then(|it| it.totp);
-    let appended = totp
-        .filter(|_| code.is_none())
-        .and_then(|it| totp::split_code(call, it, password));
-    let (password, code) = appended.map_or((password, code), |it| (it.0, Some(it.1)));
-    let random = &*call.app.parts.random;
-    let hasher = &call.app.hasher;
-    let address = call.origin.address;
-    let checked = hasher.verify(address, password, stored, random);
-    let check = call.trace.time("password", checked).await?;
+    let verify = |password, stored| {
+        let (app, address) = (&call.app, call.origin.address);
+        let checked = app
+            .hasher
+            .verify(address, password, stored, &*app.parts.random);
+        call.trace.time("password", checked)
+    };
+    let (mut check, mut code) = (verify(password, stored).await?, code);
+    // The digits are not examined here: each guess must count against the account's limit for codes.
+    if let Some((prefix, digits)) = totp::split_code(password)
+        && code.is_none()
+        && !check.is_right
+    {
+        check = verify(prefix, stored.filter(|_| totp.is_some())).await?;
+        code = Some(digits);
+    }
     attempt.evaluate(name, check.is_right);
     let Some(account) = account.filter(|_| check.is_right) else {
         return Err(Code::CredentialsWrong.into());

@@ -161,6 +161,25 @@ async fn a_right_password_does_not_renew_the_guesses_of_a_code() {
 }
 
 #[tokio::test]
+async fn a_code_that_is_appended_to_the_password_counts_as_a_guess() {
+    let scene = Scene::new().await;
+    let wrong = json!({"name": "anna", "password": format!("secret-anna{}", scene.code(5))});
+    for guess in 0.. {
+        assert!(guess < 40, "guessing is not limited");
+        scene.log_in("").await.is(401);
+        if scene
+            .anna
+            .send("POST /sessions", wrong.clone())
+            .await
+            .status
+            == 429
+        {
+            break;
+        }
+    }
+}
+
+#[tokio::test]
 async fn sensitive_changes_need_a_recent_login() {
     let scene = Scene::new().await;
     let (anna, ben) = (&scene.anna, scene.anna.register("ben").await);

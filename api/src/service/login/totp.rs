@@ -61,8 +61,8 @@ pub(crate) fn verify(call: &Call, secret: TotpSecret, code: &str) -> Option<Totp
     Some(Totp { secret, step })
 }
 
-/// Splits off a current code that was appended to a password, for clients that have no field for it.
-pub(crate) fn split_code<'a>(call: &Call, totp: Totp, text: &'a str) -> Option<(&'a str, &'a str)> {
+/// Splits off what may be a code that was appended to a password, for clients that have no field for it.
+pub(crate) fn split_code(text: &str) -> Option<(&str, &str)> {
     let (password, code) = text.split_at_checked(text.len().checked_sub(DIGITS)?)?;
-    verify(call, totp.secret, code).map(|_| (password, code))
+    (!password.is_empty() && code.bytes().all(|it| it.is_ascii_digit())).then_some((password, code))
 }
