@@ -8,6 +8,7 @@ use model::engine::read::Read as _;
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
+use model::moderation::action::{self, Measure};
 use model::moderation::admin::{self, Administer, ICON_SIDES};
 use model::privacy::visibility::Role;
 use model::video::{job, ladder};
@@ -23,6 +24,9 @@ use crate::v1::call::{V1Call, created, ok};
 use crate::v1::me::Image;
 use crate::v1::paging::{Paging, page};
 use crate::v1::scalar::{Id, Time};
+
+/// How many decisions about a user are searched for a change of role.
+const HISTORY_MAX: usize = 1_000;
 
 const FAILED_JOBS_MAX: usize = 100;
 
@@ -302,7 +306,7 @@ pub(super) async fn delete_icon(call: V1Call) -> HandlerResult {
 /// Create a link that resets a user's password
 ///
 /// The user is alerted. Using the link ends all sessions, and removes the email address and the recovery codes. A
-/// moderator or an admin can get such a link only from `yin user reset-password`.
+/// present or former moderator or admin can get such a link only from `yin user reset-password`.
 #[utoipa::path(
     post, path = "/v1/admin/users/{id}/reset-link", tag = "admin",
     responses((status = 201, description = "The link, which replaces earlier ones", body = ResetLink))
@@ -311,10 +315,15 @@ pub(super) async fn create_reset_link(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_as(Role::Admin).await?;
     let (user, view) = (call.id("id", UserId)?, call.read_locally().await?.view);
     let profile = user::profile(&view, Some(user), user)?.ok_or(Code::UserNotFound)?;
+    // Otherwise an admin could demote another, take over the account, and promote it again.
+    let history = action::audit_log(&view, None, Some(user), None, HISTORY_MAX)?;
+    let may_have_been_staff = history.len() == HISTORY_MAX
+        || history
+            .iter()
+            .any(|it| matches!(it.action.measure, Measure::SetRole(_)));
     drop(view);
-    if profile.standing.role > Role::User {
-        let message =
-            "staff get a reset link only from the operator: run `yin user reset-password NAME`";
+    if profile.standing.role > Role::User || may_have_been_staff {
+        let message = "present and former staff get a reset link only from the operator: run `yin user reset-password NAME`";
         return Err(ApiError::new(Code::RoleRequired, message));
     }
     let code = codes::generate(&*call.app.parts.random);

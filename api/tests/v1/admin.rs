@@ -135,6 +135,12 @@ async fn a_reset_link_is_only_for_ordinary_users_who_are_alerted() {
     let staff = ada.get("/moderation/users?role=moderator&q=%40MO").await;
     assert_eq!(staff["items"].as_array().unwrap().len(), 1);
     assert_eq!(staff["items"][0]["id"], mona.id());
+    let demote = format!("PUT /users/{}/role", mona.id());
+    ada.send(&demote, json!({"role": "user"})).await;
+    assert_eq!(mona.get("/me").await["role"], "user");
+    ada.call(&link(&mona))
+        .await
+        .problem(403, "role_required", "");
 }
 
 #[tokio::test]
