@@ -91,15 +91,24 @@ fn blocks(file: &str) -> Vec<(usize, Result<Cue, &'static str>)> {
         Vec::from_iter(file.split(['\n', '\r'])),
     );
     let is_numbered = |at: usize| !is_vtt && at > 0 && lines[at - 1].trim().parse::<u32>().is_ok();
-    // A line with a mistyped arrow counts too, so that it is reported.
-    let is_timing = |at: &usize| {
-        let line = lines[*at].trim_start().trim_start_matches('-');
-        let clock = line
-            .split(|it| !matches!(it, '0'..='9' | ':'))
-            .next()
-            .unwrap_or_default();
-        let has_arrow = line.contains("->") || is_numbered(*at) && clock.matches(':').count() > 1;
-        is_vtt && lines[*at].contains("-->") || clock.trim_matches(':').contains(':') && has_arrow
+    let begins_block = |at: usize| at == 0 || lines[at - 1].trim().is_empty();
+    let is_identifier = |at: usize| {
+        is_vtt && begins_block(at) && !lines[at].contains("-->") && !lines[at].starts_with("NOTE")
+    };
+    let is_timing = |&at: &usize| {
+        let line = lines[at].trim_start().trim_start_matches('-');
+        let numbers = Vec::from_iter(line.split(|it| !matches!(it, '0'..='9' | ':')));
+        let is_clock = |it: &str| it.trim_matches(':').contains(':');
+        if lines[at].contains("-->") {
+            return is_vtt || is_clock(numbers[0]) || is_numbered(at) && !numbers[0].is_empty();
+        }
+        // Where a cue begins, mistyped times count too, so that they are reported.
+        let resembles_times = line.contains("->")
+            || is_numbered(at) && numbers[0].matches(':').count() > 1
+            || is_vtt && numbers[1..].iter().any(|it| is_clock(it));
+        is_clock(numbers[0])
+            && resembles_times
+            && (begins_block(at) || is_numbered(at) || is_identifier(at - 1))
     };
     let starts = Vec::from_iter((0..lines.len()).filter(is_timing));
     let ends = starts
@@ -224,6 +233,10 @@ mod tests {
                 "1000-2500 I <3 this song",
             ),
             (
+                "WEBVTT\n\n00:01.000 --> 00:02.500\n10:30 -> 11:00\n",
+                "1000-2500 10:30 -> 11:00",
+            ),
+            (
                 "0\r0:0:1.5 --> 0:00:02 X1:4 Y1:9\r{\\an8}<i>a</i> --> b\r\rR&D\r\r00:03,000 --> 00:04,000\r7",
                 "1500-2000 a --> b\nR&D|3000-4000 7",
             ),
@@ -268,6 +281,14 @@ mod tests {
             (
                 format!("{good}00:00:03,000 --> 00:00:02,000\nb"),
                 "line 6: the cue ends",
+            ),
+            (
+                format!("{good}00.00.03,000 --> 00.00.04,000\nb"),
+                "line 6: the times",
+            ),
+            (
+                "WEBVTT\n\nid\n00:01.000 00:02.000\na".to_owned(),
+                "line 4: the times",
             ),
             (format!("{good}{long}a"), "line 6: the cue is longer"),
             (long.repeat(200), "line 259: the captions exceed"),

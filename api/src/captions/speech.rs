@@ -17,6 +17,8 @@ const DURATION_MS_MAX: u64 = 6_000;
 const PAUSE_MS_MAX: u64 = 700;
 /// A cue stays this long after its speech, unless the next one begins.
 const HOLD_MS: u64 = 500;
+/// A bracket that stays open for longer does not begin the description of a sound.
+const DESCRIPTION_TOKENS_MAX: usize = 20;
 
 struct Word {
     time: Range<u64>,
@@ -66,8 +68,10 @@ pub(crate) fn cues(speech: &Speech, language: &str, duration_ms: u64) -> Cues {
             cue.text = index::search::simplified(&cue.text);
         }
     }
-    // Whisper describes other sounds in brackets.
-    let is_speech = |it: &Cue| it.text.contains(char::is_alphanumeric) && !is_bracketed(&it.text);
+    let is_speech = |it: &Cue| {
+        let is_description = it.text.starts_with('*') && it.text.ends_with('*');
+        it.text.contains(char::is_alphanumeric) && !is_description
+    };
     let end_ms = Some(duration_ms).filter(|it| *it > 0);
     cut(
         cues.into_iter().filter(is_speech),
@@ -84,23 +88,34 @@ fn continues(cue: &Cue, time: &Range<u64>, text: &str) -> bool {
             .map(|it| 1 + usize::from(is_wide(it)))
             .sum::<usize>()
     };
-    let ends_clause =
-        cue.text.ends_with([',', '，', '、', ';', '；']) && width(&cue.text) > WIDTH_MAX / 2;
     let is_full =
         width(&cue.text) + width(text) > WIDTH_MAX || time.end > cue.start_ms + DURATION_MS_MAX;
     // Words with the same start must share a cue, or the first would never be shown.
     time.start <= cue.start_ms && width(&cue.text) < 2 * WIDTH_MAX
         || !(is_full
-            || ends_clause
+            || ends_clause(&cue.text) && width(&cue.text) > WIDTH_MAX / 2
             || ends_sentence(&cue.text)
             || time.start > cue.end_ms + PAUSE_MS_MAX)
+}
+
+/// Omits what Whisper writes in brackets: descriptions of other sounds, as in `(upbeat music)`.
+fn spoken(mut tokens: &[(Range<u64>, String)]) -> Vec<&(Range<u64>, String)> {
+    let mut spoken = Vec::new();
+    while let Some(first) = tokens.first() {
+        let opens = first.1.trim_start().starts_with(['[', '(', '（']);
+        let mut next = tokens.iter().take(DESCRIPTION_TOKENS_MAX);
+        let last = next.position(|it| opens && it.1.contains([']', ')', '）']));
+        spoken.extend(last.is_none().then_some(first));
+        tokens = &tokens[last.unwrap_or(0) + 1..];
+    }
+    spoken
 }
 
 /// Joins tokens to words, whose times ascend and lie within the voiced parts.
 fn words(Speech { voiced, tokens, .. }: &Speech) -> Vec<Word> {
     let (mut words, mut part) = (Vec::<Word>::new(), 0);
-    for (time, text) in tokens
-        .iter()
+    for (time, text) in spoken(tokens)
+        .into_iter()
         .filter(|it| !voiced.is_empty() && it.1.len() < 100)
     {
         let begins_word =
@@ -128,11 +143,11 @@ fn words(Speech { voiced, tokens, .. }: &Speech) -> Vec<Word> {
             part,
         });
     }
-    // The first word of a sentence is often timed before the pause that precedes it.
+    // The first word of a clause is often timed before the pause that precedes it.
     for at in 2..words.len() {
-        if ends_sentence(&words[at - 2].text)
+        if ends_clause(&words[at - 2].text)
             && words[at - 2].part == words[at - 1].part
-            && !ends_sentence(&words[at - 1].text)
+            && !ends_clause(&words[at - 1].text)
         {
             words[at - 1].part = words[at].part;
         }
@@ -161,8 +176,8 @@ fn ends_sentence(text: &str) -> bool {
     text.ends_with(['.', '?', '!', '。', '？', '！', '؟', '।'])
 }
 
-fn is_bracketed(text: &str) -> bool {
-    text.starts_with(['[', '(', '（', '*']) && text.ends_with([']', ')', '）', '*'])
+fn ends_clause(text: &str) -> bool {
+    ends_sentence(text) || text.ends_with([',', '，', '、', ';', '；'])
 }
 
 #[cfg(test)]
@@ -187,24 +202,30 @@ mod tests {
     fn a_cue_after_a_pause_starts_with_its_speech() {
         let voiced = [300..2_000, 20_000..30_000];
         // The word is stretched across the pause, or lies before it.
-        for (start, end) in [(1_950, 20_400), (1_700, 1_990)] {
+        for (sign, start, end) in [
+            (".", 1_950, 20_400),
+            (".", 1_700, 1_990),
+            (",", 1_700, 1_990),
+        ] {
             let tokens = [
                 (0, 900, " Hel"),
                 (900, 1_600, "lo"),
-                (1_600, 1_700, "."),
+                (1_600, 1_700, sign),
                 (start, end, " It"),
                 (20_400, 23_000, " works"),
             ];
             assert_eq!(
                 shown("en", &voiced, &tokens),
-                "300-2200 Hello.|20000-22000 It works"
+                format!("300-2200 Hello{sign}|20000-22000 It works")
             );
         }
         assert_eq!(shown("en", &[], &[(0, 900, " Subscribe")]), "");
-        assert_eq!(
-            shown("en", &voiced, &[(0, 900, " ["), (900, 999, "Music]")]),
-            ""
-        );
+        let music = [
+            (0, 900, " ("),
+            (900, 999, "upbeat"),
+            (20_000, 21_000, " music)"),
+        ];
+        assert_eq!(shown("en", &voiced, &music), "");
     }
 
     #[test]

@@ -16,7 +16,7 @@ export const showCaptions = persistentStore("captions", null);
 export const captionLanguage = persistentStore("captionLanguage", null);
 
 /** Returns the viewer's track of a video: in the chosen language, the viewer's own, the spoken one, or else the first. */
-export function trackOf({ captions, language: spoken }) {
+export function trackOf({ captions, language: spoken = "" }) {
   const match = (tag) => captions.find((it) => it.language === tag)
     ?? captions.find((it) => it.language.split("-")[0] === tag?.split("-")[0]);
   return [captionLanguage.value, language(), ...navigator.languages, spoken].map(match).find(Boolean) ?? captions[0];

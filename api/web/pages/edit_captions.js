@@ -79,7 +79,8 @@ function Editor({ video, language, track }) {
     edit([...cues, { start, end: start + NEW_CUE_S, text: "" }].sort((one, other) => one.start - other.start));
   };
   const remove = () => confirmFirst({
-    title: t("captions.confirmRemove", { name: nameOfLanguage(language) }), action: t("remove"), run: () => send("DELETE"),
+    title: t("captions.confirmRemove", { name: nameOfLanguage(language) }), text: "",
+    action: t("remove"), run: () => send("DELETE"),
   });
   const save = () => (cues.length > 0 ? send("PUT", new Blob([vttOf(cues)])) : remove());
   return html`
