@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::host_port::{HostPort, with_remedy};
 use crate::config::operators::CONNECTIONS_MAX;
-use crate::config::settings;
+use crate::config::secrets;
 use crate::random;
 
 /// The grace period for requests in flight at shutdown.
@@ -102,7 +102,7 @@ impl OperatorPort {
 }
 
 fn read(table: &'static str, file: &Path) -> Result<PortToken> {
-    let token = settings::secret(None, Some(file))?.unwrap_or_default();
+    let token = secrets::secret(None, Some(file))?.unwrap_or_default();
     if token.len() < TOKEN_CHARACTERS_MIN || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
         bail!(
             "{} contains no valid {table} token: it needs at least {TOKEN_CHARACTERS_MIN} letters and digits, for \

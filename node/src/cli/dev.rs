@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
 
-use crate::config::settings;
+use crate::config::secrets;
 use crate::serve::signals;
 
 #[derive(Debug, Subcommand)]
@@ -32,7 +32,7 @@ pub(crate) struct DevS3Args {
 pub(crate) async fn run_s3(flags: &DevS3Args) -> Result<()> {
     signals::ignore_reload_signals()?;
     let secret = |name: &str| -> Result<String> {
-        settings::environment_secret(name, None)?.with_context(|| {
+        secrets::environment_secret(name, None)?.with_context(|| {
             format!("set {name} (or {name}_FILE) to the key that clients will use")
         })
     };

@@ -12,4 +12,5 @@ pub(crate) mod named_option;
 mod obsolete;
 pub(crate) mod operators;
 pub(crate) mod profile;
+pub(crate) mod secrets;
 pub(crate) mod settings;

@@ -14,6 +14,7 @@ use crate::config::host_port::HostPort;
 use crate::config::https::HttpsConfig;
 use crate::config::operators::{AdminConfig, PprofConfig, TraceConfig};
 use crate::config::profile::Profile;
+use crate::config::secrets::{environment_secret, secret};
 
 /// The longest `http.drain_s`: an hour.
 const DRAIN_S_MAX: u64 = 3_600;
@@ -485,30 +486,6 @@ impl Config {
 fn is_argument(secret: &str) -> bool {
     let mut arguments = std::env::args_os().map(|argument| argument.into_encoded_bytes());
     arguments.any(|argument| argument.ends_with(secret.as_bytes()))
-}
-
-/// Returns a secret that is given as a value or as a file.
-pub(crate) fn secret(value: Option<String>, file: Option<&Path>) -> Result<Option<String>> {
-    // Compose files and scripts often set a variable that has no value. It must not hide the file.
-    let value = value.filter(|value| file.is_none() || !value.trim().is_empty());
-    match (value, file) {
-        (Some(value), _) => Ok(Some(value.trim().to_owned())),
-        (None, Some(path)) => {
-            let text = std::fs::read_to_string(path)
-                .with_context(|| format!("reading the secret in {}", path.display()))?;
-            Ok(Some(text.trim().to_owned()))
-        }
-        (None, None) => Ok(None),
-    }
-}
-
-/// Returns a secret from the environment: from `NAME`, or from the file in `NAME_FILE`.
-pub(crate) fn environment_secret(name: &str, file: Option<&Path>) -> Result<Option<String>> {
-    let from_environment = std::env::var_os(format!("{name}_FILE")).map(PathBuf::from);
-    secret(
-        std::env::var(name).ok(),
-        from_environment.as_deref().or(file),
-    )
 }
 
 #[cfg(test)]

@@ -174,7 +174,7 @@ pub(crate) async fn cover_worker(config: &Config) -> Result<CoverWorker> {
         _ => {
             worker
                 .find_whisper(config.media.whisper.as_deref(), &path, [&models, &scratch])
-                .await
+                .await;
         }
     }
     if let Some(problem) = &worker.ffmpeg_problem {

@@ -8,7 +8,7 @@ use crate::admin::protocol::StatusResponse;
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::import::transfer::Transfer;
 use crate::cli::output::{self, table};
-use crate::config::settings::environment_secret;
+use crate::config::secrets::environment_secret;
 use crate::import;
 use crate::import::report::ImportReport;
 use crate::import::video_files::VideoFiles;

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use anyhow::{Result, bail};
 use storage::blob::credentials::{KeySource, Keys};
 
-use crate::config::settings::{S3Config, environment_secret};
+use crate::config::secrets::environment_secret;
+use crate::config::settings::S3Config;
 
 /// Where AWS's own programs look for keys, too. With one of these variables, AWS gives the keys.
 const AWS_VARIABLES: [&str; 5] = [
