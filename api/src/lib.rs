@@ -84,6 +84,7 @@ pub fn read_routes() -> impl Iterator<Item = &'static str> {
 /// The scope is that of an API token, or `public`, `session` or `recent login`.
 pub fn route_scopes() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
     let routes = server::routes::all().iter();
-    let routes = routes.filter(|it| it.is_endpoint() && !it.path.starts_with("/edge/"));
+    let routes = routes
+        .filter(|it| it.is_endpoint() && (v1::owns(it.path) || it.path.starts_with("/douyin/")));
     routes.map(|it| (it.method.as_str(), it.path, it.access.name()))
 }

@@ -62,7 +62,7 @@ console.log("requires a second factor of staff, and adds a passkey");
 await ada.page.getByRole("switch", { name: "Two-step login for staff" }).click();
 await ada.reads("staff need a passkey");
 await ada.open("#/moderation");
-await ada.link("Add a passkey or two-step login").click();
+await ada.link("Add a second factor").click();
 await ada.button("Add: Passkey").click();
 await ada.submit({ Password: PASSWORD });
 await ada.press("Create passkey");

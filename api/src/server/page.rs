@@ -134,7 +134,10 @@ impl Content {
 
     fn into_head(mut self, site: &Identity, version: &str) -> String {
         let title = self.title.take();
-        self.property("title", title.as_ref().unwrap_or(&site.name));
+        // An error page gets no preview.
+        if title.is_some() || !self.is_unlisted {
+            self.property("title", title.as_ref().unwrap_or(&site.name));
+        }
         self.property("site_name", &site.name);
         if let Some(text) = self.description.take().or_else(|| site.description.clone()) {
             self.meta("description", &text);

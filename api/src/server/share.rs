@@ -254,7 +254,11 @@ pub(super) async fn respond(
         .map_or_else(|it| it.code.status(), |_| StatusCode::OK);
     // A node that cannot read its state still serves the app, which then uses another node.
     let site = Identity::of(app).await.unwrap_or_default();
-    let mut response = page::render(app, head, root, &site, content.unwrap_or_default())?;
+    let content = content.unwrap_or_else(|_| Content {
+        is_unlisted: true,
+        ..Content::default()
+    });
+    let mut response = page::render(app, head, root, &site, content)?;
     *response.status_mut() = status;
     Ok(response)
 }

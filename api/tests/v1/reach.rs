@@ -43,11 +43,16 @@ async fn authors_and_the_site_opt_out_and_unlisted_videos_are_only_embedded() {
     assert_eq!(reach(&guest, &page).await, [false; 3]);
     assert!(guest.client.get("/@anna").await.text.contains("noindex"));
     anna.call("DELETE /me/reach-limit").await.is(204);
-    anna.send(&edit, json!({"sensitive": true})).await.is(200);
-    assert_eq!(reach(&guest, &page).await, [false; 3]);
+    let sensitive = anna.publish("#cats").await;
+    let label = json!({"sensitive": true});
+    anna.send(&format!("PATCH {sensitive}"), label)
+        .await
+        .is(200);
+    let sensitive = sensitive.replace("/videos/", "/v/");
+    assert_eq!(reach(&guest, &sensitive).await, [false; 3]);
 
     let unlisted = anna
-        .send(&edit, json!({"sensitive": false, "audience": "unlisted"}))
+        .send(&edit, json!({"audience": "unlisted"}))
         .await
         .is(200);
     let (_, key) = unlisted["share_url"]

@@ -72,7 +72,8 @@ impl Api {
     async fn gets_files(&self, video: &Value) -> bool {
         let mut statuses = BTreeSet::new();
         let urls = [&video["play_url"], &video["cover_url"]].into_iter();
-        let captions = video["captions"].as_array().unwrap().iter();
+        // The Douyin API has no captions.
+        let captions = video["captions"].as_array().into_iter().flatten();
         for url in urls.chain(captions.map(|it| &it["url"])) {
             let url = url.as_str().unwrap();
             let got = self.fetch(&url[url.find("/media/").unwrap()..]).await;
@@ -243,7 +244,7 @@ fn is_about_a_video(route: &str) -> bool {
 /// Returns the status and the body, without what differs between any two responses.
 fn outcome(got: &TestResponse) -> (u16, String) {
     let mut body: Value =
-        serde_json::from_str(&got.text).unwrap_or_else(|_| got.text.contains("og:url").into());
+        serde_json::from_str(&got.text).unwrap_or_else(|_| got.text.contains("og:title").into());
     body.as_object_mut().map(|it| it.remove("request_id"));
     (got.status.as_u16(), body.to_string())
 }

@@ -70,7 +70,7 @@ export function Icon({ name }) {
 
 function Logo() {
   const url = useStore(siteIcon);
-  return url ? html`<img class="logo" src=${url} alt="" loading="lazy" fetchpriority="low" />` : html`<${Drawing} name="logo" />`;
+  return url ? html`<img class="logo" src=${url} alt="" fetchpriority="low" />` : html`<${Drawing} name="logo" />`;
 }
 
 function Drawing({ name }) {

@@ -31,7 +31,7 @@ export function usePages(path, keep = (item) => item, query = {}) {
 /**
  * Loads one resource when the component appears. Until there is a `value`, the result suits `ListEnd`.
  * @type {<P extends string>(path: P, keep?: Function, query?: object)
- *   => { value?: ApiResponse<"GET", `v1/${P}`>, failure?: any, more: Function }}
+ *   => { value?: ApiResponse<"GET", `v1/${P}`>, failure?: any, more: () => Promise<void> }}
  */
 export function useResource(path, keep = (value) => value, query = undefined) {
   const [state, setState] = useState(/** @type {Props} */ ({}));

@@ -73,14 +73,24 @@ pub(crate) fn add_data(world: &mut World, user: UserId) {
     world.run("", parse("link_identity", user));
 }
 
+fn proof(args: &Args, challenge: Challenge) -> Proof {
+    match (args.number("passkey"), args.option("subject")) {
+        (Some(id), _) => Proof::Passkey {
+            id,
+            credential: "new".to_owned(),
+            challenge,
+        },
+        (None, Some(subject)) => Proof::Identity(identity(subject), challenge),
+        (None, None) => Proof::Password,
+    }
+}
+
 /// `user` is the one that the first word names.
 pub(crate) fn operation(word: &str, args: &Args, user: UserId) -> Option<Operation> {
     let number = |name| args.number(name).unwrap_or(0);
     let first = args.words.first().map_or("", String::as_str);
-    let (token, identity) = (
-        token(args.option("token").unwrap_or("unnamed")),
-        identity(args.option("subject").unwrap_or("s")),
-    );
+    let token = token(args.option("token").unwrap_or("unnamed"));
+    let identity = identity(args.option("subject").unwrap_or("s"));
     let verified_hash = args.option("hash").unwrap_or("$old").to_owned();
     let challenge = Challenge {
         issued: Timestamp(number("begun")),
@@ -92,15 +102,6 @@ pub(crate) fn operation(word: &str, args: &Args, user: UserId) -> Option<Operati
     };
     Some(match word {
         "authenticate" => {
-            let proof = match (args.number("passkey"), args.option("subject")) {
-                (Some(id), _) => Proof::Passkey {
-                    id,
-                    credential: "new".to_owned(),
-                    challenge,
-                },
-                (None, Some(_)) => Proof::Identity(identity, challenge),
-                (None, None) => Proof::Password,
-            };
             let recovery = args
                 .option("code")
                 .map(|it| SecondFactor::RecoveryCode(CodeHash(self::token(it).0)));
@@ -112,6 +113,7 @@ pub(crate) fn operation(word: &str, args: &Args, user: UserId) -> Option<Operati
                 token,
                 user_agent: String::new(),
             };
+            let proof = proof(args, challenge);
             Authenticate { login, proof, code }.into()
         }
         "change_login_method" => {

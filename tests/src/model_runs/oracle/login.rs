@@ -191,7 +191,7 @@ impl Oracle {
                 return Err(Rejection::InvalidCode);
             }
             MethodChange::ActivateTotp(it) => {
-                (own.is_totp_pending, own.totp_step) = (false, Some(it.step))
+                (own.is_totp_pending, own.totp_step) = (false, Some(it.step));
             }
             MethodChange::RemoveTotp => (own.is_totp_pending, own.totp_step) = (false, None),
             MethodChange::AddPasskey(it, _) => own.passkeys.push(it.id),
