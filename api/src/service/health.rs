@@ -217,13 +217,14 @@ impl Health {
     }
 
     /// Returns the voter that had this node's address or name before, while this node does not vote itself.
-    /// Operators replace one machine after the other, so a node is ready only when it votes.
+    /// Operators replace one machine after the other, so a node is ready only when it votes. During joint
+    /// consensus the lost voter still counts, and losing another machine would stop the cluster.
     fn replaced(&self, status: &Status) -> Option<NodeId> {
         let address = status.addresses.get(&self.node)?;
-        if status.voters.contains(&self.node) {
+        if status.voters.contains(&self.node) && !status.is_changing {
             return None;
         }
-        let mut voters = status.voters.iter().copied();
-        voters.find(|voter| status.addresses.get(voter) == Some(address) || (self.follows)(*voter))
+        let mut others = status.voters.iter().copied().filter(|it| *it != self.node);
+        others.find(|voter| status.addresses.get(voter) == Some(address) || (self.follows)(*voter))
     }
 }
