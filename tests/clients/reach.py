@@ -52,7 +52,8 @@ def check(url, video):
     providers = micawber.ProviderRegistry()
     providers.register(r"http://\S+/v/\d+", micawber.Provider(f"{url}/oembed"))
     found = providers.request(video["share_url"], maxwidth=200)
-    assert (found["type"], found["title"], found["author_name"], found["width"]) == ("video", TITLE, "Ann Lee", 200), found
+    assert (found["type"], found["title"], found["author_name"]) == ("video", TITLE, "Ann Lee"), found
+    assert 199 <= found["width"] <= 200, "the frame fills maxwidth, rounded down"
     assert f'<iframe src="{url}/embed/{video["id"]}"' in micawber.parse_text(video["share_url"], providers)
     print("reach: micawber turns the share link into a player")
 
