@@ -34,7 +34,11 @@ async function checkTexts() {
     const [tag] = Intl.getCanonicalLocales(file.replace(/\.json$/, ""));
     assert.equal(file, `${tag}.json`, `rename locales/${file} to ${tag}.json`);
     const categories = new Intl.PluralRules(tag).resolvedOptions().pluralCategories.sort();
-    const texts = Object.entries(JSON.parse(await read(`locales/${file}`)));
+    const source = await read(`locales/${file}`);
+    const texts = Object.entries(JSON.parse(source));
+    // JSON.parse keeps only the last of two equal names.
+    const names = [...source.matchAll(/^  "([^"]+)":/gm)].map(([, name]) => name);
+    assert.deepEqual(names.filter((name, at) => names.indexOf(name) < at), [], `${file}: these names occur twice`);
     for (const [name, text] of texts) {
       assert.ok(name in english, `${file}: en.json has no text ${name}`);
       assert.deepEqual(placeholders(text), placeholders(english[name]), `${file}: the placeholders of ${name} differ`);

@@ -124,7 +124,7 @@ function offerResetLink(user, onDone) {
     modal.value = html`<${CopyDialog} title=${t("resetLink")} icon="key" hint=${t("resetLinkOnce", user)} text=${url} />`;
     onDone();
   };
-  confirmFirst({ title: t("resetLink"), text: t("resetLinkHint", user), action: t("createInvite"), run });
+  confirmFirst({ title: t("resetLink"), text: t("resetLinkWarning", user), action: t("createInvite"), run });
 }
 
 function chooseRole(user, onDone) {
