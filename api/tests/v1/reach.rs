@@ -23,9 +23,9 @@ async fn reach(api: &Api, page: &str) -> [bool; 3] {
             "{path}"
         );
     }
-    let mut found = Vec::new();
+    let (mut found, address) = (Vec::new(), page.split('?').next().unwrap());
     for path in LISTS {
-        found.push(api.client.get(path).await.text.contains("/v/"));
+        found.push(api.client.get(path).await.text.contains(address));
     }
     assert_eq!(found, [found[0]; 3]);
     [is_indexable, is_embeddable, found[0]]
