@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use chitchat::{
     Chitchat, ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, Heartbeat,
-    NodeState, spawn_chitchat,
+    NodeState, Serializable as _, spawn_chitchat,
 };
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -27,6 +27,8 @@ const ROUNDS_MISSED: u32 = 6;
 const DEAD_AFTER_MIN: Duration = Duration::from_secs(2);
 /// chitchat's own detector only chooses the nodes to gossip with, so it may be slow.
 const PHI: f64 = 24.0;
+/// chitchat 0.11 cannot respond once its digest fills a datagram, and neither can any node that receives that digest.
+const DIGEST_BYTES_MAX: usize = 65_000;
 /// Every node sets this key at its start. A state without it has not arrived yet.
 const FORMAT_KEY: &str = "format";
 const FORMAT: &str = "1";
@@ -191,6 +193,9 @@ impl GossipTask {
             let pause = self.options.interval * (slowdown(self.publish.borrow().len()) - 1) / 2;
             if updated.elapsed() >= pause {
                 updated = Instant::now();
+                if chitchat.with_chitchat(|it| digest_bytes(it)).await > DIGEST_BYTES_MAX {
+                    return EndReason::Broken("it lists too many nodes".into());
+                }
                 self.update_members(chitchat, observations).await;
             }
         }
@@ -340,6 +345,13 @@ fn duplicate_of_this_node(chitchat: &Chitchat) -> Option<SocketAddr> {
     let duplicate =
         ids.find(|id| id.node_id == own.node_id && id.generation_id > own.generation_id)?;
     Some(duplicate.gossip_advertise_addr)
+}
+
+/// A digest has each node's id and three counters.
+fn digest_bytes(chitchat: &Chitchat) -> usize {
+    let ids = chitchat.node_states().keys();
+    ids.map(|id| id.serialized_len() + 3 * size_of::<u64>())
+        .sum()
 }
 
 /// Returns the newest generation of each node with a complete state; for this node, its own.
