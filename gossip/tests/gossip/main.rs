@@ -431,13 +431,9 @@ async fn a_broken_chitchat_is_started_again() {
     let one = cluster.node(1, &[]).await;
     one.gossip.report(report(5));
     let rowdy = cluster.endpoint(9);
-    // chitchat's digests have no limit. With two thousand nodes a subtraction goes below zero.
-    for round in 0..5 {
-        rowdy.message(
-            one.endpoint.local_addr(),
-            crowd(&rowdy, 1000 * (round + 1), 500),
-        );
-    }
+    // chitchat's digests have no limit. With 1,500 nodes a subtraction goes below zero.
+    // They arrive in one message, so that the second node cannot learn a part of them before the first one fails.
+    rowdy.message(one.endpoint.local_addr(), crowd(&rowdy, 1000, 1500));
     let two = cluster.node(2, &[&one]).await;
     for node in [&one, &two] {
         until(&node.gossip, "business as usual", |members| {
