@@ -27,12 +27,14 @@ pub(crate) mod problem;
 mod publish;
 mod push;
 mod report;
+mod saved;
 mod scalar;
 mod search;
 mod session;
 mod site;
 pub(crate) mod source;
 mod spam;
+mod statistics;
 pub(crate) mod upload;
 mod user;
 mod video;
@@ -60,6 +62,7 @@ pub(crate) type V1 = Arc<V1State>;
 pub(crate) struct V1State {
     app: App,
     first_pages: feed::FirstPages,
+    rendered_videos: feed::RenderedVideos,
     /// Exports that are being sent.
     downloads: Pool<IpAddr>,
     streams: Pool<IpAddr>,
@@ -146,6 +149,13 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Write,  Required,  WRITE,    routes!(video::unlike_video)),
     endpoint(Read,   Optional,  READ,     routes!(video::list_user_videos)),
     endpoint(Read,   Optional,  READ,     routes!(video::list_user_likes)),
+    endpoint(Write,  Required,  WRITE,    routes!(saved::bookmark_video)),
+    endpoint(Write,  Required,  WRITE,    routes!(saved::unbookmark_video)),
+    endpoint(Read,   Required,  READ,     routes!(saved::list_bookmarks)),
+    endpoint(Write,  Required,  WRITE,    routes!(saved::repost_video)),
+    endpoint(Write,  Required,  WRITE,    routes!(saved::unrepost_video)),
+    endpoint(Read,   Required,  READ,     routes!(saved::list_reposts)),
+    endpoint(Read,   Required,  READ,     routes!(statistics::get_video_stats)),
     endpoint(Read,   Optional,  READ,     routes!(search::search_videos)),
     endpoint(Read,   Optional,  READ,     routes!(search::search_users)),
     endpoint(Read,   Optional,  READ,     routes!(search::search_tags)),
@@ -154,6 +164,11 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Write,  Required,  WRITE,    routes!(comment::create_comment)),
     endpoint(Read,   Optional,  READ,     routes!(comment::list_replies)),
     endpoint(Write,  Required,  WRITE,    routes!(comment::delete_comment)),
+    endpoint(Write,  Required,  WRITE,    routes!(comment::update_comment)),
+    endpoint(Write,  Required,  WRITE,    routes!(comment::like_comment)),
+    endpoint(Write,  Required,  WRITE,    routes!(comment::unlike_comment)),
+    endpoint(Write,  Required,  WRITE,    routes!(comment::pin_comment)),
+    endpoint(Write,  Required,  WRITE,    routes!(comment::unpin_comment)),
     endpoint(Read,   Optional,  READ,     routes!(feed::latest_feed)).tag(Tag::Feed),
     endpoint(Read,   Optional,  READ,     routes!(discovery::for_you_feed)).tag(Tag::Feed),
     endpoint(Read,   Optional,  READ,     routes!(discovery::trending_feed)).tag(Tag::Feed),
@@ -192,6 +207,9 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Read,   Required,  READ,     routes!(conversation::list_messages)),
     endpoint(Write,  Required,  WRITE,    routes!(conversation::send_message)),
     endpoint(Write,  Required,  WRITE,    routes!(conversation::mark_read)),
+    endpoint(Write,  Required,  WRITE,    routes!(conversation::delete_message)),
+    endpoint(Write,  Required,  WRITE,    routes!(conversation::accept_message_request)),
+    endpoint(Write,  Required,  WRITE,    routes!(conversation::decline_message_request)),
     endpoint(Read,   Required,  READ,     routes!(event::stream_events)).tag(Tag::Events),
     endpoint(Read,   Required,  READ,     routes!(notification::list_notifications)),
     endpoint(Write,  Required,  WRITE,    routes!(notification::read_notifications)),
@@ -215,6 +233,7 @@ pub(crate) fn state(app: App) -> V1 {
     Arc::new(V1State {
         app,
         first_pages: feed::FirstPages::default(),
+        rendered_videos: feed::RenderedVideos::default(),
         downloads: Pool::new(export::DOWNLOADS_MAX),
         streams: Pool::new(event::STREAMS_MAX),
         push_key: OnceLock::new(),

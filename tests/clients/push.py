@@ -50,6 +50,7 @@ def story(cluster, origin, device_key):
     # Standard base64 with padding is accepted, too.
     keys = {"p256dh": device_key, "auth": base64.b64encode(AUTH).decode()}
     for user, paths in [(reader, "/read"), (away, "/slow /gone /moved /busy /removed /ok")]:
+        v1(url, user, "PUT", f"/users/{ann['user_id']}/follow")
         for path in paths.split():
             subscription = {"endpoint": origin + path, "expirationTime": None, "keys": keys}
             v1(url, user, "POST", "/me/push-subscriptions", subscription)

@@ -194,9 +194,12 @@ impl Shape for ChatMessage {
         json.raw(",\"from_user_id\":");
         json.number(self.from.0);
         json.raw(",\"content\":");
-        // These clients cannot show a shared video, and would show an empty message.
-        let is_only_video = self.text.is_empty() && self.video.is_some();
-        json.text(if is_only_video { "[video]" } else { &self.text });
+        // These clients would show an empty message.
+        json.text(match &*self.text {
+            "" if self.is_deleted() => "[deleted]",
+            "" => "[video]",
+            text => text,
+        });
         json.raw(",\"create_time\":");
         json.number(self.created.0);
         json.raw("}");

@@ -91,7 +91,7 @@ codes! {
     3001 UserNotFound          200 404 "no such user";
     3002 VideoNotFound         200 404 "no such video";
     3003 CommentNotFound       200 404 "no such comment on this video";
-    3004 NotTheAuthor          200 403 "only the author may do this; a video's author may also delete its comments";
+    3004 NotTheAuthor          200 403 "only the author may do this; a video's author may also pin and delete its comments";
     3005 CannotFollowSelf      200 400 "you cannot follow yourself";
     3006 CannotMessageSelf     200 400 "you cannot send a message to yourself";
     3007 FriendsOnly           200 403 "messages can only be sent to friends: follow each other first";
@@ -104,6 +104,8 @@ codes! {
     3014 VideoTooLong          200 400 "the video is too long: shorten it and upload it again";
     3015 CaptionsInvalid       200 400 "the file is not valid WebVTT or SRT: correct the line that the message names";
     3016 TooManyCaptions       200 409 "this video has captions in the maximum number of languages: remove some first";
+    3017 CannotRepost          200 409 "only public videos of other users can be reposted";
+    3018 CannotPinReply        200 409 "a reply cannot be pinned: pin the comment that begins its thread";
     3020 Blocked               200 403 "you have blocked this user: unblock them first";
     3021 CommentsOff           200 403 "comments are turned off for this video";
     3022 MessagesRestricted    200 403 "this user does not accept messages from you";
@@ -274,6 +276,7 @@ impl From<Code> for ApiError {
 }
 
 impl From<Rejection> for ApiError {
+    #[expect(clippy::too_many_lines, reason = "one line for each rejection")]
     fn from(rejection: Rejection) -> Self {
         let until = |code, retry_ms| Self {
             message: rejection.to_string(),
@@ -329,6 +332,8 @@ impl From<Rejection> for ApiError {
             Rejection::IdentityTaken => Code::IdentityTaken,
             Rejection::LastLoginMethod => Code::LastLoginMethod,
             Rejection::TooManyCredentials => Code::TooManyCredentials,
+            Rejection::CannotRepost => Code::CannotRepost,
+            Rejection::CannotPinReply => Code::CannotPinReply,
             Rejection::LastAdmin => Code::LastAdmin,
             Rejection::OwnCase => Code::OwnCase,
             Rejection::SubjectChanged => Code::SubjectChanged,

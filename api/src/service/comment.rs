@@ -1,11 +1,11 @@
 //! Comments on videos.
-use model::engine::command::Reply;
+use model::engine::command::{Operation, Reply};
 use model::engine::idempotency::fingerprint;
-use model::engine::key::{CommentOn, Newest};
-use model::engine::read::Read as _;
 use model::id::CommentId;
 use model::privacy::visibility::VideoRef;
-use model::social::comment::{AddComment, AddReply, CommentItem};
+use model::social::comment::change::EditComment;
+use model::social::comment::{self, AddComment, AddReply, CommentItem};
+use raft::interface::Written;
 
 use crate::http::error::{ApiError, Code};
 use crate::service::call::Call;
@@ -23,7 +23,6 @@ pub(crate) async fn add(
     reply_to: Option<CommentId>,
     text: Input<'_>,
 ) -> Result<CommentItem, ApiError> {
-    let lines = text::lines(text.field, text.value.trim(), TEXT_CHARACTERS_MAX)?;
     let operation = |text| match reply_to {
         None => with_link(link, AddComment { video, text }),
         Some(reply_to) => with_link(
@@ -35,30 +34,63 @@ pub(crate) async fn add(
             },
         ),
     };
-    let sent = fingerprint(&operation(lines.clone()));
-    let filtered = call.app.filtered(text.field, lines, |words| words.comments);
-    let written = call
-        .write_checked(caller, sent, filtered.map(operation))
-        .await?;
+    let written = write(call, caller, text, operation).await?;
     let (comment, reply_to) = match &written.reply {
         Reply::Commented { comment } => (comment, None),
         Reply::Replied { comment, reply_to } => (comment, Some(*reply_to)),
         other => return Err(call.unexpected(other)),
     };
     let reader = call.read_on(caller, &written).await?;
-    let author = model::account::user::profile(&reader.view, Some(caller.user), comment.author)?
-        .ok_or(Code::UserNotFound)?;
-    // A retry shows the text as the first request stored it.
-    let stored = reader.view.read(&CommentOn {
-        video,
-        comment: Newest(comment.id),
-    })?;
+    // A retry shows the comment as it is stored.
+    if let Some(item) = comment::item(&reader.view, video, comment.id)? {
+        return Ok(item);
+    }
+    let author = model::account::user::profile(&reader.view, Some(caller.user), comment.author)?;
     Ok(CommentItem {
         id: comment.id,
-        author,
-        text: stored.map_or_else(|| comment.text.clone(), |it| it.text),
+        author: author.ok_or(Code::UserNotFound)?,
+        text: comment.text.clone(),
         created: comment.created,
         reply_to,
         reply_count: 0,
+        like_count: 0,
+        edited: None,
+        is_pinned: false,
     })
+}
+
+/// Validates and replaces the text of a comment, and returns the comment.
+pub(crate) async fn edit(
+    call: &Call,
+    caller: Caller,
+    VideoRef { id: video, link }: VideoRef,
+    comment: CommentId,
+    text: Input<'_>,
+) -> Result<CommentItem, ApiError> {
+    let operation = |text| {
+        with_link(
+            link,
+            EditComment {
+                video,
+                comment,
+                text,
+            },
+        )
+    };
+    let written = write(call, caller, text, operation).await?;
+    let view = call.read_on(caller, &written).await?.view;
+    Ok(comment::item(&view, video, comment)?.ok_or(Code::CommentNotFound)?)
+}
+
+async fn write(
+    call: &Call,
+    caller: Caller,
+    text: Input<'_>,
+    operation: impl Fn(String) -> Operation,
+) -> Result<Written, ApiError> {
+    let lines = text::lines(text.field, text.value.trim(), TEXT_CHARACTERS_MAX)?;
+    let sent = fingerprint(&operation(lines.clone()));
+    let filtered = call.app.filtered(text.field, lines, |words| words.comments);
+    call.write_checked(caller, sent, filtered.map(operation))
+        .await
 }

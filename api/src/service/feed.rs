@@ -1,14 +1,15 @@
-//! Caches for the feed of all videos: the ids of the newest ones, and rendered first pages.
+//! What feeds share: muted words, and caches of the ids of the newest videos and of rendered first pages.
 use std::sync::Arc;
 
+use index::search::MutedWords;
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::page::Page;
 use model::privacy::visibility::Labels;
 use model::time::Timestamp;
-use model::video::VideoItem;
 use model::video::feed::{self, Head};
+use model::video::{VideoItem, details, viewing};
 use parking_lot::RwLock;
 use raft::position::Position;
 use storage::state::SharedView;
@@ -19,6 +20,61 @@ use crate::delivery::fetch::Fetcher;
 const NEWEST_MAX: usize = 1_024;
 /// How many variants of the first page an API caches.
 const VARIANTS_MAX: usize = 4;
+
+/// A page is refilled at most this often after muted videos were removed.
+const REFILLS_MAX: usize = 8;
+
+/// The words and hashtags that a viewer's feeds omit.
+pub(crate) struct Muted(MutedWords, Option<UserId>);
+
+impl Muted {
+    pub(crate) fn of(view: &impl View, viewer: Option<UserId>) -> Result<Self, Fault> {
+        let words = viewer
+            .map(|it| viewing::muted_words(view, it))
+            .transpose()?;
+        Ok(Self(MutedWords::new(words.iter().flatten()), viewer))
+    }
+
+    pub(crate) fn hides(&self, view: &impl View, item: &VideoItem) -> Result<bool, Fault> {
+        Ok(!self.0.is_empty()
+            && self.1 != Some(item.author.id)
+            && (self.0.are_in(&item.title)
+                || self.0.are_in(&details::get(view, item.id)?.description)))
+    }
+
+    /// Returns the page that `read(after, limit)` returns, with later videos in place of the muted ones.
+    pub(crate) fn page(
+        &self,
+        view: &impl View,
+        (after, limit): (Option<u64>, usize),
+        mut read: impl FnMut(Option<u64>, usize) -> Result<Page<VideoItem>, Fault>,
+    ) -> Result<Page<VideoItem>, Fault> {
+        if self.0.is_empty() {
+            return read(after, limit);
+        }
+        let (mut page, mut missing) = (
+            Page {
+                items: Vec::new(),
+                next: after,
+            },
+            limit,
+        );
+        for _ in 0..=REFILLS_MAX {
+            let more = read(page.next, std::mem::take(&mut missing))?;
+            page.next = more.next;
+            for item in more {
+                match self.hides(view, &item)? {
+                    true => missing += 1,
+                    false => page.items.push(item),
+                }
+            }
+            if missing == 0 || page.next.is_none() {
+                break;
+            }
+        }
+        Ok(page)
+    }
+}
 
 /// Caches the ids of the newest videos for all requests. One list serves views of any age (see [`Head`]), and
 /// only changes to the feed make it stale.
@@ -42,7 +98,11 @@ impl NewestVideos {
         bound: Option<Timestamp>,
         limit: usize,
     ) -> Result<Page<VideoItem>, Fault> {
-        let page = feed::before_by(&*self.covering(view)?, view, viewer, bound, limit)?;
+        let head = self.covering(view)?;
+        let read = |after: Option<u64>, limit| {
+            feed::before_by(&head, view, viewer, after.map(Timestamp), limit)
+        };
+        let page = Muted::of(view, viewer)?.page(view, (bound.map(|it| it.0), limit), read)?;
         self.fetcher.warm(&page.items);
         Ok(page)
     }
@@ -86,7 +146,8 @@ impl SharedVideos {
     /// Returns whether `viewer` gets the same videos. If not, the viewer's page must be read separately.
     pub(crate) fn are_for(&self, view: &impl View, viewer: Option<UserId>) -> Result<bool, Fault> {
         viewer.map_or(Ok(true), |viewer| {
-            feed::is_like_guests(view, viewer, &self.authors, self.labels)
+            Ok(viewing::muted_words(view, viewer)?.is_empty()
+                && feed::is_like_guests(view, viewer, &self.authors, self.labels)?)
         })
     }
 }

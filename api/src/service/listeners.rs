@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use model::engine::event::Event;
-use model::id::UserId;
+use model::id::{MessageId, UserId};
 use parking_lot::Mutex;
 use raft::replica::Replica;
 use raft::subscriber::{Subscriber, Update};
 use tokio::sync::Notify;
 
-/// Maximum length of [`Changes::readers`].
+/// Maximum length of [`Changes::readers`] and of [`Changes::deleted`].
 const READERS_MAX: usize = 16;
 
 /// All listeners on this node. Clones share them.
@@ -43,6 +43,8 @@ pub(crate) struct Changes {
     /// Peers who have read the user's messages.
     pub(crate) readers: Vec<UserId>,
     pub(crate) lacks_readers: bool,
+    /// Some of the messages that were deleted, with the peers of their conversations.
+    pub(crate) deleted: Vec<(UserId, MessageId)>,
     /// The replica has stopped, and no further changes will be reported.
     pub(crate) has_ended: bool,
 }
@@ -122,6 +124,16 @@ impl Registry {
                 wake(to, Some(from), &|it| it.messages = true);
                 wake(from, Some(to), &|it| it.messages = true);
             }
+            Event::MessageDeleted { message, from, to } => {
+                for (user, peer) in [(from, to), (to, from)] {
+                    wake(user, None, &|it| {
+                        it.messages = true;
+                        it.deleted.truncate(READERS_MAX - 1);
+                        it.deleted.push((peer, message));
+                    });
+                }
+            }
+            Event::FolderChanged { user } => wake(user, None, &|it| it.messages = true),
             Event::MessagesRead { user, peer } => {
                 wake(user, None, &|it| it.messages = true);
                 wake(peer, None, &|it| it.add_reader(user));

@@ -1,11 +1,13 @@
-//! Gathers views and likes in memory, and moves them to the log in batches. A crash loses what was gathered.
-use std::collections::BTreeMap;
+//! Gathers views, likes and sums of plays in memory, and moves them to the log in batches. A crash loses what was gathered.
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use index::feed::FeedIndex;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
-use model::time;
+use model::time::{self, Timestamp};
+use model::video::statistics::{PlayList, Plays, RecordPlays};
 use model::video::viewing::{self, BATCH_MAX, Group, RecordViews, Signal};
 use parking_lot::Mutex;
 use raft::interface::{Consistency, Error, Reading};
@@ -13,6 +15,7 @@ use storage::state::SharedView;
 use tokio::sync::Notify;
 
 use crate::http::error::{ApiError, Code};
+use crate::limits::rate_limit::LimitKey;
 use crate::service::app::{App, NodeParts};
 use crate::service::call::Call;
 use crate::service::indexes::Followed;
@@ -22,6 +25,12 @@ const WAITING_MAX: usize = 20 * BATCH_MAX;
 const USER_WAITING_MAX: usize = 1_000;
 /// The maximum number of commands in one run of the counting job.
 const COUNTS_MAX: usize = 10;
+/// In one period, a node counts one view and one skip of a video per user, and this many of each per address of guests,
+/// who may share it.
+const GUEST_PLAYS_MAX: u8 = 20;
+const PERIOD_MS: u64 = 60 * 60 * 1000;
+/// A period ends early after this many pairs of a client and a video: about 4 MB.
+const PLAYERS_MAX: usize = 200_000;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 type Signals = Vec<(VideoId, Signal)>;
@@ -30,7 +39,16 @@ type Signals = Vec<(VideoId, Signal)>;
 pub(crate) struct Views {
     pub(crate) index: Followed<FeedIndex>,
     buffer: Mutex<Buffer>,
+    players: Mutex<Players>,
     filled: Notify,
+}
+
+/// Counts the recent plays of each client and video under a hash, whose random key ends with the period.
+#[derive(Default)]
+struct Players {
+    period: u64,
+    key: RandomState,
+    counts: HashMap<u64, u8>,
 }
 
 #[derive(Default)]
@@ -42,6 +60,7 @@ struct Buffer {
     sent: BTreeMap<UserId, Group>,
     /// Whether `sent` has yet to be committed.
     is_unconfirmed: bool,
+    plays: BTreeMap<VideoId, Plays>,
 }
 
 /// The work of the background jobs for views.
@@ -57,6 +76,7 @@ impl Views {
                 [parts.hashing.clone(), parts.blocking.clone()],
             ),
             buffer: Mutex::default(),
+            players: Mutex::default(),
             filled: Notify::new(),
         }
     }
@@ -68,6 +88,42 @@ impl Views {
         let groups = groups.into_iter().flatten();
         let current = groups.filter(|it| it.generation == generation);
         current.flat_map(|it| it.signals.clone()).collect()
+    }
+
+    /// Adds plays to the statistics, except those beyond the client's limit or a full batch.
+    pub(crate) fn add_plays(
+        &self,
+        client: LimitKey,
+        now: Timestamp,
+        new: Vec<(VideoId, Signal, Plays)>,
+    ) {
+        let (players, period) = (&mut *self.players.lock(), now.0 / PERIOD_MS);
+        if players.period != period || players.counts.len() >= PLAYERS_MAX {
+            *players = Players {
+                period,
+                ..Players::default()
+            };
+        }
+        let limit = if matches!(client, LimitKey::User(_)) {
+            1
+        } else {
+            GUEST_PLAYS_MAX
+        };
+        let waiting = &mut self.buffer.lock().plays;
+        for (video, signal, play) in new {
+            let count = players
+                .counts
+                .entry(
+                    players
+                        .key
+                        .hash_one((client, video, signal == Signal::Watched)),
+                )
+                .or_default();
+            if *count < limit && (waiting.len() < BATCH_MAX || waiting.contains_key(&video)) {
+                *count += 1;
+                waiting.entry(video).or_default().add(&play);
+            }
+        }
     }
 
     pub(crate) fn add(
@@ -119,8 +175,11 @@ impl ViewRecorder {
     ///
     /// # Errors
     /// If the log is unavailable. The next call sends the same signals again, which cannot count them twice.
+    /// Plays could, so those of a failed call are lost.
     pub async fn flush(&self) -> Result<(), Error> {
         let (views, replica) = (&self.0.views, self.0.parts.replica.for_node());
+        let plays = std::mem::take(&mut views.buffer.lock().plays);
+        let mut plays = (!plays.is_empty()).then(|| PlayList(Vec::from_iter(plays)));
         let mut groups: Vec<Group> = {
             let buffer = &mut *views.buffer.lock();
             if !buffer.is_unconfirmed {
@@ -129,14 +188,14 @@ impl ViewRecorder {
             buffer.is_unconfirmed = !buffer.sent.is_empty();
             buffer.sent.values().cloned().collect()
         };
-        if groups.is_empty() {
+        if groups.is_empty() && plays.is_none() {
             return Ok(());
         }
         let position = replica.read(Consistency::Local, TIMEOUT).await?.position;
         let filter = |index: &FeedIndex| groups.iter_mut().for_each(|it| index.retain_new(it));
         views.index.read(position, filter).await;
         groups.retain(|it| !it.signals.is_empty());
-        while !groups.is_empty() {
+        while !groups.is_empty() || plays.is_some() {
             let mut size = 0;
             let fits = |it: &&Group| {
                 size += it.signals.len();
@@ -145,7 +204,11 @@ impl ViewRecorder {
             let groups = groups
                 .drain(..groups.iter().take_while(fits).count())
                 .collect();
-            let batch = RecordViews { groups }.into();
+            let views = RecordViews { groups };
+            let batch = match plays.take() {
+                Some(plays) => RecordPlays { views, plays }.into(),
+                None => views.into(),
+            };
             replica.propose(batch, TIMEOUT).await?;
         }
         views.buffer.lock().is_unconfirmed = false;

@@ -1,7 +1,10 @@
 //! Comments, with one level of replies.
+use model::engine::command::Operation;
 use model::engine::view::View;
 use model::error::Fault;
-use model::id::{CommentId, VideoId};
+use model::id::{CommentId, UserId, VideoId};
+use model::privacy::visibility::VideoRef;
+use model::social::comment::change::{LikeComment, PinComment};
 use model::social::comment::{self, CommentItem, DeleteComment};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -11,6 +14,7 @@ use crate::service;
 use crate::service::call::Call;
 use crate::service::session::Reader;
 use crate::service::text::Input;
+use crate::service::video::with_link;
 use crate::v1::call::{Link, V1Call, created, ok};
 use crate::v1::paging::{Paging, page};
 use crate::v1::scalar::{Id, Time, parse_id};
@@ -33,6 +37,17 @@ pub(super) struct Comment {
     #[schema(value_type = Option<String>, nullable = false)]
     reply_to: Option<Id>,
     reply_count: u64,
+    like_count: u64,
+    /// Whether the viewer likes it. Absent without a token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    liked: Option<bool>,
+    /// Whether the video's author has pinned it. Only a video's own list of comments tells this.
+    pinned: bool,
+    /// The time of the last edit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = DateTime, nullable = false)]
+    edited_at: Option<Time>,
 }
 
 page!(CommentPage of Comment);
@@ -48,21 +63,32 @@ struct NewComment {
     reply_to: Option<String>,
 }
 
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct CommentUpdate {
+    #[schema(min_length = 1, max_length = 500)]
+    text: String,
+}
+
 impl Comment {
     pub(super) fn new(
         call: &Call,
-        view: &impl View,
+        (view, viewer): (&impl View, Option<UserId>),
         item: CommentItem,
         follows_you: Option<bool>,
     ) -> Result<Self, Fault> {
         Ok(Self {
             id: Id(item.id.0),
+            liked: viewer.map(|it| item.is_liked(view, it)).transpose()?,
             author: User::new(call, item.author, follows_you),
             mentions: mentions(view, &item.text)?,
             text: item.text,
             created_at: Time(item.created),
             reply_to: item.reply_to.map(|id| Id(id.0)),
             reply_count: item.reply_count,
+            like_count: item.like_count,
+            pinned: item.is_pinned,
+            edited_at: item.edited.map(Time),
         })
     }
 }
@@ -76,7 +102,7 @@ fn respond(
     let marks = follows_viewer(reader, &items, |item| item.author.id)?;
     let items = items.into_iter().zip(marks);
     let items = items
-        .map(|(item, mark)| Comment::new(call, &reader.view, item, mark))
+        .map(|(item, mark)| Comment::new(call, (&reader.view, reader.viewer()), item, mark))
         .collect::<Result<_, _>>()?;
     Ok(ok(&CommentPage { items, next_cursor }))
 }
@@ -84,7 +110,7 @@ fn respond(
 /// List a video's top-level comments
 #[utoipa::path(
     get, path = "/v1/videos/{id}/comments", tag = "comments", params(Paging, Link),
-    responses((status = 200, description = "Newest first", body = CommentPage))
+    responses((status = 200, description = "The pinned comment, and then newest first", body = CommentPage))
 )]
 pub(super) async fn list_comments(call: V1Call) -> HandlerResult {
     let (video, paging) = (call.video()?, Paging::of(&call)?);
@@ -139,7 +165,12 @@ pub(super) async fn create_comment(call: V1Call) -> HandlerResult {
     })?;
     let view = call.read_locally().await?.view;
     // The author is the viewer, and users cannot follow themselves.
-    Ok(created(&Comment::new(&call, &view, item, Some(false))?))
+    Ok(created(&Comment::new(
+        &call,
+        (&view, Some(caller.user)),
+        item,
+        Some(false),
+    )?))
 }
 
 /// Delete a comment and its replies
@@ -153,5 +184,97 @@ pub(super) async fn delete_comment(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let (video, comment) = (call.id("id", VideoId)?, call.id("comment_id", CommentId)?);
     call.write_and_respond(caller, DeleteComment { video, comment })
+        .await
+}
+
+/// Edit your comment
+///
+/// The rules and quotas for new comments apply, but nobody is notified. If another user has pinned the comment, the pin
+/// ends. Requires the feature `everyday`.
+#[utoipa::path(
+    patch, path = "/v1/videos/{id}/comments/{comment_id}", tag = "comments", request_body = CommentUpdate, params(Link),
+    responses((status = 200, description = "The comment", body = Comment))
+)]
+pub(super) async fn update_comment(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let (video, id) = (call.video()?, call.id("comment_id", CommentId)?);
+    let CommentUpdate { text } = call.json()?;
+    let item = service::comment::edit(&call, caller, video, id, Input::new("text", &text)).await?;
+    let view = call.read_locally().await?.view;
+    Ok(ok(&Comment::new(
+        &call,
+        (&view, Some(caller.user)),
+        item,
+        Some(false),
+    )?))
+}
+
+/// Like a comment
+///
+/// Requires the feature `everyday`.
+#[utoipa::path(
+    put, path = "/v1/videos/{id}/comments/{comment_id}/like", tag = "comments", params(Link),
+    responses((status = 204, description = "You like the comment"))
+)]
+pub(super) async fn like_comment(call: V1Call) -> HandlerResult {
+    change(call, |video, comment| LikeComment {
+        video,
+        comment,
+        is_on: true,
+    })
+    .await
+}
+
+/// Remove your like from a comment
+#[utoipa::path(
+    delete, path = "/v1/videos/{id}/comments/{comment_id}/like", tag = "comments", params(Link),
+    responses((status = 204, description = "You do not like the comment"))
+)]
+pub(super) async fn unlike_comment(call: V1Call) -> HandlerResult {
+    change(call, |video, comment| LikeComment {
+        video,
+        comment,
+        is_on: false,
+    })
+    .await
+}
+
+/// Pin a comment under your video
+///
+/// It replaces any other pinned comment, and cannot be a reply. Requires the feature `everyday`.
+#[utoipa::path(
+    put, path = "/v1/videos/{id}/comments/{comment_id}/pin", tag = "comments", params(Link),
+    responses((status = 204, description = "The comment is pinned"))
+)]
+pub(super) async fn pin_comment(call: V1Call) -> HandlerResult {
+    change(call, |video, comment| PinComment {
+        video,
+        comment,
+        is_on: true,
+    })
+    .await
+}
+
+/// Unpin a comment
+#[utoipa::path(
+    delete, path = "/v1/videos/{id}/comments/{comment_id}/pin", tag = "comments", params(Link),
+    responses((status = 204, description = "The comment is not pinned"))
+)]
+pub(super) async fn unpin_comment(call: V1Call) -> HandlerResult {
+    change(call, |video, comment| PinComment {
+        video,
+        comment,
+        is_on: false,
+    })
+    .await
+}
+
+async fn change<O: Into<Operation>>(
+    call: V1Call,
+    operation: fn(VideoId, CommentId) -> O,
+) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let (VideoRef { id, link }, comment) = (call.video()?, call.id("comment_id", CommentId)?);
+    call.write_and_respond(caller, with_link(link, operation(id, comment)))
         .await
 }

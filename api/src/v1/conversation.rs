@@ -3,8 +3,8 @@ use model::engine::command::Reply;
 use model::id::{MessageId, UserId, VideoId};
 use model::page::Page;
 use model::privacy::visibility::VideoRef;
-use model::social::conversation::{self, MarkRead};
-use model::social::message::{self, ChatMessage, Part};
+use model::social::conversation::{self, AnswerRequest, Folder, MarkRead};
+use model::social::message::{self, ChatMessage, DeleteMessage, Part};
 use model::video;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -17,12 +17,18 @@ use crate::service::session::Reader;
 use crate::service::text::Input;
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::paging::{Paging, page};
-use crate::v1::scalar::{Id, Time, parse_id};
+use crate::v1::scalar::{Id, Names, Time, parse_id};
 use crate::v1::user::{User, follows_viewer};
 use crate::v1::video::Video;
 
 /// Set in the sort key of a cursor that moves towards newer messages. Ids are below 2^53.
 const FORWARD: u64 = 1 << 63;
+
+pub(super) const FOLDERS: Names<Folder> = Names(&[
+    ("accepted", Folder::Accepted),
+    ("requests", Folder::Requests),
+    ("declined", Folder::Declined),
+]);
 
 /// A chat message.
 #[derive(Serialize, ToSchema)]
@@ -32,8 +38,12 @@ pub(super) struct Message {
     id: Id,
     #[schema(value_type = String)]
     sender_id: Id,
-    /// Empty if the message only shares a video.
+    /// Empty if the message only shares a video, or was deleted.
     text: String,
+    /// Present if its sender has deleted it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    deleted: Option<bool>,
     /// The id of a shared video.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, nullable = false)]
@@ -53,6 +63,9 @@ pub(super) struct Conversation {
     last_message: Message,
     /// The number of the other user's messages that you have not marked as read.
     unread_count: u64,
+    /// Known values: `accepted`, `requests` (begun by a user whom you did not follow), `declined`. Only the messages of
+    /// accepted conversations are pushed.
+    folder: &'static str,
     /// The other user has read the messages up to this id. Absent if none are read.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, nullable = false)]
@@ -63,6 +76,8 @@ pub(super) struct Conversation {
 #[derive(Serialize, ToSchema)]
 struct MessagePage {
     items: Vec<Message>,
+    /// As in a conversation.
+    folder: &'static str,
     /// The `cursor` of the next page. Absent at the end of the list.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -108,6 +123,7 @@ impl Message {
         Ok(Self {
             id: Id(message.id.0),
             sender_id: Id(message.from.0),
+            deleted: message.is_deleted().then_some(true),
             text: message.text,
             video_id: message.video.map(|it| Id(it.id.0)),
             video: shared.map(|it| Video::of(call, reader, it)).transpose()?,
@@ -118,16 +134,21 @@ impl Message {
 
 /// List your conversations
 #[utoipa::path(
-    get, path = "/v1/conversations", tag = "conversations", params(Paging),
+    get, path = "/v1/conversations", tag = "conversations",
+    params(Paging, ("folder" = Option<String>, Query, nullable = false,
+        description = "List only those in this folder: `accepted`, `requests` or `declined`.")),
     responses((status = 200, description = "Most recent message first", body = ConversationPage))
 )]
 pub(super) async fn list_conversations(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
     let paging = Paging::of(&call)?;
     let reader = paging.catch_up(reader).await?;
-    let before = paging.after.map(MessageId);
+    let (before, folder) = (
+        paging.after.map(MessageId),
+        FOLDERS.parse("folder", call.query("folder")?)?,
+    );
     let Page { items, next } =
-        conversation::of_user(&reader.view, caller.user, before, paging.limit)?;
+        conversation::of_user(&reader.view, caller.user, folder, before, paging.limit)?;
     let next_cursor = paging.cursor(&reader, next);
     let marks = follows_viewer(&reader, &items, |item| item.peer.id)?;
     let items = items.into_iter().zip(marks).map(|(item, mark)| {
@@ -136,6 +157,7 @@ pub(super) async fn list_conversations(call: V1Call) -> HandlerResult {
             user: User::new(&call, item.peer, mark),
             last_message: Message::of(&call, &reader, item.last)?,
             unread_count: item.unread_count,
+            folder: FOLDERS.name(item.folder),
             peer_read_up_to: read.map(|it| Id(it.0)),
         })
     });
@@ -174,6 +196,7 @@ pub(super) async fn list_messages(call: V1Call) -> HandlerResult {
     let items = items.into_iter().map(|it| Message::of(&call, &reader, it));
     Ok(ok(&MessagePage {
         next_cursor: paging.cursor(&reader, last),
+        folder: FOLDERS.name(conversation::folder(&reader.view, caller.user, peer)?),
         items: items.collect::<Result<_, _>>()?,
         peer_read_up_to: conversation::read_by(&reader.view, caller.user, peer)?.map(|it| Id(it.0)),
     }))
@@ -231,4 +254,49 @@ pub(super) async fn mark_read(call: V1Call) -> HandlerResult {
         .transpose()?;
     call.write_and_respond(caller, MarkRead { peer, up_to })
         .await
+}
+
+/// Delete a message that you have sent
+///
+/// Both users then see it as `deleted`. Moderators still get its text if the recipient reports it within a tenth of
+/// the erasure deadline, which is three days by default. Requires the feature `everyday`.
+#[utoipa::path(
+    delete, path = "/v1/conversations/{user_id}/messages/{id}", tag = "conversations",
+    responses((status = 204, description = "The message is deleted"))
+)]
+pub(super) async fn delete_message(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let (to, message) = (call.id("user_id", UserId)?, call.id("id", MessageId)?);
+    call.write_and_respond(caller, DeleteMessage { to, message })
+        .await
+}
+
+/// Accept the messages of a user
+///
+/// Replying and following do so too. Requires the feature `everyday`.
+#[utoipa::path(
+    put, path = "/v1/me/message-requests/{id}", tag = "conversations",
+    responses((status = 204, description = "The conversation is in the folder `accepted`"))
+)]
+pub(super) async fn accept_message_request(call: V1Call) -> HandlerResult {
+    call.write_about_user(|peer| AnswerRequest {
+        peer,
+        is_accepted: true,
+    })
+    .await
+}
+
+/// Decline the messages of a user
+///
+/// That user is not told, and can still write. The messages are neither pushed nor counted as unread.
+#[utoipa::path(
+    delete, path = "/v1/me/message-requests/{id}", tag = "conversations",
+    responses((status = 204, description = "The conversation is in the folder `declined`"))
+)]
+pub(super) async fn decline_message_request(call: V1Call) -> HandlerResult {
+    call.write_about_user(|peer| AnswerRequest {
+        peer,
+        is_accepted: false,
+    })
+    .await
 }

@@ -4,25 +4,39 @@ use std::collections::BTreeMap;
 use axum::response::IntoResponse;
 use http::StatusCode;
 use index::feed::{FeedIndex, Reason, Tuning};
-use model::id::VideoId;
+use index::search::MutedWords;
+use model::account::user;
+use model::engine::level;
+use model::engine::view::View;
+use model::error::Fault;
+use model::id::{UserId, VideoId};
 use model::page::Page;
 use model::privacy::visibility::{self, Context, UserState, VideoRef};
-use model::video::feed;
-use model::video::viewing::{self, Signal, TuneFeed};
+use model::video::following::{self, Reposts};
+use model::video::statistics::Plays;
+use model::video::viewing::{self, MuteWords, Signal, TuneFeed};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::delivery::url;
+use crate::http::address::subnet;
 use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::limits::rate_limit::LimitScope;
+use crate::limits::rate_limit::{LimitKey, LimitScope};
+use crate::service::feed::Muted;
 use crate::service::ranking::{self, Walk};
-use crate::service::session::Caller;
+use crate::service::session::Reader;
+use crate::service::text;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::paging::{Paging, invalid_cursor};
 use crate::v1::scalar::{Id, parse_id};
+use crate::v1::user::User;
 use crate::v1::video::{self, VideoPage};
 
 const REPORTS_MAX: usize = 100;
+const MUTED_WORDS_MAX: usize = 100;
+const MUTED_CHARACTERS_MAX: usize = 50;
+/// A cursor of the following feed lists this many of the latest reposts, so that their videos are not shown again.
+const REPOSTS_MAX: usize = 100;
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -47,7 +61,8 @@ struct ViewReport {
 /// Why a video is in the for-you feed.
 #[derive(Serialize, ToSchema)]
 pub(super) struct FeedReason {
-    /// Known values: `similar`, `trending`, `new`, `following`, `latest`.
+    /// Known values: `similar`, `trending`, `new`, `following`, `latest`, `seen` (you have seen all videos, and this
+    /// one longest ago).
     kind: &'static str,
     /// For `similar`: the video that you watched or liked, if you can still see it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -63,6 +78,9 @@ pub(super) struct FeedReason {
 struct FeedPreferences {
     /// If `false`, the order of the for-you feed does not depend on what you watch, like or follow.
     personalized: bool,
+    /// Your feeds omit the videos whose title or description has one of these words or phrases, also as a hashtag. An
+    /// entry that begins with `#` matches only the hashtag. Case, accents and width are ignored.
+    muted_words: Vec<String>,
 }
 
 /// An absent member stays unchanged.
@@ -71,11 +89,15 @@ struct FeedPreferences {
 struct FeedPreferencesUpdate {
     #[schema(nullable = false)]
     personalized: Option<bool>,
+    /// Replaces the list. An entry has at most 50 characters. Requires the feature `everyday`.
+    #[schema(nullable = false, max_items = 100)]
+    muted_words: Option<Vec<String>>,
 }
 
 /// Report watch times
 ///
-/// Repeats are harmless. Reports of guests and suspended users, and of videos that neither you nor guests can see, are ignored.
+/// With a token, repeats are harmless. Without one, each report counts in `guest_play_count`, up to a limit per address.
+/// Reports of suspended users, and of videos that neither you nor guests can see, are ignored.
 /// Requires the feature `discovery`.
 #[utoipa::path(
     post, path = "/v1/views", tag = "feeds", request_body = ViewReports,
@@ -88,12 +110,11 @@ pub(super) async fn report_views(call: V1Call) -> HandlerResult {
         let message = format!("views has more than {REPORTS_MAX} items: send several requests");
         return Err(ApiError::invalid(Code::BodyMalformed, "views", message));
     }
-    let accepted = Ok(StatusCode::ACCEPTED.into_response());
-    let Some(caller @ Caller { user, .. }) = reader.caller else {
-        return accepted;
-    };
-    call.limit_user(LimitScope::WritePerUser, caller)?;
-    let (view, mut signals) = (&reader.view, Vec::with_capacity(views.len()));
+    let (view, user) = (&reader.view, reader.viewer());
+    reader.caller.map_or(Ok(()), |caller| {
+        call.limit_user(LimitScope::WritePerUser, caller)
+    })?;
+    let (mut signals, mut plays) = (Vec::with_capacity(views.len()), Vec::new());
     let least_ms = Tuning::read(view)?.watched_ms_min;
     for report in views {
         let id = VideoId(parse_id("video_id", &report.video_id)?);
@@ -101,25 +122,49 @@ pub(super) async fn report_views(call: V1Call) -> HandlerResult {
         let video = VideoRef { id, link };
         // A guest's view needs half the reads, and anybody may watch what a guest may.
         let visible = |viewer| visibility::video(view, viewer, video, Context::Interaction);
-        if let Some(record) =
-            visible(None)?.map_or_else(|| visible(Some(user)), |it| Ok(Some(it)))?
-        {
-            let half_ms = record.media.map(|it| it.original.duration_ms / 2);
-            signals.push(match half_ms.unwrap_or(u64::MAX).min(least_ms) {
-                needed_ms if report.watched_ms >= needed_ms => (id, Signal::Watched),
-                _ => (id, Signal::Skipped),
-            });
+        let Some(record) = visible(None)?.map_or_else(|| visible(user), |it| Ok(Some(it)))? else {
+            continue;
+        };
+        let duration_ms = record.media.map(|it| it.original.duration_ms);
+        let is_view = report.watched_ms >= duration_ms.map_or(least_ms, |it| least_ms.min(it / 2));
+        let signal = if is_view {
+            Signal::Watched
+        } else {
+            Signal::Skipped
+        };
+        signals.push((id, signal));
+        if user != Some(record.author) {
+            let guests = u64::from(is_view && user.is_none());
+            plays.push((
+                id,
+                signal,
+                Plays {
+                    guests,
+                    ..Plays::one(report.watched_ms, duration_ms.unwrap_or(0))
+                },
+            ));
         }
     }
-    if !signals.is_empty() && visibility::standing(view, user)?.state == UserState::Active {
+    let mut client = LimitKey::Address(subnet(call.origin.address));
+    if let Some(user) = user.filter(|_| !signals.is_empty()) {
+        if visibility::standing(view, user)?.state != UserState::Active {
+            return Ok(StatusCode::ACCEPTED.into_response());
+        }
         call.app.views.add(view, user, signals)?;
+        client = LimitKey::User(user);
     }
-    accepted
+    if level::of(view)? >= level::V0_10 {
+        call.app
+            .views
+            .add_plays(client, call.app.parts.clock.now(), plays);
+    }
+    Ok(StatusCode::ACCEPTED.into_response())
 }
 
 /// List recommended videos
 ///
-/// Each video has a `reason`. The feed omits what you have seen, so it may be empty. It ends after about 400 videos.
+/// Each video has a `reason`. After the last video that you have not seen come those that you saw longest ago. Your own
+/// appear only if there are no others. The feed ends after about 400 videos.
 #[utoipa::path(
     get, path = "/v1/feeds/for-you", tag = "feeds", params(Paging),
     responses((status = 200, description = "Best first", body = VideoPage))
@@ -150,14 +195,24 @@ async fn ranked_feed(call: &V1Call, is_for_you: bool) -> HandlerResult {
     let (ranked, has_more) = page.await?;
     let (items, reasons): (Vec<_>, Vec<_>) = ranked.into_iter().unzip();
     call.app.fetcher.warm(&items);
-    let (mut items, mut titles) = (video::render(call, &reader, items)?, BTreeMap::new());
-    for (item, reason) in items.iter_mut().zip(reasons).filter(|_| is_for_you) {
-        let (kind, source) = match reason {
+    let reasons = explain(&reader, if is_for_you { &reasons } else { &[] })?;
+    let payload = postcard::to_stdvec(&walk).expect("numbers can be encoded");
+    let next_cursor = has_more.then(|| paging.encode(0, reader.position.index, &payload));
+    call.api
+        .rendered_videos
+        .respond(call, &reader, items, reasons.into_iter(), next_cursor)
+}
+
+fn explain(reader: &Reader, reasons: &[Reason]) -> Result<Vec<FeedReason>, ApiError> {
+    let (mut explained, mut titles) = (Vec::with_capacity(reasons.len()), BTreeMap::new());
+    for reason in reasons {
+        let (kind, source) = match *reason {
             Reason::Similar(source) => ("similar", Some(source)),
             Reason::Trending => ("trending", None),
             Reason::New => ("new", None),
             Reason::Following => ("following", None),
             Reason::Latest => ("latest", None),
+            Reason::Seen => ("seen", None),
         };
         if let Some(source) = source.filter(|it| !titles.contains_key(it)) {
             let record = visibility::video(&reader.view, reader.viewer(), source, Context::List)?;
@@ -165,18 +220,18 @@ async fn ranked_feed(call: &V1Call, is_for_you: bool) -> HandlerResult {
         }
         let title = source.and_then(|it| titles[&it].clone());
         let video_id = source.filter(|_| title.is_some()).map(|it| Id(it.0));
-        item.reason = Some(FeedReason {
+        explained.push(FeedReason {
             kind,
             video_id,
             title,
         });
     }
-    let payload = postcard::to_stdvec(&walk).expect("numbers can be encoded");
-    let next_cursor = has_more.then(|| paging.encode(0, reader.position.index, &payload));
-    Ok(ok(&VideoPage { items, next_cursor }))
+    Ok(explained)
 }
 
-/// List the videos of the users that you follow
+/// List the videos and reposts of the users that you follow
+///
+/// A reposted video has `reposted_by`, and appears once, at its latest repost.
 #[utoipa::path(
     get, path = "/v1/feeds/following", tag = "feeds", params(Paging),
     responses((status = 200, description = "Newest first, from your latest 2,000 follows", body = VideoPage))
@@ -185,24 +240,52 @@ pub(super) async fn following_feed(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
     let paging = Paging::of(&call)?;
     let reader = paging.catch_up(reader).await?;
-    let mut authors = feed::followed(&reader.view, caller.user)?;
-    // While the index is being built, every author costs a seek.
+    let (view, viewer, mut reposts) = (&reader.view, reader.viewer(), Reposts::new());
+    if !paging.payload.is_empty() {
+        reposts = postcard::from_bytes(&paging.payload).map_err(|_| invalid_cursor())?;
+    }
+    let (mut sources, earlier) = (following::sources(view, caller.user)?, reposts.len());
+    // While the index is being built, every source costs a seek.
     call.app
         .views
         .index
-        .read(reader.position, |index| index.bound_authors(&mut authors))
+        .read(reader.position, |index| index.bound_sources(&mut sources))
         .await;
-    let page = video::fill(&paging, reader.viewer(), |after, limit| {
-        feed::following(
-            &reader.view,
+    let muted = Muted::of(view, viewer)?;
+    let mut read = |after, limit| {
+        following::page(
+            view,
             caller.user,
-            authors.clone(),
-            after.map(VideoId),
+            sources.clone(),
+            &mut reposts,
+            after,
             limit,
         )
+    };
+    let Page { mut items, next } = video::fill(&paging, viewer, |after, limit| {
+        muted.page(view, (after, limit), &mut read)
     })?;
-    call.app.fetcher.warm(&page.items);
-    video::respond(&call, &reader, &paging, page)
+    items.retain(|item| video::is_listed(item, viewer));
+    call.app.fetcher.warm(&items);
+    let reposter = |id| {
+        reposts[earlier..]
+            .iter()
+            .find(|it| it.0 == id)
+            .map(|it| it.1)
+    };
+    let reposters: Vec<_> = items.iter().map(|it| reposter(it.id)).collect();
+    let mut items = video::render(&call, &reader, items)?;
+    for (item, reposter) in items.iter_mut().zip(reposters) {
+        let profile = reposter
+            .map(|it| user::profile(view, viewer, it))
+            .transpose()?
+            .flatten();
+        item.reposted_by = profile.map(|it| User::of(&call, &reader, it)).transpose()?;
+    }
+    let latest = &reposts[reposts.len().saturating_sub(REPOSTS_MAX)..];
+    let payload = postcard::to_stdvec(latest).expect("numbers can be encoded");
+    let next_cursor = next.map(|next| paging.encode(next, reader.position.index, &payload));
+    Ok(ok(&VideoPage { items, next_cursor }))
 }
 
 /// List the videos that you have watched
@@ -283,8 +366,7 @@ pub(super) async fn undismiss_video(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn get_feed_preferences(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
-    let personalized = !viewing::preferences(&reader.view, caller.user)?.is_unpersonalized;
-    Ok(ok(&FeedPreferences { personalized }))
+    Ok(ok(&FeedPreferences::read(&reader.view, caller.user)?))
 }
 
 /// Change your feed preferences
@@ -294,10 +376,51 @@ pub(super) async fn get_feed_preferences(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn update_feed_preferences(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
-    let Some(personalized) = call.json::<FeedPreferencesUpdate>()?.personalized else {
-        return get_feed_preferences(call).await;
+    let FeedPreferencesUpdate {
+        personalized,
+        muted_words,
+    } = call.json()?;
+    let operation = match (muted_words.map(checked_words).transpose()?, personalized) {
+        (Some(words), personalize) => MuteWords { words, personalize }.into(),
+        (None, Some(is_on)) => TuneFeed::Personalize(is_on).into(),
+        (None, None) => return get_feed_preferences(call).await,
     };
-    let operation = TuneFeed::Personalize(personalized);
-    call.write(Some(caller.token), operation.into()).await?;
-    Ok(ok(&FeedPreferences { personalized }))
+    let written = call.write(Some(caller.token), operation).await?;
+    Ok(ok(&FeedPreferences::read(
+        &call.read_on(caller, &written).await?.view,
+        caller.user,
+    )?))
+}
+
+/// Returns the distinct entries, trimmed.
+fn checked_words(sent: Vec<String>) -> Result<Vec<String>, ApiError> {
+    let invalid = |reason: String| Err(ApiError::invalid(Code::TextInvalid, "muted_words", reason));
+    if sent.len() > MUTED_WORDS_MAX {
+        return invalid(format!(
+            "muted_words has more than {MUTED_WORDS_MAX} entries: remove some"
+        ));
+    }
+    let mut words = Vec::new();
+    for word in sent.iter().map(|it| it.trim().to_owned()) {
+        text::check_line("an entry of muted_words", &word, MUTED_CHARACTERS_MAX)
+            .map_err(|it| it.about("muted_words"))?;
+        if MutedWords::new([&word]).is_empty() {
+            return invalid(format!(
+                "{word:?} cannot be muted: it needs a letter, a digit or an emoji"
+            ));
+        }
+        if !words.contains(&word) {
+            words.push(word);
+        }
+    }
+    Ok(words)
+}
+
+impl FeedPreferences {
+    fn read(view: &impl View, user: UserId) -> Result<Self, Fault> {
+        Ok(Self {
+            personalized: !viewing::preferences(view, user)?.is_unpersonalized,
+            muted_words: viewing::muted_words(view, user)?,
+        })
+    }
 }

@@ -1,25 +1,35 @@
-//! Feeds. The first page of the latest videos is cached as JSON, without the members that depend on the viewer.
+//! The feed of the latest videos, and the caches of all feeds: JSON without the members that depend on the viewer.
+use std::collections::HashMap;
+use std::sync::Arc;
+
 use bytes::Bytes;
 use model::error::Fault;
-use model::id::UserId;
+use model::id::{UserId, VideoId};
 use model::page::Page;
+use model::privacy::block::Barrier;
 use model::social::marks;
 use model::time::Timestamp;
 use model::video::VideoItem;
+use model::video::details::{self, Details};
+use parking_lot::RwLock;
 use storage::state::SharedView;
 
 use crate::http::base_url::BaseUrl;
-use crate::http::error::HandlerResult;
+use crate::http::error::{ApiError, HandlerResult};
 use crate::http::response::json;
 use crate::service::call::Call;
 use crate::service::feed::{PageCache, SharedVideos};
 use crate::service::media_access::MediaUrls;
+use crate::service::session::Reader;
 use crate::v1::call::{V1Call, write_json};
+use crate::v1::discovery::FeedReason;
 use crate::v1::paging::Paging;
-use crate::v1::video::{self, Video, VideoPage};
+use crate::v1::video::{self, Marks, Video, VideoPage};
 
 /// The maximum length of the members that a viewer adds to a video.
-const VIEWER_BYTES: usize = 100;
+const VIEWER_BYTES: usize = 140;
+/// The cache of rendered videos is emptied when it has this many, which usually take about 10 MB.
+const RENDERED_MAX: usize = 4_096;
 
 /// First pages by media base URL, site base URL and limit.
 pub(super) type FirstPages = PageCache<(BaseUrl, BaseUrl, usize), FirstPage>;
@@ -32,6 +42,18 @@ pub(super) struct FirstPage {
     text: Bytes,
     /// For each video, the offset in `text` of the `}}` that closes its author and itself.
     ends: Vec<usize>,
+}
+
+/// Caches the videos of ranked feeds. An entry is used only while all that it was made from is unchanged.
+#[derive(Default)]
+pub(super) struct RenderedVideos(RwLock<HashMap<VideoId, Arc<Rendered>>>);
+
+struct Rendered {
+    item: VideoItem,
+    details: Details,
+    urls: (BaseUrl, BaseUrl),
+    /// For a guest, and without the final `}}`.
+    text: Vec<u8>,
 }
 
 /// List the videos of all users
@@ -87,12 +109,7 @@ impl FirstPage {
             write_json(&Video::new(call, view, &urls, item, None)?, &mut text);
             ends.push(text.len() - "}}".len());
         }
-        text.push(b']');
-        if let Some(cursor) = next_cursor {
-            text.extend_from_slice(br#","next_cursor":"#);
-            write_json(&cursor, &mut text);
-        }
-        text.push(b'}');
+        end_page(next_cursor, &mut text);
         Ok(Self {
             videos,
             unlisted,
@@ -105,26 +122,130 @@ impl FirstPage {
     /// of the authors, and none of them has a private account.
     fn for_viewer(&self, view: &SharedView, viewer: UserId) -> Result<Bytes, Fault> {
         let followed = marks::follows(view, viewer, &self.videos.authors)?;
-        let follows_you = marks::followed_by(view, viewer, &self.videos.authors)?;
         let liked = marks::likes(view, viewer, &self.videos.ids)?;
+        let marks = Marks::read(view, viewer, &self.videos.ids, &self.videos.authors)?;
         let mut text = Vec::with_capacity(self.text.len() + VIEWER_BYTES * self.ends.len());
         let mut copied = 0;
         for (index, &end) in self.ends.iter().enumerate() {
             text.extend_from_slice(&self.text[copied..end]);
-            for (member, flag) in [
-                (
-                    r#","blocked":false,"muted":false,"requested":false,"followed":"#,
-                    followed[index],
-                ),
-                (r#","follows_you":"#, follows_you[index]),
-                (r#"},"liked":"#, liked[index]),
-            ] {
-                text.extend_from_slice(member.as_bytes());
-                text.extend_from_slice(if flag { b"true" } else { b"false" });
-            }
+            write_marks(followed[index], liked[index], marks[index], &mut text);
             copied = end + "}".len();
         }
         text.extend_from_slice(&self.text[copied..]);
         Ok(text.into())
     }
+}
+
+impl RenderedVideos {
+    /// Responds with a page of videos that were read for the viewer of `reader`.
+    pub(super) fn respond(
+        &self,
+        call: &Call,
+        reader: &Reader,
+        items: Vec<VideoItem>,
+        mut reasons: impl Iterator<Item = FeedReason>,
+        next_cursor: Option<String>,
+    ) -> HandlerResult {
+        let (view, mut marks) = (&reader.view, Marks::of(reader, &items)?);
+        let urls = MediaUrls::of(call, view, reader.viewer(), &items)?;
+        let mut text = Vec::with_capacity((items.len() + 2) * 1_536);
+        text.extend_from_slice(br#"{"items":["#);
+        for (index, mut item) in items.into_iter().enumerate() {
+            text.extend((index > 0).then_some(b','));
+            let marks = marks.next().flatten();
+            if item.has_public_media()
+                && item.author.barrier == Barrier::default()
+                && !item.author.is_requested
+            {
+                let (followed, liked) = (
+                    std::mem::take(&mut item.author.is_follow),
+                    std::mem::take(&mut item.is_favorite),
+                );
+                item.author.viewer = Default::default();
+                text.extend_from_slice(&self.get(call, view, &urls, item)?.text);
+                match marks {
+                    Some(marks) => write_marks(followed, liked, marks, &mut text),
+                    None => text.push(b'}'),
+                }
+            } else {
+                write_json(&Video::new(call, view, &urls, item, marks)?, &mut text);
+                text.pop();
+            }
+            if let Some(reason) = reasons.next() {
+                text.extend_from_slice(br#","reason":"#);
+                write_json(&reason, &mut text);
+            }
+            text.push(b'}');
+        }
+        end_page(next_cursor, &mut text);
+        Ok(json(text))
+    }
+
+    fn get(
+        &self,
+        call: &Call,
+        view: &SharedView,
+        urls: &MediaUrls,
+        item: VideoItem,
+    ) -> Result<Arc<Rendered>, ApiError> {
+        let details = details::get(view, item.id)?;
+        if let Some(known) = self.0.read().get(&item.id)
+            && (&known.item, &known.details, &known.urls.0, &known.urls.1)
+                == (&item, &details, call.base(), call.site())
+        {
+            return Ok(Arc::clone(known));
+        }
+        let (video, mut text) = (
+            Video::new(call, view, urls, item.clone(), None)?,
+            Vec::with_capacity(1 << 10),
+        );
+        write_json(&video, &mut text);
+        text.truncate(text.len() - "}}".len());
+        let urls = (call.base().clone(), call.site().clone());
+        let rendered = Arc::new(Rendered {
+            item,
+            details,
+            urls,
+            text,
+        });
+        // A mention also depends on which users exist.
+        if video.mentions.is_empty() {
+            let mut all = self.0.write();
+            if all.len() >= RENDERED_MAX {
+                all.clear();
+            }
+            all.insert(rendered.item.id, Arc::clone(&rendered));
+        }
+        Ok(rendered)
+    }
+}
+
+/// Appends the members that a viewer adds to an author who is neither blocked nor muted, closes the author, and appends
+/// those of the video.
+fn write_marks(followed: bool, liked: bool, marks: Marks, text: &mut Vec<u8>) {
+    for (member, flag) in [
+        (
+            r#","blocked":false,"muted":false,"requested":false,"followed":"#,
+            followed,
+        ),
+        (r#","follows_you":"#, marks.follows_you),
+        (r#"},"liked":"#, liked),
+        (r#","bookmarked":"#, marks.saved.bookmark != 0),
+        (r#","reposted":"#, marks.saved.repost != 0),
+    ] {
+        text.extend_from_slice(member.as_bytes());
+        match flag {
+            true => text.extend_from_slice(b"true"),
+            false => text.extend_from_slice(b"false"),
+        }
+    }
+}
+
+fn end_page(next_cursor: Option<String>, text: &mut Vec<u8>) {
+    text.push(b']');
+    if let Some(cursor) = next_cursor {
+        text.extend_from_slice(br#","next_cursor":"#);
+        write_json(&cursor, text);
+    }
+    text.push(b'}');
 }

@@ -1,6 +1,9 @@
 //! Notifications, their settings, and unread counts.
 use model::account::alert::Alert;
-use model::social::conversation;
+use model::engine::view::View;
+use model::error::Fault;
+use model::id::UserId;
+use model::social::conversation::{self, Folder};
 use model::social::notification::{
     self, Kind, NotificationItem, ReadNotifications, SetNotifications,
 };
@@ -61,8 +64,19 @@ page!(NotificationPage of Notification);
 #[derive(Clone, Copy, Default, PartialEq, Serialize, ToSchema)]
 pub(super) struct Unread {
     pub(super) notifications: u64,
-    /// Counts at most 200 conversations.
+    /// Counts at most 200 accepted conversations and as many requests.
     pub(super) messages: u64,
+    /// Those of `messages` that are in requests.
+    request_messages: u64,
+}
+
+impl Unread {
+    pub(super) fn count_messages(&mut self, view: &impl View, user: UserId) -> Result<(), Fault> {
+        self.request_messages = conversation::unread_total(view, user, Folder::Requests)?;
+        self.messages =
+            conversation::unread_total(view, user, Folder::Accepted)? + self.request_messages;
+        Ok(())
+    }
 }
 
 /// How far you have read your notifications.
@@ -110,7 +124,7 @@ impl Notification {
             video: video.transpose()?,
             comment: item
                 .comment
-                .map(|it| Comment::new(call, &reader.view, it, follows_you))
+                .map(|it| Comment::new(call, (&reader.view, reader.viewer()), it, follows_you))
                 .transpose()?,
             action_id: item.action.map(Id),
             alert: item.alert.map(Alert::name),
@@ -175,10 +189,12 @@ pub(super) async fn read_notifications(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn get_unread(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
-    Ok(ok(&Unread {
+    let mut unread = Unread {
         notifications: notification::unread_count(&reader.view, caller.user)?,
-        messages: conversation::unread_total(&reader.view, caller.user)?,
-    }))
+        ..Unread::default()
+    };
+    unread.count_messages(&reader.view, caller.user)?;
+    Ok(ok(&unread))
 }
 
 /// Get your notification preferences

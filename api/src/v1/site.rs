@@ -22,6 +22,7 @@ const FEATURES: &[(&str, u32)] = &[
     ("deletion", level::UNSET),
     ("discovery", level::UNSET),
     ("email", level::UNSET),
+    ("everyday", level::V0_10),
     ("login_methods", level::V0_10),
     ("moderation", level::UNSET),
     ("notifications", level::UNSET),
@@ -80,7 +81,8 @@ struct Site {
     /// The minimum number of characters in a new password.
     min_password_length: u64,
     /// The available features. Known values: `accounts`, `admin`, `automatic_captions`, `captions`, `conversations`,
-    /// `conversion`, `deletion`, `discovery`, `email`, `login_methods`, `moderation`, `notifications`, `privacy`, `push`,
+    /// `conversion`, `deletion`, `discovery`, `email`, `everyday` (bookmarks, reposts, muted words, statistics, message
+    /// requests, and changes to comments and messages), `login_methods`, `moderation`, `notifications`, `privacy`, `push`,
     /// `reach`, `replies`, `resumable_uploads`, `search`, `transcoding`, `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
     features: Vec<&'static str>,

@@ -199,7 +199,7 @@ pub(super) async fn list_user_comments(call: V1Call) -> HandlerResult {
         items.push(UserComment {
             id: Id(item.id.0),
             video_id: Id(video.0),
-            comment: Comment::new(&call, view, item, None)?,
+            comment: Comment::new(&call, (view, None), item, None)?,
         });
     }
     let next_cursor = paging.cursor(&reader, page.next);

@@ -6,6 +6,8 @@ use model::id::{UserId, VideoId};
 use model::page::Page;
 use model::privacy::visibility::{Labels, VideoRef, VideoState};
 use model::social::favorite::{self, Like, Unlike};
+use model::social::marks;
+use model::social::saved::Saved;
 use model::video::details::{self, Track};
 use model::video::job::{self, JobId, Task};
 use model::video::media::{Need, Status};
@@ -27,10 +29,10 @@ use crate::v1::paging::{Paging, page};
 use crate::v1::privacy::AUDIENCES;
 use crate::v1::scalar::{Id, Time};
 use crate::v1::source::{Source, sources};
-use crate::v1::user::{User, follows_viewer};
+use crate::v1::user::User;
 
 /// A published video.
-// The feed's cache relies on `author` and `liked` being the last members.
+// The feeds' caches rely on the order of the members from `author` on, and on those after it being absent for guests.
 #[derive(Serialize, ToSchema)]
 pub(super) struct Video {
     #[schema(value_type = String)]
@@ -52,7 +54,7 @@ pub(super) struct Video {
     /// The hashtags in the title and the description, as written and without `#`.
     tags: Vec<String>,
     /// The names that they mention, as written and without `@`. They need not exist.
-    mentions: Vec<String>,
+    pub(super) mentions: Vec<String>,
     #[schema(value_type = String, format = DateTime)]
     created_at: Time,
     /// This, `width` and `height` are absent until the file has been examined.
@@ -103,10 +105,8 @@ pub(super) struct Video {
     share_url: String,
     /// Each user who has watched it counts once in 6 days, by default. It may lag by a minute.
     view_count: u64,
-    /// Only in the for-you feed.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub(super) reason: Option<FeedReason>,
+    /// Plays without a login that lasted as long as a view. They are not part of `view_count`, nor of any ranking.
+    guest_play_count: u64,
     like_count: u64,
     /// Includes replies.
     comment_count: u64,
@@ -115,18 +115,71 @@ pub(super) struct Video {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     liked: Option<bool>,
+    /// Whether the viewer has bookmarked it. Absent without a token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    bookmarked: Option<bool>,
+    /// Whether the viewer has reposted it. Absent without a token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    reposted: Option<bool>,
+    /// Only in the for-you feed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    reason: Option<FeedReason>,
+    /// Only in the following feed, if it has the video because this user has reposted it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) reposted_by: Option<User>,
 }
 
 page!(VideoPage of Video);
 
+/// How a viewer is related to a video, besides what its [`VideoItem`] has.
+#[derive(Clone, Copy)]
+pub(super) struct Marks {
+    pub(super) follows_you: bool,
+    pub(super) saved: Saved,
+}
+
+impl Marks {
+    pub(super) fn read(
+        view: &impl View,
+        viewer: UserId,
+        videos: &[VideoId],
+        authors: &[UserId],
+    ) -> Result<Vec<Self>, Fault> {
+        let both = marks::saved(view, viewer, videos)?
+            .into_iter()
+            .zip(marks::followed_by(view, viewer, authors)?);
+        Ok(both
+            .map(|(saved, follows_you)| Self { follows_you, saved })
+            .collect())
+    }
+
+    /// Returns those of each item; always `None` without a viewer.
+    pub(super) fn of(
+        reader: &Reader,
+        items: &[VideoItem],
+    ) -> Result<impl Iterator<Item = Option<Self>> + use<>, Fault> {
+        let read = |viewer| {
+            let (videos, authors): (Vec<_>, Vec<_>) =
+                items.iter().map(|it| (it.id, it.author.id)).unzip();
+            Self::read(&reader.view, viewer, &videos, &authors)
+        };
+        let marks = reader.viewer().map(read).transpose()?.into_iter().flatten();
+        Ok(marks.map(Some).chain(std::iter::repeat(None)))
+    }
+}
+
 impl Video {
-    /// `follows_you` is about the author, and `None` if there is no viewer.
+    /// `marks` is `None` if there is no viewer.
     pub(super) fn new(
         call: &Call,
         view: &impl View,
         urls: &MediaUrls,
         item: VideoItem,
-        follows_you: Option<bool>,
+        marks: Option<Marks>,
     ) -> Result<Self, Fault> {
         let original = item
             .media
@@ -174,11 +227,15 @@ impl Video {
             language: Some(details.language).filter(|it| !it.is_empty()),
             title: item.title,
             view_count: item.view_count,
-            reason: None,
+            guest_play_count: item.guest_play_count,
             like_count: item.favorite_count,
             comment_count: item.comment_count,
-            author: User::new(call, item.author, follows_you),
-            liked: follows_you.map(|_| item.is_favorite),
+            author: User::new(call, item.author, marks.map(|it| it.follows_you)),
+            liked: marks.map(|_| item.is_favorite),
+            bookmarked: marks.map(|it| it.saved.bookmark != 0),
+            reposted: marks.map(|it| it.saved.repost != 0),
+            reason: None,
+            reposted_by: None,
         })
     }
 
@@ -190,7 +247,7 @@ impl Video {
             reader.viewer(),
             std::slice::from_ref(&item),
         )?;
-        let follows_you = follows_viewer(reader, &[item.author.id], |id| *id)?
+        let marks = Marks::of(reader, std::slice::from_ref(&item))?
             .next()
             .flatten();
         let mut progress_percent = None;
@@ -211,7 +268,7 @@ impl Video {
         }
         Ok(Self {
             progress_percent,
-            ..Self::new(call, &reader.view, &urls, item, follows_you)?
+            ..Self::new(call, &reader.view, &urls, item, marks)?
         })
     }
 
@@ -296,7 +353,7 @@ pub(super) fn render(
     items: Vec<VideoItem>,
 ) -> Result<Vec<Video>, ApiError> {
     let urls = MediaUrls::of(call, &reader.view, reader.viewer(), &items)?;
-    let marks = follows_viewer(reader, &items, |item| item.author.id)?;
+    let marks = Marks::of(reader, &items)?;
     let items = items.into_iter().zip(marks);
     Ok(items
         .map(|(item, mark)| Video::new(call, &reader.view, &urls, item, mark))

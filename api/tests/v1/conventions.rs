@@ -135,8 +135,12 @@ async fn send_invalid_parameters(api: &Api, operation: &Operation) {
                 _ => continue,
             };
             // The path's parameters are decoded together, so an error names the first.
-            let is_second = value == "%ff" && ["comment_id", "language"].contains(&name);
-            rejects(api, &route, "", if is_second { "id" } else { name }).await;
+            let named = match name {
+                "comment_id" | "language" if value == "%ff" => "id",
+                "id" if value == "%ff" && route.contains("/messages/") => "user_id",
+                _ => name,
+            };
+            rejects(api, &route, "", named).await;
         }
     }
 }

@@ -11,7 +11,7 @@ impl Api {
         assert_eq!(self.send("POST /views", body).await.status, 202);
     }
 
-    async fn titles(&self, path: &str) -> String {
+    pub(super) async fn titles(&self, path: &str) -> String {
         self.list(path, "/title").await.join(" ")
     }
 }
@@ -42,7 +42,7 @@ async fn views_count_once_and_shape_the_feed_until_the_history_is_cleared() {
         api.watch(&[cat1, cat1, cat2, cat3], 9_000).await;
     }
     // Nothing is committed yet.
-    assert_eq!(fan.titles("/feeds/for-you").await, "hit");
+    assert_eq!(fan.titles("/feeds/for-you").await, "hit cat1 cat2 cat3");
     for api in &authors[..2] {
         api.watch(&[hit, &"/videos/999".to_owned()], 9_000).await;
     }
@@ -50,15 +50,21 @@ async fn views_count_once_and_shape_the_feed_until_the_history_is_cleared() {
     fan.watch(&[hit], 0).await;
     settle(&cluster).await;
     assert_eq!(fan.titles("/me/history").await, "cat3 cat2 cat1");
-    assert_eq!(fan.titles("/feeds/for-you").await, "");
+    assert_eq!(fan.titles("/feeds/for-you").await, "cat1 cat2 cat3 hit");
     assert_eq!(fan.titles("/feeds/trending").await, "hit cat1 cat3 cat2");
     let page = anna.get("/feeds/for-you").await;
     let reason = json!({"kind": "similar", "video_id": cat1[8..], "title": "cat1"});
     assert_eq!(page["items"][0]["reason"], reason);
     for (route, expected) in [
-        (format!("PUT {cat3}/not-interested"), "hit cat2"),
-        (format!("DELETE {cat3}/not-interested"), "cat3 cat2 hit"),
-        ("PATCH /me/feed-preferences".to_owned(), "hit cat3 cat2"),
+        (format!("PUT {cat3}/not-interested"), "hit cat2 cat1"),
+        (
+            format!("DELETE {cat3}/not-interested"),
+            "cat3 cat2 hit cat1",
+        ),
+        (
+            "PATCH /me/feed-preferences".to_owned(),
+            "hit cat3 cat2 cat1",
+        ),
     ] {
         anna.send(&route, json!({"personalized": false})).await;
         assert_eq!(anna.titles("/feeds/for-you").await, expected, "{route}");
@@ -137,5 +143,122 @@ async fn trending_ignores_authors_and_suspended_viewers() {
         settle(&cluster).await;
         let titles = mia.titles("/feeds/trending").await;
         assert!(titles.starts_with(first), "{kind}: {titles}");
+    }
+    // Nor does the like of a suspended user link a video to those that the user has watched.
+    let advert = guest.register("cy").await.publish("advert").await;
+    bot.call(&format!("DELETE {pushed}/like")).await.is(204);
+    bot.call(&format!("PUT {good}/like")).await.is(204);
+    bot.watch(&[&advert], 9_000).await;
+    for (kind, is_similar) in [("reset_bio", true), ("suspend", false)] {
+        settle(&cluster).await;
+        let action = json!({"kind": kind, "user_id": bot.id(), "reason": "r"});
+        mia.send("POST /moderation/actions", action).await.is(201);
+        let kinds = mia.list("/feeds/for-you", "/reason/kind").await;
+        assert_eq!(kinds.iter().any(|it| it == "similar"), is_similar, "{kind}");
+    }
+}
+
+#[tokio::test]
+async fn the_home_feed_follows_lasting_likes_and_then_repeats_what_was_seen_longest_ago() {
+    let (cluster, guest) = start(1).await;
+    let (anna, mut videos) = (guest.register("anna").await, Vec::new());
+    anna.publish("own").await;
+    assert_eq!(anna.titles("/feeds/for-you").await, "own");
+    for (number, title) in ["a#Cats", "b#cats", "c#dogs", "d#dogs"]
+        .into_iter()
+        .enumerate()
+    {
+        videos.push(
+            guest
+                .register(&format!("author{number}"))
+                .await
+                .publish(title)
+                .await,
+        );
+    }
+    let [a, b, c, d] = [0, 1, 2, 3].map(|it| &videos[it]);
+    // The like's signal is never committed, as if it had expired.
+    anna.call(&format!("PUT {a}/like")).await.is(204);
+    assert_eq!(
+        anna.titles("/feeds/for-you").await,
+        "b#cats d#dogs c#dogs a#Cats"
+    );
+    let kinds = anna.list("/feeds/for-you", "/reason/kind").await;
+    assert_eq!((&*kinds[0], &*kinds[3]), ("similar", "seen"));
+    // The cached and the plain form of a video are the same.
+    for _ in 0..2 {
+        let mut listed = anna.get("/feeds/for-you").await["items"][3].take();
+        listed.as_object_mut().unwrap().remove("reason");
+        assert_eq!(listed, anna.get(a).await);
+        anna.call(&format!("PUT {a}/bookmark")).await.is(204);
+        guest.watch(&[a], 9_000).await;
+        settle(&cluster).await;
+    }
+    for (watched, expected) in [
+        (&[c, b, d][..], "a#Cats c#dogs b#cats d#dogs"),
+        (&[a, c], "b#cats d#dogs a#Cats c#dogs"),
+    ] {
+        anna.watch(watched, 9_000).await;
+        settle(&cluster).await;
+        assert_eq!(anna.titles("/feeds/for-you").await, expected);
+    }
+    anna.call("DELETE /me/history").await.is(204);
+    assert_eq!(
+        anna.titles("/feeds/for-you").await,
+        "d#dogs c#dogs b#cats a#Cats"
+    );
+}
+
+#[tokio::test]
+async fn guests_plays_count_separately_and_only_the_author_reads_statistics() {
+    let (cluster, guest) = start(2).await;
+    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
+    let (video, _newer) = (anna.publish("old").await, anna.publish("new").await);
+    guest.watch(&[&video], 0).await;
+    guest.watch(&[&video; 100], 9_000).await;
+    settle(&cluster).await;
+    assert_eq!(guest.titles("/feeds/trending").await, "new old");
+    bert.watch(&[&video], 0).await;
+    for user in [&anna, &bert, &bert] {
+        user.watch(&[&video], 9_000).await;
+    }
+    settle(&cluster).await;
+    let stats = anna.get(&format!("{video}/stats")).await;
+    assert_eq!(
+        (&stats["view_count"], &stats["guest_play_count"]),
+        (&json!(2), &json!(20))
+    );
+    assert_eq!(
+        stats["retention"],
+        json!([23, 21, 21, 21, 21, 21, 21, 21, 21, 21, 21])
+    );
+    let days = stats["days"].as_array().unwrap().iter();
+    assert_eq!(
+        days.map(|it| it["views"].as_u64().unwrap() + it["guest_plays"].as_u64().unwrap())
+            .sum::<u64>(),
+        22
+    );
+    bert.call(&format!("GET {video}/stats"))
+        .await
+        .problem(403, "not_the_author", "");
+}
+
+#[tokio::test]
+async fn the_home_feed_ends_wherever_a_reserved_slot_meets_an_own_video() {
+    let (_cluster, guest) = start(1).await;
+    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
+    bert.publish("own").await;
+    for count in 1..=5 {
+        anna.publish("other").await;
+        let (mut path, mut shown) = (Some("/feeds/for-you?limit=1".to_owned()), 0);
+        for _ in 0..count + 2 {
+            let Some(next) = path.take() else { break };
+            let page = bert.get(&next).await;
+            shown += page["items"].as_array().unwrap().len();
+            path = page["next_cursor"]
+                .as_str()
+                .map(|it| format!("/feeds/for-you?limit=1&cursor={it}"));
+        }
+        assert_eq!((path, shown), (None, count));
     }
 }

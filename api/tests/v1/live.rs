@@ -107,7 +107,7 @@ async fn notifications_are_listed_streamed_and_read_on_all_devices() {
     let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
     let video = ann.publish("one").await;
     let mut phone = ann.at(&cluster.nodes[1]).events("", "ping").await;
-    let counts = |notifications| json!({"notifications": notifications, "messages": 0});
+    let counts = |notifications| json!({"notifications": notifications, "messages": 0, "request_messages": 0});
     assert_eq!(phone.next("unread").await, counts(0));
 
     bob.put(format!("{video}/like")).await;

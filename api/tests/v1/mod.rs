@@ -6,6 +6,7 @@ mod conventions;
 mod cursors;
 mod deletion;
 mod discovery;
+mod everyday;
 mod export;
 mod live;
 mod login;

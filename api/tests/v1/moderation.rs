@@ -39,7 +39,7 @@ impl Api {
         self.send("POST /moderation/actions", body).await
     }
 
-    async fn queue(&self, name: &str) -> Value {
+    pub(super) async fn queue(&self, name: &str) -> Value {
         self.get(&format!("/moderation/reports?queue={name}")).await["items"].take()
     }
 

@@ -127,7 +127,9 @@ async fn scene(kind: &'static str, [follower, blocked, moderator]: [&Api; 3]) ->
         fan.call(&format!("PUT {path}/like")).await.is(204);
         for user in [follower, blocked] {
             user.watch(&[&path], 9_000).await;
-            user.call(&format!("PUT {path}/like")).await.is(204);
+            for action in ["like", "bookmark", "repost"] {
+                user.call(&format!("PUT {path}/{action}")).await.is(204);
+            }
         }
         let text = json!({"text": format!("comment-{name} @follower @outsider @blocked @warden")});
         let comment = fan
@@ -278,6 +280,7 @@ async fn check_lists(scene: &Scene, viewer: &Api, letter: char) {
             "/v1/feeds/latest" | "/douyin/feed/" => Some("feed"),
             _ if is_xml => Some("feed"),
             "/v1/feeds/trending" => Some("feed"),
+            "/v1/me/bookmarks" | "/v1/me/reposts" if "FB".contains(letter) => Some("list"),
             "/v1/feeds/following" => Some("following"),
             "/v1/search/videos" | "/v1/tags/{tag}/videos" => Some("feed"),
             "/v1/users/{id}/videos" | "/douyin/publish/list/" => Some("list"),
@@ -327,12 +330,17 @@ async fn check_video(case: &Case, viewer: &Api, letter: char) {
         } else {
             letter
         };
-        if !case.viewers("direct").contains(letter) {
+        if !case.viewers("direct").contains(letter) || (route.ends_with("/stats") && letter == 'G')
+        {
             assert_eq!(
                 outcome(&got),
                 outcome(&send(MISSING).await),
                 "{what} {route}"
             );
+            continue;
+        }
+        if route.ends_with("/stats") {
+            assert_eq!(got.status, if letter == 'A' { 200 } else { 403 }, "{what}");
             continue;
         }
         assert_eq!(got.status, 200, "{what} {route}");

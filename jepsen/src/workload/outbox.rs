@@ -120,7 +120,20 @@ impl Outbox {
             .with("to_user_id", &user.id)
             .with("action_type", "1")
             .with("content", &path);
-        let response = match client.target.v1(client.node, subscribe).await {
+        // A stranger's message is not pushed.
+        let follow = client.target.request(
+            client.node,
+            "PUT",
+            &format!("/v1/users/{}/follow", self.sender.id),
+        );
+        let prepared = async {
+            client
+                .target
+                .v1(client.node, follow.bearer_auth(&user.token))
+                .await?;
+            client.target.v1(client.node, subscribe).await
+        };
+        let response = match prepared.await {
             Ok(_) => client.target.post(client.node, &cause).await,
             Err(response) => response,
         };

@@ -147,7 +147,7 @@ impl Deliver {
             Subject::UserUpdated(user) => ("user.updated", of_user(user)),
             Subject::VideoCreated(video) => ("video.created", of_video(video)),
             Subject::VideoUpdated(video) => ("video.updated", of_video(video)),
-            Subject::CommentCreated(video, id) => {
+            Subject::CommentCreated(video, id) | Subject::CommentUpdated(video, id) => {
                 let mut data = of_video(video);
                 data["comment_id"] = id.to_string().into();
                 let comment = Newest(id);
@@ -157,7 +157,15 @@ impl Deliver {
                     data["user_id"] = comment.author.to_string().into();
                     data["text"] = comment.text.into();
                 }
-                ("comment.created", data)
+                let is_new = matches!(subject, Subject::CommentCreated(..));
+                (
+                    if is_new {
+                        "comment.created"
+                    } else {
+                        "comment.updated"
+                    },
+                    data,
+                )
             }
             Subject::ReportCreated(id, target) => {
                 let data = json!({"report_id": id.to_string(), "target": target_of(target)});

@@ -7,27 +7,25 @@
 //! The signals of suspended and deleted users have no weight, nor have those for one's own videos.
 #![expect(clippy::cast_possible_truncation, reason = "all are below 2^32")]
 mod rank;
+mod topics;
 mod tuning;
+mod update;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::OnceLock;
 
 use hashbrown::{HashMap, HashSet};
-use model::engine::event::Event;
-use model::engine::key;
-use model::engine::read::Read as _;
-use model::engine::view::View;
-use model::error::Fault;
 use model::id::{UserId, VideoId};
-use model::privacy::visibility::UserState;
 use model::time::Timestamp;
-use model::video::viewing::{self, BATCH_MAX, CountViews, Group, Signal};
+use model::video::following::{self, Source};
+use model::video::viewing::{BATCH_MAX, CountViews, Group, Signal};
+use smallvec::SmallVec;
 
-pub use self::rank::{Reason, VideoSet, Viewer};
+pub use self::rank::{Reason, SOURCES_MAX, VideoSet, Viewer};
+use self::topics::Topics;
 pub use self::tuning::{SETTINGS, Tuning};
-use crate::Index;
 
-/// A view links its video with this many of the user's previous ones.
+/// A view links its video with this many of the user's previous ones, and with as many of the user's likes.
 const LINKED: usize = 8;
 /// The links of one video. A new one replaces the weakest.
 const LINKS_MAX: usize = 32;
@@ -40,6 +38,8 @@ const EPOCH_HALF_LIVES: u64 = 8;
 /// More uncounted views than this wait for [`COUNT_DELAY_MS`], so that a popular video needs one write for many.
 const COUNT_AT_ONCE_MAX: usize = 200;
 const COUNT_DELAY_MS: u64 = 60_000;
+/// One command counts about this many views and sums of plays at most, which bounds what it reads.
+const COUNTED_MAX: usize = 20 * BATCH_MAX;
 const UNKNOWN: UserId = UserId(0);
 
 /// The index behind the trending and for-you feeds.
@@ -53,16 +53,21 @@ pub struct FeedIndex {
     epoch: Timestamp,
     /// Each user's signals, oldest first.
     users: HashMap<UserId, Vec<Entry>>,
+    /// The slots of the latest likes of `users`, however old they are.
+    likes: HashMap<UserId, Vec<u32>>,
+    topics: Topics,
     /// Those of `users` who are suspended or deleted.
     excluded: HashSet<UserId>,
     /// The position of each video in `videos`.
     slots: HashMap<VideoId, u32>,
     videos: Vec<Video>,
     free_slots: Vec<usize>,
-    /// The first views in each batch after `counted`.
-    uncounted: VecDeque<(Timestamp, Vec<VideoId>)>,
+    /// For each batch after `counted`: its first views, each with a 1, and the videos of its plays, each with a 0.
+    uncounted: VecDeque<(Timestamp, Vec<(VideoId, u64)>)>,
     /// An upper bound of each author's video ids, for the following feed.
     newest: HashMap<UserId, VideoId>,
+    /// The same for the positions of each user's reposts.
+    reposts: HashMap<UserId, u64>,
     /// The best trends, computed on demand after each change.
     trending: OnceLock<Vec<(f64, (u32, VideoId))>>,
 }
@@ -89,68 +94,37 @@ struct Video {
     links: Vec<(u32, f32)>,
 }
 
-impl Index for FeedIndex {
-    fn build(view: &impl View) -> Result<Self, Fault> {
-        let mut index = Self::default();
-        for entry in view.list::<key::PublishedBy>((), None) {
-            let (key, ()) = entry?;
-            index.newest.entry(key.author).or_insert(key.video.0);
-        }
-        index.update(view, &[Event::ViewsChanged])?;
-        Ok(index)
-    }
-
-    fn update(&mut self, view: &impl View, events: &[Event]) -> Result<(), Fault> {
-        for event in events {
-            if let Event::VideoPublished { video, author } = *event {
-                self.newest.insert(author, video);
-            }
-            if let Event::StandingChanged { user, .. } = *event
-                && self.users.contains_key(&user)
-            {
-                self.read_standing(view, user)?;
-            }
-        }
-        let is_relevant = |it| matches!(it, &Event::ViewsChanged | &Event::SettingsChanged);
-        if !events.iter().any(is_relevant) {
-            return Ok(());
-        }
-        let progress = viewing::progress(view)?;
-        self.rescale(Tuning::read(view)?, progress.last);
-        self.counted = progress.counted;
-        for entry in viewing::batches(view, self.last.max(progress.expired)) {
-            let (key, batch) = entry?;
-            for group in &batch.groups {
-                self.read_owners(view, group)?;
-            }
-            self.add(key.id, &batch.groups);
-        }
-        self.last = progress.last;
-        self.expire(progress.expired);
-        let done = progress.counted.max(progress.expired);
-        self.uncounted.retain(|(batch, _)| *batch > done);
-        Ok(())
-    }
-
-    fn is_slow(events: &[Event]) -> bool {
-        events.iter().any(|it| {
-            matches!(
-                it,
-                Event::ViewsChanged | Event::SettingsChanged | Event::StandingChanged { .. }
-            )
-        })
-    }
-}
-
 impl FeedIndex {
-    /// Lowers the bounds of [`model::video::feed::followed`] users, and removes those without videos.
-    pub fn bound_authors(&self, authors: &mut Vec<(VideoId, UserId)>) {
-        authors.retain_mut(|(bound, author)| {
-            self.newest
-                .get(author)
-                .inspect(|it| *bound = **it)
-                .is_some()
+    /// Lowers the bounds of the following feed's sources, and removes the empty ones.
+    pub fn bound_sources(&self, sources: &mut Vec<Source>) {
+        sources.retain_mut(|source| {
+            let bound = match source.is_reposts {
+                true => self.reposts.get(&source.user).copied(),
+                false => self.newest_by(source.user).map(following::position),
+            };
+            bound.inspect(|it| source.bound = *it).is_some()
         });
+    }
+
+    /// Returns the last video that `author` has published. It may be hidden or deleted.
+    #[must_use]
+    pub fn newest_by(&self, author: UserId) -> Option<VideoId> {
+        self.newest.get(&author).copied()
+    }
+
+    #[must_use]
+    pub fn tuning(&self) -> Tuning {
+        self.tuning
+    }
+
+    /// Sets the latest likes of a user, with which the user's next views are linked.
+    pub fn set_likes(&mut self, user: UserId, latest: &[VideoId]) {
+        let slots = latest
+            .iter()
+            .take(LINKED)
+            .map(|it| self.slot(*it))
+            .collect();
+        self.likes.insert(user, slots);
     }
 
     /// Adds a batch, whose id must not be less than that of any earlier one.
@@ -172,9 +146,9 @@ impl FeedIndex {
                     // It has no weight now, but is still stored, and so counts against the user's limit.
                     entries[at].signal = Signal::Skipped;
                 } else if signal == Signal::Watched {
-                    viewed.push(video);
+                    viewed.push((video, 1));
                     if has_weight {
-                        self.link(slot, &entries, strength);
+                        self.link(group.user, slot, &entries, strength);
                     }
                 }
                 let entry = Entry {
@@ -190,7 +164,7 @@ impl FeedIndex {
             self.users.insert(group.user, entries);
         }
         if batch > self.counted && !viewed.is_empty() {
-            self.uncounted.push_back((batch, viewed));
+            self.leave_uncounted(batch, viewed);
         }
     }
 
@@ -210,15 +184,28 @@ impl FeedIndex {
             !entries.is_empty()
         });
         self.excluded.retain(|user| self.users.contains_key(user));
+        self.likes.retain(|user, _| self.users.contains_key(user));
     }
 
-    /// Removes the signals that need not be stored: repeats, and those beyond the limit per user.
+    /// Removes the signals that need not be stored. A repeat only records that its video was seen again, unless all of
+    /// `group` repeats the user's latest signals, or half of the limit per user is used.
     pub fn retain_new(&self, group: &mut Group) {
         let entries = self.users.get(&group.user).map_or(&[][..], Vec::as_slice);
-        group.signals.retain(|(video, signal)| {
-            let slot = self.slots.get(video);
-            let old = slot.and_then(|slot| position(entries, *slot, *signal));
-            old.is_none_or(|at| entries[at].generation != group.generation)
+        let latest = &entries[entries.len().saturating_sub(group.signals.len())..];
+        let is_latest =
+            |(video, _): &(VideoId, Signal)| latest.iter().any(|it| self.id(it.slot) == *video);
+        let keeps_repeats =
+            entries.len() < USER_SIGNALS_MAX / 2 && !group.signals.iter().all(is_latest);
+        group.signals.retain_mut(|(video, signal)| {
+            let old = self
+                .slots
+                .get(video)
+                .and_then(|slot| position(entries, *slot, *signal));
+            let is_new = old.is_none_or(|at| entries[at].generation != group.generation);
+            if !is_new {
+                *signal = Signal::Skipped;
+            }
+            is_new || keeps_repeats
         });
         let space = USER_SIGNALS_MAX.saturating_sub(entries.len());
         group.signals.truncate(space);
@@ -242,83 +229,67 @@ impl FeedIndex {
         if waiting > COUNT_AT_ONCE_MAX && now.0 < until.0 + COUNT_DELAY_MS {
             return None;
         }
-        let mut views = BTreeMap::new();
+        let (mut views, mut size) = (BTreeMap::new(), 0);
         for (batch, videos) in &self.uncounted {
-            if views.len() >= BATCH_MAX {
+            if views.len() >= BATCH_MAX || size >= COUNTED_MAX {
                 break;
             }
-            until = *batch;
-            for video in videos {
-                *views.entry(*video).or_default() += 1;
+            (until, size) = (*batch, size + videos.len());
+            for (video, count) in videos {
+                *views.entry(*video).or_default() += count;
             }
         }
+        views.retain(|_, count| *count > 0);
         let (batches, views) = ((self.counted, until), views.into_iter().collect());
         Some(CountViews { batches, views })
     }
 
-    /// Reads the standing of a new user, and the authors of new videos.
-    fn read_owners(&mut self, view: &impl View, group: &Group) -> Result<(), Fault> {
-        if !self.users.contains_key(&group.user) {
-            self.read_standing(view, group.user)?;
+    fn leave_uncounted(
+        &mut self,
+        batch: Timestamp,
+        videos: impl IntoIterator<Item = (VideoId, u64)>,
+    ) {
+        match self.uncounted.back_mut() {
+            Some((last, listed)) if *last == batch => listed.extend(videos),
+            _ => self.uncounted.push_back((batch, Vec::from_iter(videos))),
         }
-        for &(video, _) in &group.signals {
-            let slot = self.slot(video) as usize;
-            if self.videos[slot].author == UNKNOWN {
-                self.videos[slot].author =
-                    model::video::record(view, video)?.map_or(UNKNOWN, |it| it.author);
-            }
-        }
-        Ok(())
-    }
-
-    /// Removes or restores the weight of a user's signals, according to the user's current standing.
-    fn read_standing(&mut self, view: &impl View, user: UserId) -> Result<(), Fault> {
-        let record = view.read(&key::UserById { user })?;
-        let is_excluded = record.is_some_and(|it| it.standing.state != UserState::Active);
-        let is_changed = if is_excluded {
-            self.excluded.insert(user)
-        } else {
-            self.excluded.remove(&user)
-        };
-        if is_changed && let Some(mut entries) = self.users.remove(&user) {
-            self.weigh(&entries, u64::wrapping_sub, -1.0);
-            for entry in &mut entries {
-                entry.has_weight = self.has_weight(user, entry.slot);
-            }
-            self.weigh(&entries, u64::wrapping_add, 1.0);
-            self.users.insert(user, entries);
-            self.trending = OnceLock::new();
-        }
-        Ok(())
     }
 
     /// Adds all signals of one user to the trends and links, or subtracts them.
-    fn weigh(&mut self, entries: &[Entry], step: fn(u64, u64) -> u64, sign: f32) {
+    fn weigh(&mut self, user: UserId, entries: &[Entry], step: fn(u64, u64) -> u64, sign: f32) {
         for (index, entry) in entries.iter().enumerate() {
             entry.count(&mut self.videos, (self.tuning, self.epoch), step);
             if entry.has_weight && entry.signal == Signal::Watched {
                 let strength =
                     growth(entry.batch, self.epoch, self.tuning.similar_half_life_s) as f32;
-                self.link(entry.slot, &entries[..index], sign * strength);
+                self.link(user, entry.slot, &entries[..index], sign * strength);
             }
         }
     }
 
-    /// Links a watched video with the latest of the user's `previous` ones.
-    fn link(&mut self, slot: u32, previous: &[Entry], strength: f32) {
+    /// Links a watched video with the latest of the user's `previous` ones, and with the user's latest likes.
+    fn link(&mut self, user: UserId, slot: u32, previous: &[Entry], strength: f32) {
         let latest = previous.iter().rev().take(8 * LINKED);
-        for other in latest
-            .filter(|it| it.has_weight && it.signal == Signal::Watched)
-            .take(LINKED)
-        {
-            self.videos[slot as usize].link(other.slot, strength);
-            self.videos[other.slot as usize].link(slot, strength);
+        let watched = latest.filter(|it| it.has_weight && it.signal == Signal::Watched);
+        let mut others: SmallVec<[u32; 2 * LINKED]> =
+            watched.take(LINKED).map(|it| it.slot).collect();
+        for liked in self.likes.get(&user).into_iter().flatten() {
+            if *liked != slot && !others.contains(liked) && !self.is_by(user, *liked) {
+                others.push(*liked);
+            }
+        }
+        for other in others {
+            self.videos[slot as usize].link(other, strength);
+            self.videos[other as usize].link(slot, strength);
         }
     }
 
     fn has_weight(&self, user: UserId, slot: u32) -> bool {
-        let author = self.videos[slot as usize].author;
-        (author == UNKNOWN || author != user) && !self.excluded.contains(&user)
+        !self.is_by(user, slot) && !self.excluded.contains(&user)
+    }
+
+    fn is_by(&self, user: UserId, slot: u32) -> bool {
+        user != UNKNOWN && self.videos[slot as usize].author == user
     }
 
     fn id(&self, slot: u32) -> VideoId {
@@ -342,7 +313,7 @@ impl FeedIndex {
         })
     }
 
-    /// If the settings or the epoch of `now` differ, recomputes the trends and frees the videos without signals.
+    /// If the settings or the epoch of `now` differ, recomputes the trends and frees the videos without signals or likes.
     fn rescale(&mut self, tuning: Tuning, now: Timestamp) {
         let half_lives = tuning.half_lives_s.into_iter();
         let shortest_ms = 1_000 * half_lives.fold(tuning.similar_half_life_s, u64::min);
@@ -360,6 +331,10 @@ impl FeedIndex {
             is_used[entry.slot as usize] = true;
             entry.count(&mut self.videos, scale, u64::wrapping_add);
         }
+        self.likes
+            .values()
+            .flatten()
+            .for_each(|slot| is_used[*slot as usize] = true);
         self.slots.retain(|_, slot| is_used[*slot as usize]);
         self.free_slots.clear();
         for (slot, video) in self.videos.iter_mut().enumerate() {

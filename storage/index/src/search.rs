@@ -3,6 +3,7 @@
 //! The index holds only what guests may see. Its results depend on the state alone, not on when it was built, so
 //! all nodes return the same ones.
 mod content;
+mod muted;
 mod query;
 mod table;
 #[cfg(test)]
@@ -23,8 +24,10 @@ use model::privacy::visibility::{self, Access, Context, Labels, Standing, Viewpo
 use model::video::media::Status;
 use model::video::{self, details};
 
+pub use self::muted::MutedWords;
 pub use self::query::Query;
 use self::table::{Hit, Kind, Table};
+pub(crate) use self::text::tag_hash;
 pub use self::text::{simplified, tags, video_tags};
 use crate::Index;
 

@@ -52,7 +52,7 @@ fn a_rebuilt_index_has_the_same_trend_after_repeats_expiry_and_new_settings() {
         let outcome = model::engine::apply::apply(&state, command).unwrap();
         state.commit(outcome.changes);
         followed.update(&state, &outcome.events).unwrap();
-        let trend = |index: &FeedIndex| index.rank(None, &mut VideoSet::new());
+        let trend = |index: &FeedIndex| index.rank(None, &VideoSet::new());
         assert_eq!(trend(&followed), trend(&FeedIndex::build(&state).unwrap()));
 
         let progress = viewing::progress(&state).unwrap();

@@ -160,6 +160,11 @@ pub enum Rejection {
     LastLoginMethod,
     #[error("this account has too many passkeys or API tokens: remove one first")]
     TooManyCredentials,
+
+    #[error("only public videos of other users can be reposted")]
+    CannotRepost,
+    #[error("a reply cannot be pinned: pin the comment that begins its thread")]
+    CannotPinReply,
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

@@ -1,4 +1,4 @@
-//! What users do to each other: likes, comments, follows, messages, and the notifications about them.
+//! What users do to each other: likes, reposts, comments, follows, messages, and the notifications about them.
 pub mod adjacency;
 pub mod comment;
 pub mod conversation;
@@ -8,3 +8,4 @@ pub mod message;
 pub mod notification;
 pub mod push;
 pub mod relation;
+pub mod saved;

@@ -1,10 +1,12 @@
 //! Published videos and their authors' lists.
 pub mod details;
 pub mod feed;
+pub mod following;
 pub mod job;
 pub mod ladder;
 pub mod media;
 pub mod replaced;
+pub mod statistics;
 pub mod upload;
 pub mod viewing;
 
@@ -98,6 +100,7 @@ pub struct VideoItem {
     pub favorite_count: u64,
     pub comment_count: u64,
     pub view_count: u64,
+    pub guest_play_count: u64,
     pub is_favorite: bool,
     /// `None` until the file has been cleaned.
     pub media: Option<Media>,
@@ -109,6 +112,22 @@ impl VideoItem {
     #[must_use]
     pub fn has_public_media(&self) -> bool {
         Viewpoint::default().sees_video(&self.access, &self.author.standing, Context::Media)
+    }
+
+    /// Returns whether a list shows it in `context` to `viewer`, for whom it was read.
+    pub(crate) fn is_visible(
+        &self,
+        viewer: Option<UserId>,
+        context: Context,
+        has_link: bool,
+    ) -> bool {
+        let from = Viewpoint {
+            has_link,
+            ..self.author.viewpoint(viewer)
+        };
+        let is_unavailable = self.media.as_ref().is_some_and(Media::is_unavailable);
+        from.sees_video(&self.access, &self.author.standing, context)
+            && !(is_unavailable && matches!(context, Context::Feed(_)))
     }
 
     /// Returns the best file that plays everywhere, or the uploaded one if there is none.
@@ -201,15 +220,7 @@ pub(crate) fn page(
         let mut items = named_items(view, viewer, &ids)?;
         let is_liked_link = |it: &VideoItem| it.is_favorite && it.access.link != 0;
         let likes_grant_access = items.iter().any(is_liked_link) && level::of(view)? < level::V0_10;
-        items.retain(|item| {
-            let from = Viewpoint {
-                has_link: item.is_favorite && likes_grant_access,
-                ..item.author.viewpoint(viewer)
-            };
-            let is_unavailable = item.media.as_ref().is_some_and(Media::is_unavailable);
-            from.sees_video(&item.access, &item.author.standing, context)
-                && !(is_unavailable && matches!(context, Context::Feed(_)))
-        });
+        items.retain(|it| it.is_visible(viewer, context, it.is_favorite && likes_grant_access));
         Ok(items)
     })
 }
@@ -255,6 +266,7 @@ pub(crate) fn named_items(
                 favorite_count: counts.favorite_count,
                 comment_count: counts.comment_count,
                 view_count: counts.view_count,
+                guest_play_count: counts.guest_play_count,
                 is_favorite,
                 media: record.media,
                 access: record.access,

@@ -47,8 +47,12 @@ pub(super) fn check(
         .filter(|it| oracle.receives(me, *it));
     let mut all: Vec<_> = peers.flat_map(|peer| oracle.between(me, peer)).collect();
     all.sort_by_key(|it| it.id);
-    let unread = all.iter().filter(|it| it.to == me && it.is_unread).count() as u64;
-    let counted = conversation::unread_total(view, me).map_err(faulty)?;
+    let folder = conversation::Folder::ALL[rng.index(3)];
+    let unread = all
+        .iter()
+        .filter(|it| it.to == me && it.is_unread && oracle.folder(me, it.from) == folder)
+        .count() as u64;
+    let counted = conversation::unread_total(view, me, folder).map_err(faulty)?;
     same("unread messages", &counted, &unread)?;
     let after = rng.choose(&all).map_or(MessageId(0), |it| it.id);
     let later = all.iter().map(|it| it.id).filter(|id| *id > after).take(3);

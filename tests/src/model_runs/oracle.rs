@@ -7,6 +7,7 @@ mod cluster;
 mod decisions;
 mod deletion;
 mod details;
+mod everyday;
 mod import;
 mod login;
 mod media;
@@ -131,6 +132,7 @@ pub(super) struct Oracle {
     likes: Vec<(UserId, VideoId)>,
     follows: Vec<(UserId, UserId)>,
     pub(super) relations: privacy::Relations,
+    pub(super) everyday: everyday::Everyday,
     /// The link of the running command.
     link: Option<u64>,
     /// Whether the running command is an import, which is exempt from quotas and review.
@@ -281,6 +283,7 @@ impl Oracle {
             other => self
                 .act_on_media(other, &actor, (now, request_time))
                 .or_else(|| self.act_on_details(other, &actor, request_time))
+                .or_else(|| self.act_on_everyday(other, &actor))
                 .or_else(|| push::act(other, &actor))
                 .or_else(|| self.act_on_uploads(command, now, request_time))
                 .or_else(|| self.act_on_privacy(command, now, request_time))

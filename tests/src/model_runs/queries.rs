@@ -29,6 +29,7 @@ pub(super) fn check(rng: &mut Rng, oracle: &Oracle, view: &Memory) -> Result<(),
         return Ok(());
     };
     if rng.in_thousand(100) && oracle.finds(Some(me), me) {
+        super::everyday::check(oracle, view, me)?;
         return super::notifications::check(rng, oracle, view, me);
     }
     let viewer = rng.in_thousand(850).then_some(me);
@@ -465,17 +466,29 @@ impl Query<'_> {
             .iter()
             .rev()
             .filter(|it| it.video == video && it.reply_to.is_none());
-        let top = top.filter(|it| after.is_none_or(|after| it.id < after));
+        let everyday = &self.oracle.everyday;
+        let is_pinned = |id| everyday.pins.contains(&(video, id));
+        let top = top.filter(|it| after.is_none_or(|after| it.id < after && !is_pinned(it.id)));
+        let likes = |id| count(&everyday.comment_likes, |it| it.2 == id);
         let mut known: Vec<_> = top
-            .map(|it| (it.id, count(all, |reply| reply.reply_to == Some(it.id))))
+            .map(|it| {
+                (
+                    it.id,
+                    count(all, |reply| reply.reply_to == Some(it.id)),
+                    likes(it.id),
+                )
+            })
             .collect();
+        known.sort_by_key(|it| !is_pinned(it.0));
         let seen = comment::top_level(view, viewer, video, after, limit).map_err(faulty)?;
         let has_more = seen.as_ref().is_some_and(|it| it.next.is_some());
         same("threads", &has_more, &(known.len() > limit))?;
         known.truncate(limit);
         same(
             "threads",
-            &listed(Ok(seen.map(|it| it.items)), |it| (it.id, it.reply_count))?,
+            &listed(Ok(seen.map(|it| it.items)), |it| {
+                (it.id, it.reply_count, it.like_count)
+            })?,
             &known,
         )?;
         let parent = reply_to.unwrap_or(id);
@@ -501,10 +514,20 @@ impl Query<'_> {
             ))
         });
         let mut known: Vec<_> = known.collect();
-        known.retain(|it| self.oracle.receives(self.user, it.1));
+        let folder = conversation::Folder::ALL.get(rng.index(4)).copied();
+        known.retain(|it| {
+            self.oracle.receives(self.user, it.1)
+                && folder.is_none_or(|folder| folder == self.oracle.folder(self.user, it.1))
+        });
         known.sort_by_key(|it| Reverse(it.0));
         let after = cursor(rng, &known);
-        let seen = conversation::of_user(self.view, self.user, after.map(|it| it.0), self.limit);
+        let seen = conversation::of_user(
+            self.view,
+            self.user,
+            folder,
+            after.map(|it| it.0),
+            self.limit,
+        );
         let seen = listed(seen.map(Some), |it| {
             (it.last.id, it.peer.id, it.unread_count)
         })?;

@@ -100,6 +100,9 @@ impl Steps {
         } else if rng.in_thousand(50) {
             let (to, video) = (user(rng, oracle), video(rng, oracle));
             super::notifications::operation(rng, to, video)
+        } else if rng.in_thousand(120) {
+            let others = (user(rng, oracle), video(rng, oracle));
+            super::everyday::operation(rng, oracle, me, others)
         } else if rng.in_thousand(40) {
             push::operation(rng, me)
         } else if rng.in_thousand(100) {

@@ -167,6 +167,7 @@ fn any_video() -> impl Strategy<Value = VideoItem> {
             favorite_count: counts.0,
             comment_count: counts.1,
             view_count: 0,
+            guest_play_count: 0,
             is_favorite: counts.2,
             media: None,
             access: Default::default(),
@@ -190,7 +191,7 @@ proptest! {
     #[test]
     fn handwritten_json_matches_serde(
         item in any_video(),
-        text in any::<String>(),
+        text in ".+",
         numbers in any::<(u64, u64, u64)>(),
         is_sent in any::<bool>(),
     ) {
@@ -206,6 +207,9 @@ proptest! {
             created,
             reply_to: None,
             reply_count: 0,
+            like_count: 0,
+            edited: None,
+            is_pinned: false,
         };
         let shape = CommentShape {
             id: comment.id,

@@ -18,7 +18,7 @@ use crate::service::call::Call;
 use crate::service::listeners::Changes;
 use crate::service::session::Reader;
 use crate::v1::call::write_json;
-use crate::v1::conversation::Message;
+use crate::v1::conversation::{FOLDERS, Message};
 use crate::v1::notification::{Notification, Unread};
 use crate::v1::scalar::Id;
 use crate::v1::video::Video;
@@ -33,12 +33,21 @@ const MARKS_REPEATED: usize = 8;
 pub(in crate::v1) struct Event {
     /// Known values: `message` (from or to you), `notification` (new, or a group that has grown), `unread` (at the
     /// start, and when a count changes), `read` (a user has read your messages), `video` (its processing has ended),
+    /// `message_deleted` (only while you are connected, and not for each of many at once),
     /// `reset` (events were lost: load your lists again), `ping` (at the start, and after 3 s of silence).
     kind: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     message: Option<Message>,
-    /// For `message` and `read`: the other user of the conversation.
+    /// For `message`: the folder of its conversation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    folder: Option<&'static str>,
+    /// For `message_deleted`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, nullable = false)]
+    message_id: Option<Id>,
+    /// For `message`, `message_deleted` and `read`: the other user of the conversation.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, nullable = false)]
     user_id: Option<Id>,
@@ -76,6 +85,7 @@ pub(super) struct Cursor {
     pub(super) awaits_notifications: bool,
     readers: Vec<UserId>,
     lacks_readers: bool,
+    deleted: Vec<(UserId, MessageId)>,
     /// The events that the next batch begins with.
     batch: Vec<u8>,
 }
@@ -129,6 +139,7 @@ impl Cursor {
             awaits_notifications: true,
             readers: Vec::new(),
             lacks_readers: known.is_some(),
+            deleted: Vec::new(),
             batch: Vec::new(),
         };
         let is_lost = after.is_some() && known.is_none();
@@ -142,6 +153,7 @@ impl Cursor {
         self.awaits_notifications |= changes.notifications;
         self.lacks_readers |= changes.lacks_readers;
         self.readers.extend(changes.readers);
+        self.deleted.extend(changes.deleted);
     }
 
     /// Makes the next batch check the unread counts that could have decreased.
@@ -168,13 +180,21 @@ impl Cursor {
                 // The rest waits until the backlog is sent.
                 return Ok(std::mem::take(&mut self.batch));
             }
-            unread.messages = conversation::unread_total(view, user)?;
+            unread.count_messages(view, user)?;
         }
         if self.awaits_notifications && may_scan {
             self.notifications(call, reader)?;
             unread.notifications = notification::unread_count(view, user)?;
         }
         self.read_marks(view)?;
+        for (peer, message) in std::mem::take(&mut self.deleted) {
+            // A hidden user causes no events.
+            if conversation::is_listed(view, user, peer)? {
+                self.push("message_deleted", |it| {
+                    (it.user_id, it.message_id) = (Some(Id(peer.0)), Some(Id(message.0)));
+                });
+            }
+        }
         if self.unread.replace(unread) != Some(unread) {
             self.push("unread", |it| it.unread = Some(unread));
         }
@@ -196,9 +216,12 @@ impl Cursor {
         for message in messages {
             self.id.message = message.id;
             let (from, to) = (message.from, message.to);
-            let peer = Some(Id(if to == user { from.0 } else { to.0 }));
+            let peer = if to == user { from } else { to };
+            let folder = Some(FOLDERS.name(conversation::folder(view, user, peer)?));
             let message = Some(Message::of(call, reader, message)?);
-            self.push("message", |it| (it.message, it.user_id) = (message, peer));
+            self.push("message", |it| {
+                (it.message, it.user_id, it.folder) = (message, Some(Id(peer.0)), folder);
+            });
         }
         if !self.awaits_messages {
             // Hidden messages are skipped for good.
@@ -237,7 +260,7 @@ impl Cursor {
     fn read_marks(&mut self, view: &impl View) -> Result<(), Fault> {
         let mut peers = std::mem::take(&mut self.readers);
         if std::mem::take(&mut self.lacks_readers) {
-            let latest = conversation::of_user(view, self.user, None, MARKS_REPEATED)?;
+            let latest = conversation::of_user(view, self.user, None, None, MARKS_REPEATED)?;
             peers.extend(latest.iter().map(|it| it.peer.id));
         }
         for peer in peers {

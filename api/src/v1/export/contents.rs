@@ -11,7 +11,7 @@ use model::error::Fault;
 use model::id::{CommentId, UserId, VideoId};
 use model::moderation::action::{self, ActionItem};
 use model::moderation::{Target, report};
-use model::privacy::visibility::{self, Context};
+use model::privacy::visibility::{self, Context, VideoRef};
 use model::social::notification;
 use model::video::BlobRef;
 use model::video::{details, viewing};
@@ -22,9 +22,11 @@ use storage::state::SharedView;
 use crate::delivery::url;
 use crate::http::response::variant_name;
 use crate::v1::api_token::ApiToken;
+use crate::v1::conversation::FOLDERS;
 use crate::v1::login_method::Passkey;
 use crate::v1::notification::NotificationPreferences;
 use crate::v1::scalar::{Id, Time};
+use crate::v1::statistics::VideoStats;
 
 /// The number of keys that one page visits.
 const PAGE_KEYS: usize = 500;
@@ -57,6 +59,15 @@ pub(super) const LISTS: &[(&str, List)] = &[
     ("likes.json", |view, user, from| {
         page::<key::FavoriteBy, _>(view, user, from, |_, video| {
             Ok(Some(json!({"video_id": Id(video.0)})))
+        })
+    }),
+    ("bookmarks.json", saved::<key::BookmarkBy>),
+    ("reposts.json", saved::<key::RepostBy>),
+    ("comment-likes.json", |view, user, from| {
+        page::<key::CommentLikeBy, _>(view, user, from, |key, video| {
+            Ok(Some(
+                json!({"video_id": Id(video.0), "comment_id": Id(key.comment.0)}),
+            ))
         })
     }),
     ("history.json", history),
@@ -117,6 +128,7 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
         },
         "feed": {
             "personalized": !feed.is_unpersonalized,
+            "muted_words": viewing::muted_words(view, user)?,
             "not_interested": feed.dismissed.iter().map(|it| Id(it.0)).collect::<Vec<_>>(),
         },
         "notifications": NotificationPreferences::from(notification::settings(view, user)?),
@@ -158,6 +170,10 @@ pub(super) fn video(
         return Ok(None);
     };
     let counts = view.read(&key::VideoCount { video })?.unwrap_or_default();
+    let (item, now) = (
+        model::video::item(view, Some(user), video)?,
+        time::last_stamp(view)?,
+    );
     let stored = details::get(view, video)?;
     let tracks = stored.tracks.iter();
     let tracks = tracks.map(|it| json!({"language": it.language, "automatic": it.is_automatic}));
@@ -176,6 +192,8 @@ pub(super) fn video(
         "ai_generated": record.access.labels.is_ai_generated,
         "view_count": counts.view_count,
         "like_count": counts.favorite_count,
+        "pinned_comment_id": view.read(&key::PinnedComment { video })?.map(|it| Id(it.0)),
+        "statistics": item.map(|it| VideoStats::read(view, &it, now)).transpose()?,
         "comment_count": counts.comment_count,
     });
     let playable = visibility::video(view, Some(user), video, Context::Media)?;
@@ -222,6 +240,7 @@ pub(super) fn messages(
 ) -> Result<Page<Value>, Fault> {
     let peer_name = visibility::user(view, Some(user), peer)?.map(|it| it.name);
     let unread = view.read(&key::UnreadFrom { user, peer })?;
+    let folder = FOLDERS.name(model::social::conversation::folder(view, user, peer)?);
     let pair = (user.min(peer), user.max(peer));
     page::<key::MessageIn, _>(view, pair, from, |key, message| {
         let is_sent = message.from == user;
@@ -232,9 +251,20 @@ pub(super) fn messages(
                 "text": message.text,
                 "video_id": message.video.map(|it| Id(it.id.0)),
                 "created_at": Time(message.created),
+                "folder": folder,
                 "unread": !is_sent && unread.is_some_and(|it| key.number >= it.first),
             })
         }))
+    })
+}
+
+fn saved<K: Key<Value = VideoRef>>(
+    view: &SharedView,
+    user: UserId,
+    from: Vec<u8>,
+) -> Result<Page<Value>, Fault> {
+    page::<K, _>(view, user, from, |_, video| {
+        Ok(Some(json!({"video_id": Id(video.id.0)})))
     })
 }
 
@@ -279,6 +309,7 @@ fn comments(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<Value
             "reply_to": comment.reply_to.map(|it| Id(it.0)),
             "text": comment.text,
             "created_at": Time(comment.created),
+            "edited_at": comment.edited.map(Time),
         })
     };
     page::<key::CommentBy, _>(view, user, from, |key, video| {

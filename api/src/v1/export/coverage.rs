@@ -4,11 +4,14 @@ use model::engine::key::TABLE;
 /// The kinds of keys whose content is exported, by the path that `README.txt` names.
 #[rustfmt::skip]
 const EXPORTED: &[(&str, &str)] = &[
-    ("account.json", "UserById LimitedReach FeedOf RecoveryOf MethodsOf StoredBy UsedToday"),
+    ("account.json", "UserById LimitedReach FeedOf MutedWordsOf RecoveryOf MethodsOf StoredBy UsedToday"),
     ("avatar.jpg", "AvatarOf"),
     ("sessions.json", "SessionOf SessionStart"),
     ("push.json", "PushOf"),
     ("likes.json", "FavoriteBy"),
+    ("bookmarks.json", "BookmarkBy"),
+    ("reposts.json", "RepostBy"),
+    ("comment-likes.json", "CommentLikeBy"),
     ("history.json", "ViewBatch"),
     ("comments.json", "CommentOn CommentBy"),
     ("following.json", "Following"),
@@ -19,8 +22,8 @@ const EXPORTED: &[(&str, &str)] = &[
     ("reports.json", "ReportBy ReportById CaseById"),
     ("decisions.json", "Notice ActionById AppealOf"),
     ("notifications.json", "NotificationSummary UnreadNotification ReadNotification"),
-    ("messages/", "Inbox MessageIn UnreadFrom"),
-    ("videos/", "PublishedBy VideoById VideoCount DetailsOf CaptionsOf"),
+    ("messages/", "Inbox MessageIn UnreadFrom FolderOf"),
+    ("videos/", "PublishedBy VideoById VideoCount DetailsOf CaptionsOf PinnedComment StatisticsOf"),
 ];
 
 /// All other kinds, by the reason why they are not exported. A user can be named in a value as well as in a key,
@@ -29,9 +32,9 @@ const EXPORTED: &[(&str, &str)] = &[
 const EXEMPT: &[(&str, &str)] = &[
     ("names no user", "ViewProgress Watermarks ClusterIdentity Member Joining Configured ConfiguredAt BucketKnown Renewed CurrentTimeline \
         Backups OwnBackup BlobHolds Transcoding Transcribing RetiredBlob ReplacedBlob FeedRevision FeedTraffic Moderated \
-        Invited NamesIndexed VideosCounted WebhookOf Erasure IconTag IconFile Warned"),
+        Invited NamesIndexed VideosCounted WebhookOf Erasure IconTag IconFile Warned PlayBatch"),
     ("an index or a count of exported data", "UserCount UserByName UserByIdentity Session Expiry UsedAvatar Feed UsedBlob Favorite \
-        ReplyTo Follows Friend ConversationOf NameForm SizeOf InForce SuspensionEnd Staff"),
+        ReplyTo Follows Friend ConversationOf NameForm SizeOf InForce SuspensionEnd Staff SavedOf CommentLike"),
     ("an unfinished upload, which expires", "UploadOf UploadExpiry"),
     ("a secret", "AccountOf Acme"),
     ("ids of exported data that await a push", "PushQueue QueuedPush"),
@@ -39,6 +42,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ("a former id, URL or list position", "Imported FormerFile FavoriteEnded FollowEnded"),
     ("moderators' records, which would reveal reports or legal holds", "LegalHold OpenCase CopiedText ReportIn ActionOn \
         Waiting BarredFile ServiceAccount OpenCaseOf EvidenceOf EvidenceAge BeforeAction InvitedWith FingerprintOf"),
+    ("a message that its sender has deleted, which is kept briefly for a report", "DeletedMessage DeletedAge"),
     ("a record of a deletion or of an exported decision, without content", "BarredName Journal"),
 ];
 

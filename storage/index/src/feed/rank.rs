@@ -3,15 +3,19 @@ use hashbrown::{HashMap, HashSet};
 use model::id::{UserId, VideoId};
 use model::video::viewing::{Preferences, Signal};
 
-use super::{FeedIndex, growth};
+use super::topics::Topic;
+use super::{FeedIndex, UNIT, growth};
 
 const TRENDING_MAX: usize = 1_000;
 /// The number of videos that one query sorts by their score.
 const RANKED_MAX: usize = 200;
 /// The number of other videos between two trending ones of the same author.
 const AUTHOR_GAP: usize = 3;
-/// Taste derives from this many of the latest watched or liked videos, and as many dismissed ones.
-const SOURCES_MAX: usize = 16;
+/// Taste derives from this many of the latest watched videos, and as many liked and dismissed ones. It also limits the
+/// topics of a taste, and the videos of each.
+pub const SOURCES_MAX: usize = 16;
+/// What the best match through topics adds to a taste, if that through links adds 1.
+const TOPIC_WEIGHT: f64 = 0.5;
 /// The weight of a source relative to the next later one.
 const SOURCE_FADING: f64 = 0.9;
 
@@ -20,12 +24,14 @@ pub type VideoSet = HashSet<VideoId>;
 /// Why a video is recommended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
-    /// Those who watched this other video also watched it.
+    /// Those who watched this other video also watched it, or both have an author or a hashtag in common.
     Similar(VideoId),
     Trending,
     New,
     Following,
     Latest,
+    /// The viewer has seen all other videos, too.
+    Seen,
 }
 
 /// The user for whom videos are ranked.
@@ -35,34 +41,105 @@ pub struct Viewer {
     pub preferences: Preferences,
     /// Signals that the index may not have yet, oldest first.
     pub recent: Vec<(VideoId, Signal)>,
+    /// The latest likes and follows, latest first. Unlike signals, they do not expire.
+    pub liked: Vec<VideoId>,
+    pub followed: Vec<UserId>,
 }
 
-/// How well a video matches a taste, and the source that contributes most.
+impl Viewer {
+    /// Returns the first of `latest` with falling weights, and the latest dismissed videos with negative ones.
+    fn sources(&self, latest: impl Iterator<Item = VideoId>) -> Vec<(VideoId, f64)> {
+        let weights = |first| {
+            std::iter::successors(Some(first), |it| Some(it * SOURCE_FADING)).take(SOURCES_MAX)
+        };
+        let dismissed = &self.preferences.dismissed;
+        let wanted = latest
+            .filter(|it| !dismissed.contains(it))
+            .zip(weights(1.0));
+        wanted
+            .chain(dismissed.iter().rev().copied().zip(weights(-1.0)))
+            .collect()
+    }
+}
+
+/// How well a video matches a taste in one respect, and the reason that contributes most.
 #[derive(Clone, Copy, Default)]
 struct Match {
     sum: f64,
-    strongest: (f64, u32),
+    strongest: (f64, Option<Reason>),
+}
+
+/// By video: its match through links, and through topics.
+type Matches = HashMap<VideoId, [Match; 2]>;
+
+impl Match {
+    fn add(&mut self, part: f64, reason: Reason) {
+        self.sum += part;
+        if part > self.strongest.0 {
+            self.strongest = (part, Some(reason));
+        }
+    }
 }
 
 impl FeedIndex {
+    /// Returns the videos that the viewer has seen and that are not in `skip`, most recently seen first, and adds them
+    /// to `skip`.
+    pub fn seen(&self, viewer: &Viewer, skip: &mut VideoSet) -> Vec<VideoId> {
+        self.signals(viewer)
+            .map(|it| it.0)
+            .filter(|it| skip.insert(*it))
+            .collect()
+    }
+
     /// Returns the best 200 videos that are not in `skip`; without a viewer, by their trend. All trending videos
-    /// follow unfiltered, in case many are hidden. It adds the videos that the viewer has seen to `skip`.
-    pub fn rank(&self, viewer: Option<&Viewer>, skip: &mut VideoSet) -> Vec<(VideoId, Reason)> {
-        let mut matches = viewer.map_or_else(HashMap::new, |viewer| self.taste(viewer, skip));
-        matches.retain(|slot, _| !skip.contains(&self.id(*slot)));
-        let sums = matches.values().map(|it| it.sum.abs());
-        let (best, factors) = (sums.fold(0.0, f64::max), self.factors());
-        let base = self.tuning.trend_percent as f64 / 100.0;
-        let mut scored = Vec::with_capacity(matches.len() + RANKED_MAX);
-        for (&slot, found) in &matches {
-            // The opposite of the taste is ranked low, but stays ahead of videos without any views.
-            let score = (found.sum / best + base).max(base / 100.0) * self.trend(slot, factors);
-            let similar = (found.sum > 0.0).then(|| Reason::Similar(self.id(found.strongest.1)));
-            scored.push((score, (self.id(slot), similar.unwrap_or(Reason::Trending))));
+    /// follow unfiltered, in case many are hidden.
+    pub fn rank(&self, viewer: Option<&Viewer>, skip: &VideoSet) -> Vec<(VideoId, Reason)> {
+        let mut matches = Matches::new();
+        if let Some(viewer) = viewer.filter(|it| !it.preferences.is_unpersonalized) {
+            self.match_links(viewer, &mut matches);
+            self.match_topics(viewer, skip, &mut matches);
+            matches.retain(|video, _| !skip.contains(video));
         }
-        let is_open = |(slot, id)| !matches.contains_key(&slot) && !skip.contains(&id);
+        let best = |part: usize| {
+            matches
+                .values()
+                .map(|it| it[part].sum.abs())
+                .fold(f64::MIN_POSITIVE, f64::max)
+        };
+        let (best, factors) = ([best(0), best(1) / TOPIC_WEIGHT], self.factors());
+        let base = self.tuning.trend_percent as f64 / 100.0;
+        let half_view: f64 = self
+            .tuning
+            .half_lives_s
+            .iter()
+            .map(|it| UNIT / 2.0 / *it as f64)
+            .sum();
+        let mut scored = Vec::with_capacity(matches.len() + 2 * self.trending().len());
+        for (&video, found @ [links, topics]) in &matches {
+            let trend = self
+                .slots
+                .get(&video)
+                .map_or(0.0, |slot| self.trend(*slot, factors));
+            // A topic can recommend a video that nobody has watched.
+            let trend = trend + if topics.sum > 0.0 { half_view } else { 0.0 };
+            // The opposite of the taste is ranked low, but stays ahead of videos without any views.
+            let score =
+                (links.sum / best[0] + topics.sum / best[1] + base).max(base / 100.0) * trend;
+            let reason = found
+                .iter()
+                .find(|it| it.sum > 0.0)
+                .and_then(|it| it.strongest.1);
+            scored.extend(
+                (score > 0.0).then_some((score, (video, reason.unwrap_or(Reason::Trending)))),
+            );
+        }
+        let is_open = |video| !matches.contains_key(&video) && !skip.contains(&video);
         let entry = |it: &(f64, (u32, VideoId))| (base * it.0, (it.1.1, Reason::Trending));
-        let trending = self.trending().iter().filter(|it| is_open(it.1)).map(entry);
+        let trending = self
+            .trending()
+            .iter()
+            .filter(|it| is_open(it.1.1))
+            .map(entry);
         scored.extend(trending.take(RANKED_MAX));
         if !matches.is_empty() {
             keep_best(&mut scored, RANKED_MAX, |it| it.0);
@@ -71,43 +148,81 @@ impl FeedIndex {
         scored.into_iter().map(|it| it.1).collect()
     }
 
-    fn taste(&self, viewer: &Viewer, skip: &mut VideoSet) -> HashMap<u32, Match> {
-        let preferences = &viewer.preferences;
+    /// Returns the viewer's signals, latest first.
+    fn signals(&self, viewer: &Viewer) -> impl Iterator<Item = (VideoId, Signal)> {
         let entries = self.users.get(&viewer.user).into_iter().flatten();
-        let stored = entries.filter(|it| it.generation == preferences.generation);
+        let stored = entries.filter(|it| it.generation == viewer.preferences.generation);
         let stored = stored.map(|it| (self.id(it.slot), it.signal));
-        let mut sources = Vec::with_capacity(SOURCES_MAX);
-        for (video, signal) in stored.chain(viewer.recent.iter().copied()).rev() {
-            skip.insert(video);
-            let is_source = sources.len() < SOURCES_MAX && signal != Signal::Skipped;
-            if is_source && !sources.contains(&video) && !preferences.dismissed.contains(&video) {
-                sources.push(video);
+        stored.chain(viewer.recent.iter().copied()).rev()
+    }
+
+    fn match_links(&self, viewer: &Viewer, matches: &mut Matches) {
+        let watched = self
+            .signals(viewer)
+            .filter(|it| it.1 == Signal::Watched)
+            .map(|it| it.0);
+        let mut sources = viewer.sources(watched);
+        let recent = sources.len();
+        for liked in viewer.sources(viewer.liked.iter().copied()) {
+            if sources[..recent].iter().all(|it| it.0 != liked.0) {
+                sources.push(liked);
             }
         }
-        if preferences.is_unpersonalized {
-            return HashMap::new();
-        }
-        let mut matches = HashMap::<u32, Match>::with_capacity(32 * sources.len());
-        let weights = |first| std::iter::successors(Some(first), |it| Some(it * SOURCE_FADING));
-        let dismissed = preferences.dismissed.iter().rev().take(SOURCES_MAX);
-        let liked = sources.iter().zip(weights(1.0));
-        for (video, weight) in liked.chain(dismissed.zip(weights(-1.0))) {
-            let Some(&source) = self.slots.get(video) else {
+        for (source, weight) in sources {
+            let Some(&slot) = self.slots.get(&source) else {
                 continue;
             };
-            let links = &self.videos[source as usize].links;
+            let links = &self.videos[slot as usize].links;
             let squares = links.iter().map(|it| f64::from(it.1).powi(2));
             let length = squares.sum::<f64>().sqrt();
-            for &(slot, strength) in links.iter().filter(|it| it.1 > 0.0) {
+            for &(other, strength) in links.iter().filter(|it| it.1 > 0.0) {
                 let part = weight * f64::from(strength) / length;
-                let found = matches.entry(slot).or_default();
-                found.sum += part;
-                if part > found.strongest.0 {
-                    found.strongest = (part, source);
-                }
+                matches.entry(self.id(other)).or_default()[0].add(part, Reason::Similar(source));
             }
         }
-        matches
+    }
+
+    /// Matches the newest videos with the authors and hashtags of the viewer's likes, and those of followed users.
+    fn match_topics(&self, viewer: &Viewer, skip: &VideoSet, matches: &mut Matches) {
+        let mut interests =
+            HashMap::<Topic, Match>::with_capacity(SOURCES_MAX + viewer.followed.len());
+        for user in &viewer.followed {
+            interests
+                .entry(Topic::Author(*user))
+                .or_default()
+                .add(1.0, Reason::Following);
+        }
+        for (source, weight) in viewer.sources(viewer.liked.iter().copied()) {
+            for topic in self.topics.of(source) {
+                interests
+                    .entry(*topic)
+                    .or_default()
+                    .add(weight, Reason::Similar(source));
+            }
+        }
+        let weighted = interests.into_iter().filter_map(|(topic, interest)| {
+            let videos = self.topics.videos(topic);
+            let weight = interest.sum * self.topics.rarity(videos.len());
+            Some((
+                weight.abs(),
+                (*videos.last()?, topic, weight, interest.strongest.1),
+            ))
+        });
+        let mut weighted: Vec<_> = weighted.collect();
+        // The map's order must not decide a tie.
+        weighted.sort_unstable_by(|one, other| {
+            other
+                .0
+                .total_cmp(&one.0)
+                .then((other.1.0, other.1.1).cmp(&(one.1.0, one.1.1)))
+        });
+        for (_, (_, topic, weight, reason)) in weighted.into_iter().take(SOURCES_MAX) {
+            let newest = self.topics.videos(topic).iter().rev().take(RANKED_MAX);
+            for video in newest.filter(|it| !skip.contains(*it)).take(SOURCES_MAX) {
+                matches.entry(*video).or_default()[1]
+                    .add(weight, reason.unwrap_or(Reason::Trending));
+            }
+        }
     }
 
     fn trending(&self) -> &[(f64, (u32, VideoId))] {

@@ -142,6 +142,11 @@ pub(super) fn key(name: &str) -> String {
     fold(name).replace(' ', "")
 }
 
+/// Returns a hash that the spellings of a hashtag share.
+pub(crate) fn tag_hash(tag: &str) -> u64 {
+    hash(&key(tag))
+}
+
 /// Returns `text#key#key`: the folded text, its Arabic words without their article, and the distinct keys of `names`.
 pub(super) fn document<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> String {
     let folded = fold(text);

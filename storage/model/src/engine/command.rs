@@ -214,6 +214,15 @@ commands! {
     RegisterIdentity in account::methods [since V0_10],
     LinkIdentity in account::methods [since V0_10],
     CreateApiToken in account::api_token [since V0_10],
+
+    SetSaved in social::saved [since V0_10],
+    MuteWords in video::viewing [since V0_10],
+    RecordPlays in video::statistics [since V0_10],
+    LikeComment in social::comment::change [since V0_10],
+    EditComment in social::comment::change [since V0_10],
+    PinComment in social::comment::change [since V0_10],
+    DeleteMessage in social::message [since V0_10],
+    AnswerRequest in social::conversation [since V0_10],
 }
 
 impl Operation {
@@ -248,7 +257,7 @@ impl Operation {
         match self {
             // Freeing space.
             O::DeleteVideo(_) | O::DeleteAccount(_) | O::DeleteComment(_) | O::ForceDelete(_) | O::EndUpload(_)
-            | O::Purge(_) | O::Sweep(_) | O::RetireBlob(_) | O::HoldBlobs(_) | O::MarkBucket(_)
+            | O::DeleteMessage(_) | O::Purge(_) | O::Sweep(_) | O::RetireBlob(_) | O::HoldBlobs(_) | O::MarkBucket(_)
             // Access to accounts.
             | O::Login(_) | O::Logout(_) | O::EndSession(_) | O::ChangePassword(_)
             | O::IssueResetCode(_) | O::ResetPassword(_) | O::SetRecoveryCodes(_) | O::IssueServiceToken(_)
@@ -268,6 +277,7 @@ impl Operation {
             O::Administer(it) => !matches!(it, Administer::Icon(Some(_)) | Administer::RetryJobs(_)),
             O::SetAvatar(it) => it.image.is_none(),
             O::EditDetails(_) => true,
+            O::SetSaved(it) => !it.is_on,
             O::SetCaptions(it) => it.captions.cues.0.is_empty(),
             other => other.inner().is_some_and(Self::is_essential),
         }

@@ -50,6 +50,10 @@ pub enum Event {
         video: VideoId,
         comment: CommentId,
     },
+    CommentEdited {
+        video: VideoId,
+        comment: CommentId,
+    },
     CommentDeleted {
         video: VideoId,
         comment: CommentId,
@@ -58,6 +62,19 @@ pub enum Event {
         message: MessageId,
         from: UserId,
         to: UserId,
+    },
+    MessageDeleted {
+        message: MessageId,
+        from: UserId,
+        to: UserId,
+    },
+    /// A conversation of `user` has moved to another folder.
+    FolderChanged {
+        user: UserId,
+    },
+    Reposted {
+        user: UserId,
+        position: u64,
     },
     BlobRetired {
         key: String,
@@ -121,7 +138,4 @@ pub enum Event {
     NotificationsChanged {
         user: UserId,
     },
-    // Web Push.
-
-    // Resumable uploads.
 }

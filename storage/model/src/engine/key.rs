@@ -7,10 +7,11 @@
 //!
 //! Tags are permanent: never renumber a tag, never reuse one, never change the parts of its key.
 mod part;
+mod row;
 
 use smallvec::SmallVec;
 
-use self::part::part_from_text;
+pub use self::row::{Row, describe, row};
 use crate::account::Recovery;
 use crate::account::alert::Mail;
 use crate::account::methods::LoginMethods;
@@ -44,13 +45,17 @@ use crate::privacy::block::Barrier;
 use crate::privacy::erasure::ErasureProgress;
 use crate::privacy::journal::JournalEntry;
 use crate::privacy::purge::{Part, Pending};
+use crate::privacy::visibility::VideoRef;
+use crate::social::conversation::Folder;
 use crate::social::notification::{Notification, Summary};
 use crate::social::push::{PushBounds, PushEntry, Subscriptions};
+use crate::social::saved::Saved;
 use crate::time::Timestamp;
 use crate::video::BlobRef;
 use crate::video::details::{Cues, Details};
 use crate::video::job::{Job, Task, Transcoders};
 use crate::video::replaced::Holds;
+use crate::video::statistics::{PlayList, Statistics};
 use crate::video::upload::Upload;
 
 /// The stored form of a key. Up to 48 bytes need no allocation, which is enough for all keys of a like.
@@ -120,65 +125,6 @@ pub trait KeyPart: Sized {
 /// Inverts the order of a part, so that the newest comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Newest<T>(pub T);
-
-/// One line of the key table, as text.
-#[derive(Clone, Copy, Debug)]
-pub struct Row {
-    pub tag: u8,
-    pub name: &'static str,
-    /// Name and type of each part.
-    pub parts: &'static [(&'static str, &'static str)],
-    pub value: &'static str,
-    pub purpose: &'static str,
-    /// Returns the key as text if the bytes are a key of this kind.
-    pub describe: fn(&[u8]) -> Option<String>,
-    /// Returns the value of such a key as text.
-    pub describe_value: fn(&[u8]) -> Option<String>,
-}
-
-impl Row {
-    /// Returns the common first bytes of all keys of this kind that begin with `parts`. These are texts:
-    /// decimal numbers, hashes as hexadecimal digits, and names as they are.
-    ///
-    /// # Errors
-    /// If `parts` do not fit this kind; the message lists the expected parts.
-    pub fn prefix(&self, parts: &[String]) -> Result<Vec<u8>, String> {
-        let mut out = vec![self.tag];
-        let known = self.parts.iter().map(|(_, kind)| *kind);
-        for (part, kind) in parts
-            .iter()
-            .zip(known.map(Some).chain(std::iter::repeat(None)))
-        {
-            let bytes = kind.and_then(|kind| part_from_text(kind, part));
-            out.extend(bytes.ok_or_else(|| format!("{part:?} does not fit: {}", self.usage()))?);
-        }
-        Ok(out)
-    }
-
-    /// Returns the name of the kind and of its parts, for example `Favorite VIDEO USER`.
-    #[must_use]
-    pub fn usage(&self) -> String {
-        let parts = self.parts.iter().map(|(name, _)| name.to_uppercase());
-        let words: Vec<String> = std::iter::once(self.name.to_owned()).chain(parts).collect();
-        words.join(" ")
-    }
-}
-
-/// Returns the row of the kind that `key` belongs to.
-#[must_use]
-pub fn row(key: &[u8]) -> Option<&'static Row> {
-    let tag = key.first()?;
-    TABLE.iter().find(|row| row.tag == *tag)
-}
-
-/// Returns a key as text, for transcripts and error messages:
-/// `Favorite { video: 1025, user: 2049 }`.
-#[must_use]
-pub fn describe(key: &[u8]) -> String {
-    row(key)
-        .and_then(|row| (row.describe)(key))
-        .unwrap_or_else(|| format!("unknown key {key:02x?}"))
-}
 
 /// Declares the whole key space in one table.
 macro_rules! keys {
@@ -484,4 +430,28 @@ keys! {
     0xea CaptionsOf { video: VideoId, language: String } => Cues;
     /// The nodes that make automatic captions.
     0xeb Transcribing {} => Transcoders;
+    /// The positions of a video among a user's bookmarks and reposts; absent: in neither.
+    0xec SavedOf { user: UserId, video: VideoId } => Saved;
+    /// A user's bookmarks, latest first.
+    0xed BookmarkBy { user: UserId, position: Newest<u64> } => VideoRef;
+    /// A user's reposts, latest first.
+    0xee RepostBy { user: UserId, position: Newest<u64> } => VideoRef;
+    /// The words and hashtags that a user's feeds omit; absent: none.
+    0xef MutedWordsOf { user: UserId } => Vec<String>;
+    /// `user` likes a comment, which may have been deleted since.
+    0xf0 CommentLike { video: VideoId, comment: CommentId, user: UserId } => ();
+    /// The same like under its user.
+    0xf1 CommentLikeBy { user: UserId, comment: CommentId } => VideoId;
+    /// The comment that a video's author has pinned.
+    0xf2 PinnedComment { video: VideoId } => CommentId;
+    /// Where `user` finds the conversation with `peer`; absent: it is accepted.
+    0xf3 FolderOf { user: UserId, peer: UserId } => Folder;
+    /// The plays that came with the `ViewBatch` of this id, until it is counted.
+    0xf4 PlayBatch { id: Timestamp } => PlayList;
+    /// A video's views by day, and how long it was watched.
+    0xf5 StatisticsOf { video: VideoId } => Statistics;
+    /// A message that `user` has deleted, kept for a report; `created` is the time of its `DeletedAge`.
+    0xf6 DeletedMessage { user: UserId, message: MessageId } => Message;
+    /// Deleted messages by the age of their copies.
+    0xf7 DeletedAge { since: Timestamp, user: UserId, message: MessageId } => ();
 }

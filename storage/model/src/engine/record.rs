@@ -36,12 +36,15 @@ use crate::privacy::block::Barrier;
 use crate::privacy::erasure::ErasureProgress;
 use crate::privacy::journal::JournalEntry;
 use crate::privacy::visibility::{Access, Standing, VideoRef};
+use crate::social::conversation::Folder;
 use crate::social::push::{PushBounds, PushEntry, Subscriptions};
+use crate::social::saved::Saved;
 use crate::time::Timestamp;
 use crate::video::BlobRef;
 use crate::video::job::{Job, Transcoders};
 use crate::video::media::Media;
 use crate::video::replaced::Holds;
+use crate::video::statistics::{PlayList, Statistics};
 
 /// A value as it is stored.
 pub trait Record: Serialize + DeserializeOwned {
@@ -121,7 +124,10 @@ records! {
     Vec<u8>, crate::moderation::admin::Warnings,
 
     // Views and feeds.
-    crate::video::viewing::Batch, crate::video::viewing::Preferences, crate::video::viewing::Progress,
+    crate::video::viewing::Batch, crate::video::viewing::Progress, Vec<String>, PlayList, Statistics,
+
+    // Bookmarks, reposts, pinned comments and message requests.
+    Saved, VideoRef, CommentId, Folder,
 
     // Web Push.
     PushBounds, PushEntry, Subscriptions,
@@ -147,31 +153,33 @@ records! {
     UsedInvitation, Webhook, QueuedEvent,
 }
 
-/// Declares a record whose version 2 appended fields to version 1. Each new field must be of a type
-/// whose default is one zero byte in postcard. While all have their defaults, version 1 is written, so
-/// the stored bytes change only once a command of the new feature level sets one.
+/// Declares a record whose later versions appended fields; `;` separates the versions. Each new field must be of a
+/// type whose default is one zero byte in postcard. The oldest version that has all other values is written, so the
+/// stored bytes change only once a command of the new feature level sets a field.
 macro_rules! extended_record {
-    ($type:ty: $($field:ident),+) => {
+    ($type:ty: $($($field:ident),+);+) => {
         impl Record for $type {
-            const VERSION: u8 = 2;
+            const VERSION: u8 = 1 $(+ { let _ = stringify!($($field)+); 1 })+;
 
             fn encode(&self) -> Vec<u8> {
-                let are_defaults = [$(is_default(&self.$field)),+];
-                if are_defaults.contains(&false) {
-                    return encode_as(Self::VERSION, self);
+                let added: &[&[bool]] = &[$(&[$(is_default(&self.$field)),+]),+];
+                let mut bytes = encode_as(Self::VERSION, self);
+                for fields in added.iter().rev().take_while(|it| !it.contains(&false)) {
+                    bytes[0] -= 1;
+                    bytes.truncate(bytes.len() - fields.len());
                 }
-                let mut bytes = encode_as(1, self);
-                bytes.truncate(bytes.len() - are_defaults.len());
                 bytes
             }
 
             fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
-                if version != 1 {
+                if !(1..Self::VERSION).contains(&version) {
                     return Err(unknown_version(version, Self::VERSION));
                 }
-                // Version 1 stays common, so short records are converted without an allocation.
+                let added = [$([$(stringify!($field)),+].len()),+];
+                let missing: usize = added[usize::from(version) - 1..].iter().sum();
+                // Old versions stay common, so short records are converted without an allocation.
                 let mut padded = SmallVec::<[u8; 256]>::from_slice(body);
-                padded.resize(body.len() + [$(stringify!($field)),+].len(), 0);
+                padded.resize(body.len() + missing, 0);
                 read_body(&padded)
             }
         }
@@ -186,9 +194,10 @@ extended_record!(Invitation: creator);
 extended_record!(Token: scopes);
 extended_record!(DailyUse: new_account_actions);
 extended_record!(Message: video);
-extended_record!(Comment: reply_to, reply_count);
+extended_record!(Comment: reply_to, reply_count; like_count, edited);
 extended_record!(SettingChange: author, reason);
-extended_record!(VideoCounts: view_count);
+extended_record!(VideoCounts: view_count; guest_play_count);
+extended_record!(crate::video::viewing::Preferences: cleared);
 
 /// The counters and times that nearly every command changes. They share one record, so updating
 /// them takes one write.
@@ -309,7 +318,7 @@ pub struct SessionOrigin {
 pub struct Unread {
     /// Messages with a smaller number are read.
     pub first: u64,
-    /// The number of messages from the peer, from `first` on. Never zero.
+    /// The number of messages from the peer that are not deleted, from `first` on. Never zero.
     pub count: u64,
 }
 
@@ -407,6 +416,8 @@ pub struct VideoCounts {
     pub comment_count: u64,
     /// This field came with version 2.
     pub view_count: u64,
+    /// This field came with version 3.
+    pub guest_play_count: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -417,6 +428,10 @@ pub struct Comment {
     /// The top-level comment, if this is a reply. This field and the next one came with version 2.
     pub reply_to: Option<CommentId>,
     pub reply_count: u64,
+    /// This field and the next one came with version 3.
+    pub like_count: u64,
+    /// The time of the last edit.
+    pub edited: Option<Timestamp>,
 }
 
 /// The summary of a conversation.
@@ -436,6 +451,12 @@ pub struct Message {
     pub created: Timestamp,
     /// A shared video. This field came with version 2.
     pub video: Option<VideoRef>,
+}
+
+impl Message {
+    pub(crate) fn is_deleted(&self) -> bool {
+        self.text.is_empty() && self.video.is_none()
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

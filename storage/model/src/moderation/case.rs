@@ -13,6 +13,7 @@ use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::UserId;
 use crate::privacy::visibility::Role;
+use crate::social::comment;
 use crate::time::Timestamp;
 use crate::video;
 use sha2::{Digest as _, Sha256};
@@ -92,7 +93,12 @@ pub fn version(view: &impl View, Target { user, subject }: Target) -> Result<u64
                 .read(&key::UserById { user })?
                 .map(|it| (it.display_name, it.bio, it.avatar)),
         ),
-        Subject::Comment(..) | Subject::Message(..) => 0,
+        Subject::Comment(video, id) => hash(
+            &view
+                .read(&comment::comment_key(video, id))?
+                .map(|it| it.text),
+        ),
+        Subject::Message(..) => 0,
     };
     let case = view.read(&subject.open_case())?.unwrap_or(0);
     let summary = view

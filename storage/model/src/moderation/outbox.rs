@@ -70,6 +70,7 @@ pub enum Subject {
     /// All videos and the avatar.
     UserHidden(UserId),
     AvatarRemoved(UserId),
+    CommentUpdated(VideoId, CommentId),
 }
 
 /// The operator sets or removes the target of a webhook. Queued events stay.
@@ -138,6 +139,9 @@ pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), F
             }
             Event::CommentAdded { video, comment } => {
                 (Moderation, Subject::CommentCreated(video, comment))
+            }
+            Event::CommentEdited { video, comment } => {
+                (Moderation, Subject::CommentUpdated(video, comment))
             }
             Event::ReportFiled { report, target } => {
                 (Moderation, Subject::ReportCreated(report, target))

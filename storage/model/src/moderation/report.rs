@@ -268,23 +268,28 @@ impl FileReport {
     }
 }
 
-/// Returns the text of a message, with the path of a shared video. Blocks are ignored, so that a sender cannot prevent a report.
+/// Returns the text of a message, with the path of a shared video. Blocks and a recent deletion are ignored, so
+/// that a sender cannot prevent a report.
 fn received(
     view: &impl View,
     from: UserId,
     to: UserId,
     id: MessageId,
 ) -> Result<Option<String>, Fault> {
-    let pair = UserPair::of(from, to);
-    let Some(head) = view.read(&pair.head())? else {
+    let Some((_, found)) = message::find(view, UserPair::of(from, to), id)? else {
         return Ok(None);
     };
-    let is_stored = visibility::standing(view, from)?.state != UserState::Deleted;
-    let number = message::first_with(view, pair, head, |other, _| other >= id)?;
-    let found = view.read(&pair.message(number))?;
-    let found = found.filter(|it| is_stored && it.id == id && it.from == from);
-    Ok(found.map(|it| match it.video {
-        Some(VideoRef { id, link }) => format!("{} /v/{id}?key={:x}", it.text, link.unwrap_or(0)),
-        None => it.text,
+    let copy = view.read(&key::DeletedMessage {
+        user: from,
+        message: id,
+    })?;
+    let found = copy.unwrap_or(found);
+    let is_stored =
+        found.from == from && visibility::standing(view, from)?.state != UserState::Deleted;
+    Ok(is_stored.then(|| match found.video {
+        Some(VideoRef { id, link }) => {
+            format!("{} /v/{id}?key={:x}", found.text, link.unwrap_or(0))
+        }
+        None => found.text,
     }))
 }

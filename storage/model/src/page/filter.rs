@@ -11,6 +11,7 @@ use crate::error::Fault;
 use crate::id::{UserId, VideoId};
 use crate::privacy::block::Barrier;
 use crate::privacy::visibility::{Access, Context, Standing, ViewerStanding, Viewpoint};
+use crate::social::conversation::Folder;
 
 /// A shorter run costs less than the seek behind it.
 const GAP_ENTRIES_MIN: usize = 8;
@@ -29,8 +30,8 @@ pub(crate) enum Subject {
 #[derive(Clone, Copy)]
 pub(crate) enum Rule {
     Users,
-    /// The peers of conversations.
-    Senders,
+    /// The peers of the conversations in a folder, or of all.
+    Senders(Option<Folder>),
     Comments {
         is_host: bool,
         with_replies: bool,
@@ -72,7 +73,7 @@ impl Rule {
     fn code(self) -> u8 {
         let (kind, flags) = match self {
             Self::Users => (0, [false; 3]),
-            Self::Senders => (1, [false; 3]),
+            Self::Senders(folder) => (1, Folder::ALL.map(|it| folder == Some(it))),
             Self::Barriers { blocks } => (2, [blocks, false, false]),
             Self::Comments {
                 is_host,
@@ -101,7 +102,7 @@ impl Rule {
     fn shows(self, from: Viewpoint, video: &Access, user: &Standing) -> bool {
         match self {
             Self::Videos { context, .. } => from.sees_video(video, user, context),
-            Self::Senders => from.as_recipient().lists_user(user),
+            Self::Senders(_) => from.as_recipient().lists_user(user),
             Self::Comments { is_host: true, .. } if Viewpoint::default().lists_user(user) => true,
             _ => from.lists_user(user),
         }
@@ -167,6 +168,14 @@ impl Filter {
                 None => return Ok(None),
             },
         };
+        if let (Rule::Senders(Some(folder)), Some(user)) = (self.rule, self.viewer)
+            && state
+                .read(&key::FolderOf { user, peer: owner })?
+                .unwrap_or_default()
+                != folder
+        {
+            return Ok(Some(self.scope(false)));
+        }
         let standing = state.standing(owner)?;
         let shows = |from| self.rule.shows(from, &access, &standing);
         let mut from = Viewpoint {

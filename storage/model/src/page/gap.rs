@@ -46,6 +46,8 @@ pub fn list_prefix(key: &[u8]) -> Option<&[u8]> {
         key::Feed::TAG | key::Invited::TAG => key.get(..1),
         key::PublishedBy::TAG
         | key::FavoriteBy::TAG
+        | key::BookmarkBy::TAG
+        | key::RepostBy::TAG
         | key::CommentOn::TAG
         | key::ReplyTo::TAG
         | key::CommentBy::TAG
@@ -75,6 +77,7 @@ pub fn is_dependency(key: &[u8]) -> bool {
         key::VideoById::TAG,
         key::Follows::TAG,
         key::BarrierOf::TAG,
+        key::FolderOf::TAG,
     ];
     key.first().is_some_and(|tag| tags.contains(tag))
 }

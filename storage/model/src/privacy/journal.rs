@@ -14,10 +14,10 @@ use crate::engine::read::Read;
 use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::error::{Error, Fault};
-use crate::id::{CommentId, UserId, VideoId};
+use crate::id::{CommentId, MessageId, UserId, VideoId};
 use crate::privacy::deletion;
 use crate::privacy::visibility::{Access, Standing, UserState, VideoState};
-use crate::social::comment;
+use crate::social::{comment, message};
 use crate::time::Timestamp;
 use crate::{moderation, video};
 
@@ -34,11 +34,30 @@ pub struct JournalEntry {
 /// The order of variants is a stored format: append only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
-    Video { video: VideoId, state: VideoState },
-    User { user: UserId, state: UserState },
-    CommentDeleted { video: VideoId, comment: CommentId },
-    LegalHold { user: UserId, is_held: bool },
-    HistoryCleared { user: UserId },
+    Video {
+        video: VideoId,
+        state: VideoState,
+    },
+    User {
+        user: UserId,
+        state: UserState,
+    },
+    CommentDeleted {
+        video: VideoId,
+        comment: CommentId,
+    },
+    LegalHold {
+        user: UserId,
+        is_held: bool,
+    },
+    HistoryCleared {
+        user: UserId,
+    },
+    MessageDeleted {
+        from: UserId,
+        to: UserId,
+        message: MessageId,
+    },
 }
 
 /// Returns the number of entries.
@@ -125,6 +144,9 @@ impl Change {
             Event::CommentDeleted { video, comment } => video::record(view, video)?
                 .filter(|it| it.access.state != VideoState::Deleted)
                 .map(|_| Self::CommentDeleted { video, comment }),
+            Event::MessageDeleted { message, from, to } => {
+                Some(Self::MessageDeleted { from, to, message })
+            }
             Event::HistoryCleared { user } => Some(Self::HistoryCleared { user }),
             Event::LegalHoldChanged { user } => {
                 let is_held = view.has(&key::LegalHold { user })?;
@@ -164,6 +186,9 @@ impl Change {
             },
             Self::CommentDeleted { video, comment } => {
                 comment::delete(tx, video, comment)?;
+            }
+            Self::MessageDeleted { from, to, message } => {
+                message::deletion::delete(tx, from, to, message)?;
             }
             Self::HistoryCleared { user } => {
                 let record = tx.db.read(&key::UserById { user })?;

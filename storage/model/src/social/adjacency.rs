@@ -1,17 +1,18 @@
-//! Packs all likes, follows, followers or blocks of one user into one value, which an engine can cache.
+//! Packs all likes, follows, followers, blocks or saved videos of one user into one value, which an engine can cache.
 //!
 //! A feed page must know which of 30 videos the viewer likes, which of 30 authors they follow, and which of
 //! those follow them. That takes 90 point reads, mostly of missing keys, or three reads of packed lists.
-use crate::engine::key::{BarrierOf, FavoriteBy, Follower, Following, Key as _};
+use crate::engine::key::{BarrierOf, FavoriteBy, Follower, Following, Key as _, SavedOf};
 use crate::engine::view::Pair;
 use crate::error::Fault;
 
 /// The tags of the keys that are packed. All these keys begin with the id of one object.
-pub const KINDS: [u8; 4] = [
+pub const KINDS: [u8; 5] = [
     FavoriteBy::TAG,
     Following::TAG,
     Follower::TAG,
     BarrierOf::TAG,
+    SavedOf::TAG,
 ];
 
 /// The bytes that all keys of one list share: the tag and the object's id.

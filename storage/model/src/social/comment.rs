@@ -2,6 +2,8 @@
 //!
 //! A reply is stored like any comment, counts in its video's `comment_count`, and appears in the flat
 //! list of [`of_video`]. It also has an entry in its thread.
+pub mod change;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
@@ -69,6 +71,10 @@ pub struct CommentItem {
     /// The top-level comment, if this is a reply.
     pub reply_to: Option<CommentId>,
     pub reply_count: u64,
+    pub like_count: u64,
+    pub edited: Option<Timestamp>,
+    /// Only [`top_level`] and [`item`] set it.
+    pub is_pinned: bool,
 }
 
 impl CommentItem {
@@ -80,8 +86,27 @@ impl CommentItem {
             created: comment.created,
             reply_to: comment.reply_to,
             reply_count: comment.reply_count,
+            like_count: comment.like_count,
+            edited: comment.edited,
+            is_pinned: false,
         }
     }
+
+    /// Returns whether `user` likes this comment.
+    pub fn is_liked(&self, view: &impl View, user: UserId) -> Result<bool, Fault> {
+        let comment = self.id;
+        Ok(self.like_count > 0 && view.has(&key::CommentLikeBy { user, comment })?)
+    }
+}
+
+/// Returns a comment as its author sees it; `None` if it is missing.
+pub fn item(view: &impl View, video: VideoId, id: CommentId) -> Result<Option<CommentItem>, Fault> {
+    let Some(record) = view.read(&comment_key(video, id))? else {
+        return Ok(None);
+    };
+    let is_pinned = view.read(&key::PinnedComment { video })? == Some(id);
+    let item = items(view, Some(record.author), false, vec![(id, record)])?.pop();
+    Ok(item.map(|it| CommentItem { is_pinned, ..it }))
 }
 
 /// Returns the comments under a video that `viewer` may see, newest first; `None` if the video is missing or
@@ -98,7 +123,7 @@ pub fn of_video(
     newest_first(view, viewer, video.into(), after, limit, true)
 }
 
-/// Like [`of_video`], without replies.
+/// Like [`of_video`], without replies, and with the pinned comment first.
 pub fn top_level(
     view: &impl View,
     viewer: Option<UserId>,
@@ -170,6 +195,12 @@ fn newest_first(
     let Some(record) = visibility::video(view, viewer, video, Context::Direct)? else {
         return Ok(None);
     };
+    let pinned = view
+        .read(&key::PinnedComment { video: video.id })?
+        .filter(|_| !with_replies);
+    // Its sort key makes the next page begin with the newest comment.
+    let first = pinned.filter(|_| after.is_none());
+    let first = first.map(|id| Ok((u64::MAX, (id, referenced(view, video.id, id)?))));
     let after = after.map(|id| comment_key(video.id, id));
     let is_host = viewer == Some(record.author);
     let is_wanted = |comment: &record::Comment| with_replies || comment.reply_to.is_none();
@@ -190,9 +221,15 @@ fn newest_first(
     });
     let entries =
         entries.map(|entry| entry.map(|(key, it)| (key.comment.0.0, (key.comment.0, it))));
-    let page = Page::collect(entries, limit, |mut batch| {
+    let entries =
+        entries.filter(|entry| !entry.as_ref().is_ok_and(|(_, (id, _))| pinned == Some(*id)));
+    let page = Page::collect(first.into_iter().chain(entries), limit, |mut batch| {
         batch.retain(|(_, comment)| is_wanted(comment));
-        items(view, viewer, is_host, batch)
+        let mut items = items(view, viewer, is_host, batch)?;
+        items
+            .iter_mut()
+            .for_each(|it| it.is_pinned = pinned == Some(it.id));
+        Ok(items)
     });
     page.map(Some)
 }
@@ -220,7 +257,7 @@ fn items(
     Ok(items)
 }
 
-fn comment_key(video: VideoId, comment: CommentId) -> key::CommentOn {
+pub(crate) fn comment_key(video: VideoId, comment: CommentId) -> key::CommentOn {
     let comment = Newest(comment);
     key::CommentOn { video, comment }
 }
@@ -269,6 +306,8 @@ fn post(
         created: tx.stamp,
         reply_to,
         reply_count: 0,
+        like_count: 0,
+        edited: None,
     };
     tx.db.put(&comment_key(video, id), &record);
     let comment = id;
@@ -344,6 +383,7 @@ fn remove(
     if let Some(parent) = record.reply_to {
         tx.db.delete(&reply_key(video, parent, comment));
     }
+    change::unpin(tx, video, comment)?;
     let author = record.author;
     tx.db.delete(&key::CommentBy { author, comment });
     tx.emit(Event::CommentDeleted { video, comment });

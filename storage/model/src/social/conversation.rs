@@ -1,4 +1,4 @@
-//! A user's list of conversations, and unread counts.
+//! A user's list of conversations, message requests, and unread counts.
 //!
 //! Imported messages count as read.
 use serde::{Deserialize, Serialize};
@@ -35,6 +35,24 @@ pub struct MarkRead {
     pub up_to: Option<MessageId>,
 }
 
+/// Where a user finds a conversation. The order of variants is a stored format: append only.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Folder {
+    /// Only these messages are pushed.
+    #[default]
+    Accepted,
+    /// Begun by somebody whom the user did not follow. Replying or following accepts it.
+    Requests,
+    Declined,
+}
+
+/// The actor accepts or declines the conversation with `peer`, who is not told.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AnswerRequest {
+    pub peer: UserId,
+    pub is_accepted: bool,
+}
+
 /// A conversation as one of its two users sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConversationItem {
@@ -42,13 +60,26 @@ pub struct ConversationItem {
     pub last: ChatMessage,
     /// The number of messages from `peer` that are not marked as read.
     pub unread_count: u64,
+    pub folder: Folder,
+}
+
+impl Folder {
+    pub const ALL: [Self; 3] = [Self::Accepted, Self::Requests, Self::Declined];
+}
+
+/// Returns where `user` finds the conversation with `peer`.
+pub fn folder(view: &impl View, user: UserId, peer: UserId) -> Result<Folder, Fault> {
+    Ok(view
+        .read(&key::FolderOf { user, peer })?
+        .unwrap_or_default())
 }
 
 /// Returns up to `limit` conversations of `user` whose last message is older than `before`, most
-/// recent first. It omits those with hidden users.
+/// recent first: those in `folder`, or all. It omits those with hidden users.
 pub fn of_user(
     view: &impl View,
     user: UserId,
+    folder: Option<Folder>,
     before: Option<MessageId>,
     limit: usize,
 ) -> Result<Page<ConversationItem>, Fault> {
@@ -57,16 +88,20 @@ pub fn of_user(
         last: Newest(last),
     });
     let listed =
-        Filter::new(Some(user), Rule::Senders, limit)
+        Filter::new(Some(user), Rule::Senders(folder), limit)
             .scan(view, user, after, |_, peer| Subject::User(*peer));
     let peers = listed.map(|entry| entry.map(|(key, peer)| (key.last.0.0, peer)));
-    Page::collect(peers, limit, |peers| with_peers(view, user, &peers))
+    Page::collect(peers, limit, |peers| {
+        let mut items = with_peers(view, user, &peers)?;
+        items.retain(|it| folder.is_none_or(|folder| it.folder == folder));
+        Ok(items)
+    })
 }
 
 /// Returns the number of unread messages in the conversations that [`of_user`] lists. It counts at most
 /// [`CONVERSATIONS_MAX`] of them.
-pub fn unread_total(view: &impl View, user: UserId) -> Result<u64, Fault> {
-    let listed = Filter::new(Some(user), Rule::Senders, 0).scan::<key::UnreadFrom>(
+pub fn unread_total(view: &impl View, user: UserId, wanted: Folder) -> Result<u64, Fault> {
+    let listed = Filter::new(Some(user), Rule::Senders(Some(wanted)), 0).scan::<key::UnreadFrom>(
         view,
         user,
         None,
@@ -74,11 +109,13 @@ pub fn unread_total(view: &impl View, user: UserId) -> Result<u64, Fault> {
     );
     let entries = listed.map(|entry| entry.map(|(key, it)| (0, (key.peer, it.count))));
     let counts = Page::collect(entries, CONVERSATIONS_MAX, |batch| {
-        let counts = batch.into_iter().filter_map(|(peer, count)| {
-            let count = is_listed(view, user, peer).map(|it| it.then_some(count));
-            count.transpose()
-        });
-        counts.collect()
+        let mut counts = Vec::new();
+        for (peer, count) in batch {
+            if folder(view, user, peer)? == wanted && is_listed(view, user, peer)? {
+                counts.push(count);
+            }
+        }
+        Ok(counts)
     })?;
     Ok(counts.iter().sum())
 }
@@ -132,7 +169,8 @@ pub fn messages_since(
     Ok(Some(messages))
 }
 
-fn is_listed(view: &impl View, user: UserId, peer: UserId) -> Result<bool, Fault> {
+/// Returns whether `user` sees the conversation with `peer` in lists and events.
+pub fn is_listed(view: &impl View, user: UserId, peer: UserId) -> Result<bool, Fault> {
     let from = Viewpoint::read(view, Some(user), peer)?.as_recipient();
     Ok(from.lists_user(&visibility::standing(view, peer)?))
 }
@@ -157,6 +195,7 @@ fn with_peers(
         Ok(ConversationItem {
             last: UserPair::of(user, peer.id).chat_message(last.ok_or_else(missing)?),
             unread_count: unread.map_or(0, |unread| unread.count),
+            folder: folder(view, user, peer.id)?,
             peer,
         })
     })
@@ -187,6 +226,67 @@ pub(crate) fn count_unread(
     Ok(())
 }
 
+/// Removes message `number`, which `peer` has just deleted, from the unread ones of `user`.
+pub(crate) fn uncount_unread(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    peer: UserId,
+    number: u64,
+) -> Result<(), Fault> {
+    let key = key::UnreadFrom { user, peer };
+    match tx.db.read(&key)?.filter(|it| it.first <= number) {
+        Some(Unread { first, count }) if count > 1 => tx.db.put(
+            &key,
+            &Unread {
+                first,
+                count: count - 1,
+            },
+        ),
+        Some(_) => tx.db.delete(&key),
+        None => {}
+    }
+    Ok(())
+}
+
+/// Moves the conversation of `user` with `peer` to the folder `new`.
+pub(crate) fn move_to(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    peer: UserId,
+    new: Folder,
+) -> Result<(), Fault> {
+    if tx.has_v0_10() && folder(&tx.db, user, peer)? != new {
+        match new {
+            Folder::Accepted => tx.db.delete(&key::FolderOf { user, peer }),
+            Folder::Requests | Folder::Declined => tx.db.put(&key::FolderOf { user, peer }, &new),
+        }
+        tx.emit(Event::FolderChanged { user });
+    }
+    Ok(())
+}
+
+impl AnswerRequest {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (user, peer) = (tx.actor()?, self.peer);
+        if !message::is_readable(&tx.db, user, peer)?
+            || !tx.db.has(&UserPair::of(user, peer).head())?
+        {
+            return Err(Rejection::UserNotFound.into());
+        }
+        move_to(
+            tx,
+            user,
+            peer,
+            if self.is_accepted {
+                Folder::Accepted
+            } else {
+                Folder::Declined
+            },
+        )?;
+        Ok(Reply::Done)
+    }
+}
+
 impl MarkRead {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let (user, peer) = (tx.actor()?, self.peer);
@@ -207,7 +307,10 @@ impl MarkRead {
         }
         let from_peer = |numbers: std::ops::Range<u64>| {
             let messages = tx.db.read_many(numbers.map(|it| pair.message(it)))?;
-            let sent = messages.iter().flatten().filter(|it| it.from == peer);
+            let sent = messages
+                .iter()
+                .flatten()
+                .filter(|it| it.from == peer && !it.is_deleted());
             Ok::<_, Fault>(sent.count() as u64)
         };
         let count = if end - first <= MARK_SCAN_MAX {

@@ -1,4 +1,4 @@
-//! Batched lookups of what a viewer likes, follows and blocks, for pages with many videos and users.
+//! Batched lookups of what a viewer likes, follows, blocks and has saved, for pages with many videos and users.
 use crate::engine::key::{self, Key};
 use crate::engine::read::{Read, decode};
 use crate::engine::record::Record;
@@ -6,6 +6,8 @@ use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
 use crate::privacy::block::Barrier;
+use crate::social::adjacency::PREFIX_BYTES;
+use crate::social::saved::Saved;
 
 /// For this many ids or more, the viewer's whole list is read instead of single keys.
 const LIST_FROM: usize = 8;
@@ -40,24 +42,70 @@ pub fn followed_by(view: &impl View, viewer: UserId, users: &[UserId]) -> Result
 
 /// Returns the barrier between `viewer` and each of `users`, in the same order.
 pub fn barriers(view: &impl View, viewer: UserId, users: &[UserId]) -> Result<Vec<Barrier>, Fault> {
-    let mut found = vec![Barrier::default(); users.len()];
     if users == [viewer] {
-        return Ok(found);
+        return Ok(vec![Barrier::default()]);
     }
-    if users.len() >= LIST_FROM
-        && let Some(list) = view.adjacency(&key::BarrierOf::prefix(viewer))?
+    values(view, viewer, users, |other| {
+        (
+            other.0,
+            key::BarrierOf {
+                user: viewer,
+                other,
+            },
+        )
+    })
+}
+
+/// Returns for each of `videos`, in the same order, where `user` has saved it.
+pub fn saved(view: &impl View, user: UserId, videos: &[VideoId]) -> Result<Vec<Saved>, Fault> {
+    values(view, user, videos, |video| {
+        (video.0, key::SavedOf { user, video })
+    })
+}
+
+/// Returns at most `limit` values of the list `L` of `user`, latest first, down to but excluding the sequence number
+/// `since`. `L` is `FavoriteBy` or `Following`.
+pub fn latest<L: Key>(
+    view: &impl View,
+    user: UserId,
+    since: u64,
+    limit: usize,
+) -> Result<Vec<L::Value>, Fault> {
+    let end = L::prefix((user, key::Newest(since)));
+    let (prefix, end) = end.split_at(PREFIX_BYTES);
+    if let Some(list) = view.adjacency(prefix)? {
+        let edges = list.edges().take(limit).take_while(|(rest, _)| *rest < end);
+        return edges.map(|(_, value)| decode::<L>(value)).collect();
+    }
+    let pairs = view.scan(prefix, &[]).take(limit);
+    let pairs = pairs.take_while(|pair| {
+        pair.as_ref()
+            .map_or(true, |(key, _)| &key[PREFIX_BYTES..] < end)
+    });
+    pairs.map(|pair| decode::<L>(&pair?.1)).collect()
+}
+
+/// Reads the values of keys that consist of `viewer` and one of `ids`. `key` returns that id and the key.
+fn values<T: Copy, K: Key<Value: Clone + Default>>(
+    view: &impl View,
+    viewer: UserId,
+    ids: &[T],
+    key: impl Fn(T) -> (u64, K),
+) -> Result<Vec<K::Value>, Fault> {
+    if ids.len() >= LIST_FROM
+        && let Some(list) = view.adjacency(&K::prefix(viewer))?
     {
+        let mut found = vec![K::Value::default(); ids.len()];
         for (other, value) in list.edges() {
-            for (user, barrier) in users.iter().zip(&mut found) {
-                if user.0.to_be_bytes() == other {
-                    *barrier = decode::<key::BarrierOf>(value)?;
+            for (id, found) in ids.iter().zip(&mut found) {
+                if key(*id).0.to_be_bytes() == other {
+                    *found = decode::<K>(value)?;
                 }
             }
         }
         return Ok(found);
     }
-    let user = viewer;
-    let stored = view.read_many(users.iter().map(|&other| key::BarrierOf { user, other }))?;
+    let stored = view.read_many(ids.iter().map(|id| key(*id).1))?;
     Ok(stored.into_iter().map(Option::unwrap_or_default).collect())
 }
 

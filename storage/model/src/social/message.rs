@@ -1,6 +1,9 @@
 //! Chat between two users.
+pub(crate) mod deletion;
+
 use serde::{Deserialize, Serialize};
 
+pub use self::deletion::DeleteMessage;
 use crate::account::quota::{self, Daily};
 use crate::cluster;
 use crate::engine::command::Reply;
@@ -14,7 +17,7 @@ use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{MessageId, UserId, VideoId};
 use crate::privacy::visibility::{self, Context, MessagesFrom, VideoRef, Viewpoint};
-use crate::social::conversation;
+use crate::social::conversation::{self, Folder};
 use crate::social::relation;
 use crate::time::Timestamp;
 
@@ -42,6 +45,13 @@ pub struct ChatMessage {
     pub text: String,
     pub created: Timestamp,
     pub video: Option<VideoRef>,
+}
+
+impl ChatMessage {
+    #[must_use]
+    pub fn is_deleted(&self) -> bool {
+        self.text.is_empty() && self.video.is_none()
+    }
 }
 
 /// Which part of a conversation is wanted.
@@ -259,6 +269,22 @@ pub(crate) fn first_with(
     Ok(after)
 }
 
+/// Returns the message `id` between two users, with its key.
+pub(crate) fn find(
+    view: &impl View,
+    pair: UserPair,
+    id: MessageId,
+) -> Result<Option<(key::MessageIn, record::Message)>, Fault> {
+    let Some(head) = view.read(&pair.head())? else {
+        return Ok(None);
+    };
+    let key = pair.message(first_with(view, pair, head, |other, _| other >= id)?);
+    Ok(view
+        .read(&key)?
+        .filter(|it| it.id == id)
+        .map(|it| (key, it)))
+}
+
 impl SendVideo {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let id = self.video;
@@ -308,7 +334,11 @@ impl SendMessage {
             followee: from,
         })? {
             quota::spend_as_new(tx, from, "")?;
+            if head.is_none() && !tx.is_import() {
+                conversation::move_to(tx, to, from, Folder::Requests)?;
+            }
         }
+        conversation::move_to(tx, from, to, Folder::Accepted)?;
         let watermark = head.map_or(0, |head| head.last_created.0.saturating_add(1));
         let created = Timestamp(tx.stamp.0.max(watermark));
         let number = head.map_or(0, |head| head.messages) + 1;

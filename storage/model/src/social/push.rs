@@ -105,7 +105,7 @@ pub fn queued(
 }
 
 /// Returns the sender and the latest message of a conversation, if its message `id` is still unread. `None` also if
-/// `user` has replied, has muted the sender, or no longer sees the conversation.
+/// `user` has replied, has muted the sender, or no longer sees the conversation, or if that message is deleted.
 pub fn unread_message(
     view: &impl View,
     user: UserId,
@@ -122,14 +122,19 @@ pub fn unread_message(
     let sender = user::profile(view, Some(user), peer)?;
     let sender = sender.filter(|it| it.is_listed(Some(user)) && !it.barrier.mutes);
     let latest = message::between(view, user, peer, Part::Latest, 1)?.and_then(|mut it| it.pop());
-    Ok(sender.zip(latest.filter(|it| it.from == peer)))
+    Ok(sender.zip(latest.filter(|it| it.from == peer && !it.is_deleted())))
 }
 
 /// Queues what the running command gave subscribed users to read.
 pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
     for index in 0..tx.events.len() {
         let (user, subject) = match tx.events[index] {
-            Event::MessagePosted { message, from, to } => {
+            Event::MessagePosted { message, from, to }
+                if !tx.db.has(&key::FolderOf {
+                    user: to,
+                    peer: from,
+                })? =>
+            {
                 (to, Subject::Message { from, id: message })
             }
             // An unread group that grows is not pushed again.

@@ -18,6 +18,7 @@ use crate::id::UserId;
 use crate::page::Page;
 use crate::page::filter::{Filter, Rule, Subject};
 use crate::privacy::visibility::{self, Viewpoint};
+use crate::social::conversation::{self, Folder};
 use crate::social::notification::{self, Kind};
 
 /// The actor follows `user`, or requests it if that account is private. Following twice changes nothing.
@@ -198,6 +199,7 @@ fn add_follow(
     followee: UserId,
 ) -> Result<(), Fault> {
     end_request(tx, follower, followee)?;
+    conversation::move_to(tx, follower, followee, Folder::Accepted)?;
     let is_followed = tx.db.has(&key::Follows {
         follower: followee,
         followee: follower,

@@ -43,7 +43,51 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
         audit.compare(|| key::describe(&key.encode()), &Some(head), &recounted);
     }
     messages.finish(audit)?;
+    for entry in view.list((), None) {
+        let (key @ key::FolderOf { user, peer }, _) = entry?;
+        audit.expect_that(
+            &key,
+            &UserPair::of(user, peer).head(),
+            "a conversation",
+            |_| true,
+        )?;
+    }
+    deleted_messages(audit)?;
     unread_counts(audit)
+}
+
+fn deleted_messages<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list((), None) {
+        let (key @ key::DeletedMessage { user, message }, copy) = entry?;
+        let since = copy.created;
+        audit.expect(
+            &key,
+            &key::DeletedAge {
+                since,
+                user,
+                message,
+            },
+            (),
+        )?;
+    }
+    for entry in audit.view.list((), None) {
+        let (
+            key @ key::DeletedAge {
+                since,
+                user,
+                message,
+            },
+            (),
+        ) = entry?;
+        let is_copy = move |it: &Message| (it.created, it.from, it.id) == (since, user, message);
+        audit.expect_that(
+            &key,
+            &key::DeletedMessage { user, message },
+            "its copy",
+            is_copy,
+        )?;
+    }
+    Ok(())
 }
 
 fn unread_counts<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
@@ -55,7 +99,8 @@ fn unread_counts<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             .view
             .list_from::<key::MessageIn>((first.low, first.high), first.encode())
         {
-            count += u64::from(entry?.1.from == peer);
+            let (_, message) = entry?;
+            count += u64::from(message.from == peer && !message.is_deleted());
         }
         let what = || format!("user {user} unread messages from {peer}");
         // A count of zero is not stored.

@@ -49,6 +49,8 @@ pub(super) fn video<V: View>(
     audit.compare(|| format!("video {video} is a stub"), &is_stub, &true);
     none::<key::FormerFile, V>(audit, video)?;
     none::<key::DetailsOf, V>(audit, video)?;
+    none::<key::StatisticsOf, V>(audit, video)?;
+    none::<key::CommentLike, V>(audit, video)?;
     none::<key::Favorite, V>(audit, video)?;
     none::<key::FavoriteEnded, V>(audit, video)?;
     none::<key::CommentOn, V>(audit, video)
@@ -85,6 +87,11 @@ pub(super) fn user<V: View>(
     none::<key::UsedKey, V>(audit, user)?;
     none::<key::PublishedBy, V>(audit, user)?;
     none::<key::FavoriteBy, V>(audit, user)?;
+    none::<key::SavedOf, V>(audit, user)?;
+    none::<key::CommentLikeBy, V>(audit, user)?;
+    none::<key::MutedWordsOf, V>(audit, user)?;
+    none::<key::FolderOf, V>(audit, user)?;
+    none::<key::DeletedMessage, V>(audit, user)?;
     none::<key::Following, V>(audit, user)?;
     none::<key::Follower, V>(audit, user)?;
     none::<key::FollowEnded, V>(audit, user)?;

@@ -1,9 +1,12 @@
-//! Checks the batches of views and the feed preferences. View counts cannot be recounted, because batches expire.
+//! Checks the batches of views, statistics, feed preferences, bookmarks and reposts.
+//! View counts cannot be recounted, because batches expire.
 use super::Audit;
-use crate::engine::key;
+use crate::engine::key::{self, Newest};
 use crate::engine::read::Read;
+use crate::engine::record::VideoCounts;
 use crate::engine::view::View;
 use crate::error::Fault;
+use crate::privacy::visibility::VideoRef;
 use crate::video::viewing;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
@@ -17,6 +20,54 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         // The purge removes the name and the preferences together.
         let (owner, claim) = (key::UserById { user }, "a user who is not purged");
         audit.expect_that(&key, &owner, claim, |it| !it.name.is_empty())?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::MutedWordsOf { user }, _) = entry?;
+        audit.expect_that(&key, &key::UserById { user }, "a user", |_| true)?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::PlayBatch { id }, _) = entry?;
+        let claim = "a batch that is not counted";
+        audit.expect_that(&key, &key::ViewBatch { id }, claim, move |_| {
+            id > progress.counted
+        })?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::StatisticsOf { video }, statistics) = entry?;
+        let is_same = move |it: &VideoCounts| it.guest_play_count == statistics.plays.guests;
+        audit.expect_that(
+            &key,
+            &key::VideoCount { video },
+            "the same plays of guests",
+            is_same,
+        )?;
+    }
+    saved(audit)
+}
+
+fn saved<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    let claim = "the same bookmark or repost";
+    for entry in audit.view.list((), None) {
+        let (key @ key::SavedOf { user, video }, saved) = entry?;
+        let is_same = move |it: &VideoRef| it.id == video;
+        if let position @ Newest(1..) = Newest(saved.bookmark) {
+            audit.expect_that(&key, &key::BookmarkBy { user, position }, claim, is_same)?;
+        }
+        if let position @ Newest(1..) = Newest(saved.repost) {
+            audit.expect_that(&key, &key::RepostBy { user, position }, claim, is_same)?;
+        }
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::BookmarkBy { user, position }, VideoRef { id: video, .. }) = entry?;
+        audit.expect_that(&key, &key::SavedOf { user, video }, claim, move |it| {
+            it.bookmark == position.0
+        })?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::RepostBy { user, position }, VideoRef { id: video, .. }) = entry?;
+        audit.expect_that(&key, &key::SavedOf { user, video }, claim, move |it| {
+            it.repost == position.0
+        })?;
     }
     Ok(())
 }

@@ -1,6 +1,4 @@
-//! The global feed and the feed of followed users, newest first.
-use std::collections::{BTreeMap, BinaryHeap};
-
+//! The global feed, newest first.
 use crate::engine::key::{self, Key as _, Newest};
 use crate::engine::read::Read;
 use crate::engine::view::View;
@@ -8,14 +6,10 @@ use crate::error::Fault;
 use crate::id::{SLOT_BITS, UserId, VideoId};
 use crate::page::Page;
 use crate::page::filter::{Filter, Rule, Subject};
-use crate::privacy::block;
-use crate::privacy::visibility::{self, Context, Labels, Viewpoint};
+use crate::privacy::visibility::{Context, Labels};
 use crate::social::marks;
 use crate::time::Timestamp;
 use crate::video::{self, VideoItem};
-
-/// The feed of followed users covers this many of a user's latest follows.
-pub const FOLLOWS_MAX: usize = 2_000;
 
 /// Returns up to `limit` videos published strictly before `bound` (no bound: the newest).
 ///
@@ -64,69 +58,7 @@ pub fn is_like_guests(
         && (labels == Labels::default() || !labels.intersects(hidden_labels(view, Some(viewer))?)))
 }
 
-/// Returns the users that the following feed of `viewer` covers, each with the highest possible video id.
-pub fn followed(view: &impl View, viewer: UserId) -> Result<Vec<(VideoId, UserId)>, Fault> {
-    let filter = Filter::new(Some(viewer), Rule::Users, FOLLOWS_MAX);
-    let listed =
-        filter.scan::<key::Following>(view, viewer, None, |_, other| Subject::User(*other));
-    listed
-        .take(FOLLOWS_MAX)
-        .map(|it| Ok((VideoId(u64::MAX), it?.1)))
-        .collect()
-}
-
-/// Returns the videos of [`followed`] users, newest first. The sort key is the video's id.
-///
-/// No video of an author has a higher id than the one beside that author. The list of an author is read only once the
-/// page has reached that id, so callers should lower it as far as they know.
-pub fn following(
-    view: &impl View,
-    viewer: UserId,
-    authors: Vec<(VideoId, UserId)>,
-    after: Option<VideoId>,
-    limit: usize,
-) -> Result<Page<VideoItem>, Fault> {
-    let context = Context::Following(hidden_labels(view, Some(viewer))?);
-    let filter = Filter {
-        unchecked: 2,
-        ..filter(Some(viewer), context, limit)
-    };
-    let (mut heads, mut lists) = (BinaryHeap::from(authors), BTreeMap::new());
-    let mut next = || {
-        while let Some((video, author)) = heads.pop() {
-            let is_open = lists.contains_key(&author);
-            if !is_open && !shows_author(view, viewer, author)? {
-                continue;
-            }
-            let list = lists.entry(author).or_insert_with(|| {
-                let after = after
-                    .map(Newest)
-                    .map(|video| key::PublishedBy { author, video });
-                filter.scan(view, author, after, |key, ()| Subject::Video(key.video.0))
-            });
-            heads.extend(
-                list.next()
-                    .transpose()?
-                    .map(|(key, ())| (key.video.0, author)),
-            );
-            if is_open {
-                return Ok(Some((video.0, video)));
-            }
-        }
-        Ok(None)
-    };
-    let merged = std::iter::from_fn(|| next().transpose());
-    video::page(view, Some(viewer), context, merged, limit)
-}
-
-fn shows_author(view: &impl View, viewer: UserId, author: UserId) -> Result<bool, Fault> {
-    Ok(
-        Viewpoint::default().lists_user(&visibility::standing(view, author)?)
-            && !block::between(view, viewer, author)?.mutes,
-    )
-}
-
-fn filter(viewer: Option<UserId>, context: Context, limit: usize) -> Filter {
+pub(super) fn filter(viewer: Option<UserId>, context: Context, limit: usize) -> Filter {
     let may_follow = true;
     Filter::new(
         viewer,
@@ -138,20 +70,7 @@ fn filter(viewer: Option<UserId>, context: Context, limit: usize) -> Filter {
     )
 }
 
-/// Returns the newest video of `author` that is older than `after`, whether or not it is hidden.
-pub fn previous_by(
-    view: &impl View,
-    author: UserId,
-    after: Option<VideoId>,
-) -> Result<Option<VideoId>, Fault> {
-    let key = |video| key::PublishedBy { author, video };
-    let first = view
-        .list(author, after.map(Newest).map(key).as_ref())
-        .next();
-    Ok(first.transpose()?.map(|(key, ())| key.video.0))
-}
-
-fn hidden_labels(view: &impl View, viewer: Option<UserId>) -> Result<Labels, Fault> {
+pub(super) fn hidden_labels(view: &impl View, viewer: Option<UserId>) -> Result<Labels, Fault> {
     let record = viewer.map(|user| view.read(&key::UserById { user }));
     let record = record.transpose()?.flatten();
     Ok(record.map_or_else(Labels::default, |it| it.standing.privacy.hidden_labels))

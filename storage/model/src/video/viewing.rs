@@ -15,7 +15,7 @@ use crate::id::{UserId, VideoId};
 use crate::privacy::erasure;
 use crate::privacy::visibility::{Context, VideoState};
 use crate::time::Timestamp;
-use crate::video;
+use crate::video::{self, statistics};
 
 /// The maximum number of signals that a node puts into one batch. A [`CountViews`] names at most twice as many videos.
 pub const BATCH_MAX: usize = 5_000;
@@ -69,6 +69,9 @@ pub struct Preferences {
     pub is_unpersonalized: bool,
     /// The latest 1,000 videos in which the user is not interested, oldest first.
     pub dismissed: Vec<VideoId>,
+    /// Likes up to this sequence number preceded the last clearing, and do not count for the user's taste. This field
+    /// came with version 2.
+    pub cleared: u64,
 }
 
 /// Stores a batch. The proposing node has authenticated the users and applied the visibility rule.
@@ -92,6 +95,18 @@ pub enum TuneFeed {
     Dismiss(VideoId),
     Undismiss(VideoId),
     ClearHistory,
+}
+
+/// The actor replaces the words and hashtags that the actor's feeds omit. They are already checked.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MuteWords {
+    pub words: Vec<String>,
+    /// A [`TuneFeed::Personalize`] of the same request.
+    pub personalize: Option<bool>,
+}
+
+pub fn muted_words(view: &impl View, user: UserId) -> Result<Vec<String>, Fault> {
+    Ok(view.read(&key::MutedWordsOf { user })?.unwrap_or_default())
 }
 
 pub fn progress(view: &impl View) -> Result<Progress, Fault> {
@@ -139,6 +154,9 @@ pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>, limit: usize) -> Result
     }
     if !due.is_empty() {
         due.iter().for_each(|key| tx.db.delete(key));
+        if tx.has_v0_10() && progress.expired > progress.counted {
+            statistics::take(tx, (progress.counted, progress.expired))?;
+        }
         store(tx, progress);
     }
     Ok(due.len())
@@ -148,6 +166,9 @@ pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>, limit: usize) -> Result
 pub(crate) fn clear(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
     let mut preferences = preferences(&tx.db, user)?;
     preferences.generation = preferences.generation.wrapping_add(1);
+    if tx.has_v0_10() {
+        preferences.cleared = tx.totals.sequence;
+    }
     tx.db.put(&key::FeedOf { user }, &preferences);
     tx.emit(Event::HistoryCleared { user });
     Ok(())
@@ -188,14 +209,26 @@ impl CountViews {
             return Err(Rejection::JobTaken.into());
         }
 
-        for (id, views) in self.views {
+        let mut plays = statistics::take(tx, self.batches)?;
+        let mut counted: Vec<_> = self
+            .views
+            .into_iter()
+            .map(|(id, views)| (id, views, plays.remove(&id)))
+            .collect();
+        counted.extend(plays.into_iter().map(|(id, plays)| (id, 0, Some(plays))));
+        for (id, views, plays) in counted {
             if let Some(record) =
                 video::record(&tx.db, id)?.filter(|it| it.access.state != VideoState::Deleted)
             {
+                let plays = plays.unwrap_or_default();
                 tx.count_video(id, |counts| {
                     counts.view_count += views;
+                    counts.guest_play_count += plays.guests;
                     Ok(())
                 })?;
+                if tx.has_v0_10() {
+                    statistics::add(tx, id, views, &plays)?;
+                }
                 if record.media.as_ref().is_some_and(|it| it.is_current) {
                     video::ladder::queue_missing(tx, id, &record)?;
                 }
@@ -204,6 +237,18 @@ impl CountViews {
         progress.counted = until;
         store(tx, progress);
         Ok(Reply::Done)
+    }
+}
+
+impl MuteWords {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let key = key::MutedWordsOf { user: tx.actor()? };
+        match self.words.is_empty() {
+            true => tx.db.delete(&key),
+            false => tx.db.put(&key, &self.words),
+        }
+        self.personalize
+            .map_or(Ok(Reply::Done), |it| TuneFeed::Personalize(it).apply(tx))
     }
 }
 

@@ -81,6 +81,7 @@ fn world() -> World {
     add_media_data(&mut world, users[2], videos[5]);
     crate::details::add_data(&mut world, "alice", videos[0]);
     crate::viewing::add_data(&mut world);
+    crate::everyday::add_data(&mut world, videos[0], users[2]);
     crate::privacy::add_data(&mut world, users[1], videos[1]);
     crate::deletion::add_data(&mut world, videos[4]);
     crate::ladder::add_failure(&mut world, "carol");
@@ -260,6 +261,11 @@ const OPTIONAL: &[&str] = &[
     "BeforeAction",
     "CopiedText",
     "FeedOf",
+    "FolderOf",
+    "MutedWordsOf",
+    "PinnedComment",
+    "PlayBatch",
+    "StatisticsOf",
     "InvitedWith",
     "QueuedMail",
     "InForce",
@@ -294,7 +300,7 @@ fn a_sound_state_has_no_differences_and_every_kind_of_key() {
         comments: 21,
         follows: 6,
         favorites: 18,
-        messages: 12,
+        messages: 13,
         differences: Vec::new(),
         difference_count: 0,
     };
@@ -391,6 +397,8 @@ fn wrong_threads_unread_counts_and_avatars_are_found() {
     corrupt::<key::CommentOn>(memory, |it| it.reply_count += 1);
     corrupt::<key::CommentOn>(memory, |it| it.reply_count = 0);
     corrupt::<key::CommentOn>(memory, |it| it.reply_to = None);
+    corrupt::<key::CommentOn>(memory, |it| it.like_count ^= 1);
+    corrupt::<key::StatisticsOf>(memory, |it| it.plays.guests += 1);
     corrupt::<key::UnreadFrom>(memory, |it| it.count += 1);
     corrupt::<key::UnreadFrom>(memory, |it| it.first += 1);
     corrupt::<key::UserById>(memory, |it| it.avatar = Some(1));
@@ -483,7 +491,7 @@ fn differences_are_reported_as_text() {
     let likes = VideoCounts {
         favorite_count: 2,
         comment_count: 3,
-        view_count: 0,
+        ..Default::default()
     };
     memory.commit(Changes::from([
         (key::UserCount { user }.encode(), Some(counts.encode())),
@@ -511,7 +519,7 @@ fn one_corrupt_counter_is_one_difference() {
     let wrong = VideoCounts {
         favorite_count: 7,
         comment_count: 3,
-        view_count: 0,
+        ..Default::default()
     };
     memory.commit(Changes::from([(
         key::VideoCount { video }.encode(),

@@ -136,6 +136,7 @@ fn records_are_encoded_as_before() {
     crate::ladder::records(&mut out);
     crate::details::records(&mut out);
     crate::login::records(&mut out);
+    crate::everyday::records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()
@@ -175,6 +176,8 @@ fn accounts(out: &mut String) {
         created,
         reply_to: Some(CommentId(3073)),
         reply_count: 2,
+        like_count: 0,
+        edited: None,
     };
     line(out, "Comment", &reply);
     line(
@@ -369,7 +372,7 @@ fn things(out: &mut String) {
         &record::VideoCounts {
             favorite_count: 300,
             comment_count: 2,
-            view_count: 0,
+            ..Default::default()
         },
     );
     let (author, created) = (UserId(1025), Timestamp(9));
@@ -382,6 +385,8 @@ fn things(out: &mut String) {
             created,
             reply_to: None,
             reply_count: 0,
+            like_count: 0,
+            edited: None,
         },
     );
     let head = record::Conversation {
@@ -455,7 +460,7 @@ fn an_older_record_migrates_when_it_is_read() {
 #[test]
 fn a_newer_record_reports_it() {
     let newer = record::VideoCounts::decode(&[9, 1, 1]).unwrap_err();
-    expect!["this replica cannot read its state: a record has version 9, but this build supports at most 2: was it downgraded?"]
+    expect!["this replica cannot read its state: a record has version 9, but this build supports at most 3: was it downgraded?"]
         .assert_eq(&newer.to_string());
 }
 
@@ -463,8 +468,10 @@ fn a_newer_record_reports_it() {
 fn values_can_be_described_as_text() {
     let key = [0x21, 0, 0, 0, 0, 0, 0, 8, 1];
     let words = (row(&key).unwrap().describe_value)(&[1, 2, 3]);
-    expect!["VideoCounts { favorite_count: 2, comment_count: 3, view_count: 0 }"]
-        .assert_eq(&words.unwrap());
+    expect![
+        "VideoCounts { favorite_count: 2, comment_count: 3, view_count: 0, guest_play_count: 0 }"
+    ]
+    .assert_eq(&words.unwrap());
     assert_eq!((row(&key).unwrap().describe_value)(&[1, 2]), None);
 }
 

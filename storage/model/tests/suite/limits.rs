@@ -93,7 +93,7 @@ fn a_read_mark_in_a_long_backlog_advances_in_bounded_steps() {
         "bob",
         SendMessage {
             to,
-            text: String::new(),
+            text: "m".to_owned(),
         }
         .into(),
     ) {
@@ -110,7 +110,7 @@ fn a_read_mark_in_a_long_backlog_advances_in_bounded_steps() {
             }
             .into(),
         );
-        let listed = conversation::of_user(&world.memory, to, None, 1).unwrap();
+        let listed = conversation::of_user(&world.memory, to, None, None, 1).unwrap();
         assert_eq!(listed[0].unread_count, unread);
     }
     assert_eq!(world.recount().differences, []);
@@ -211,7 +211,7 @@ fn a_counter_below_its_set_stops_the_replica() {
     let wrong = VideoCounts {
         favorite_count: 0,
         comment_count: 0,
-        view_count: 0,
+        ..Default::default()
     };
     let key = key::VideoCount { video }.encode();
     world

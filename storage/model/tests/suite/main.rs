@@ -12,6 +12,7 @@ mod corruption;
 mod deletion;
 mod details;
 mod erasure;
+mod everyday;
 mod formats;
 mod keys;
 mod ladder;

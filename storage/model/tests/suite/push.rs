@@ -112,6 +112,10 @@ fn two_users() -> (World, UserId, UserId) {
     let mut world = World::at(1_000);
     world.run("", level::raise(level::LATEST));
     let (alice, bob) = (world.register("alice"), world.register("bob"));
+    world.run(
+        "alice",
+        model::social::relation::Follow { user: bob }.into(),
+    );
     (world, alice, bob)
 }
 

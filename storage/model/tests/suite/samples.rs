@@ -206,6 +206,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::admin::operations());
     operations.extend(crate::details::operations(VideoId(2)));
     operations.extend(crate::login::operations());
+    operations.extend(crate::everyday::operations());
     operations
 }
 
@@ -566,6 +567,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     all.extend(crate::abuse::REJECTIONS);
     all.push(Rejection::TooManyCaptions);
     all.extend(crate::login::REJECTIONS);
+    all.extend([Rejection::CannotRepost, Rejection::CannotPinReply]);
     all
 }
 

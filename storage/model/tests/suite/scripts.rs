@@ -185,7 +185,9 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
     // therefore stay unchanged.
     let unset = [
         ", display_name: \"\", bio: \"\", avatar: None",
+        ", like_count: 0, edited: None",
         ", reply_to: None, reply_count: 0",
+        ", guest_play_count: 0",
         ", media: None",
         ", view_count: 0",
         ", scopes: Scopes(0)",

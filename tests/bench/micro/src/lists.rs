@@ -19,6 +19,7 @@ use model::social::conversation;
 use model::social::favorite::{self, Like};
 use model::social::message::SendMessage;
 use model::social::relation::{self, Follow};
+use model::video::following;
 use model::video::{self, EditVideo, feed};
 
 use crate::fill::Filler;
@@ -51,10 +52,11 @@ fn page(view: &impl View, world: &World, list: &str, me: UserId, limit: usize) -
     }
     Ok(match list {
         "feed" => ids!([feed::before(view, viewer, None, limit)?]),
-        "following feed" => ids!([feed::following(
+        "following feed" => ids!([following::page(
             view,
             me,
-            feed::followed(view, me)?,
+            following::sources(view, me)?,
+            &mut Vec::new(),
             None,
             limit
         )?]),
@@ -65,7 +67,10 @@ fn page(view: &impl View, world: &World, list: &str, me: UserId, limit: usize) -
         "followers" => ids!(relation::followers(view, viewer, owner, None, limit)?),
         "follows" => ids!(relation::following(view, viewer, owner, None, limit)?),
         "friends" => ids!(relation::friends(view, owner, owner, limit)?, profile),
-        "conversations" => ids!([conversation::of_user(view, owner, None, limit)?], peer),
+        "conversations" => ids!(
+            [conversation::of_user(view, owner, None, None, limit)?],
+            peer
+        ),
         _ => ids!([block::list(
             view,
             world.users[2],
@@ -243,13 +248,28 @@ fn measure_following(filler: &mut Filler, world: &World, reader: usize) -> Resul
         let (view, me) = (filler.store.view()?, world.users[reader]);
         let index = FeedIndex::build(&view)?;
         let (page, _, cost) = timed(|| {
-            let mut authors = feed::followed(&view, me)?;
-            index.bound_authors(&mut authors);
-            Ok(feed::following(&view, me, authors, None, 20)?)
+            let mut sources = following::sources(&view, me)?;
+            index.bound_sources(&mut sources);
+            Ok(following::page(
+                &view,
+                me,
+                sources,
+                &mut Vec::new(),
+                None,
+                20,
+            )?)
         })?;
         ensure!(
             page.len() == 20
-                && page == feed::following(&view, me, feed::followed(&view, me)?, None, 20)?
+                && page
+                    == following::page(
+                        &view,
+                        me,
+                        following::sources(&view, me)?,
+                        &mut Vec::new(),
+                        None,
+                        20
+                    )?
         );
         costs.push(cost);
     }

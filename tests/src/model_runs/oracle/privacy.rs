@@ -79,7 +79,9 @@ impl Oracle {
             Operation::AcceptFollower(it) => actor.and_then(|me| {
                 self.reach(self.active(me)?, it.user)?;
                 let edge = (it.user, me);
-                if !self.relations.requests.contains(&edge) && !self.follows.contains(&edge) {
+                if self.relations.requests.contains(&edge) {
+                    self.everyday.folders.remove(&edge);
+                } else if !self.follows.contains(&edge) {
                     return Err(Rejection::UserNotFound);
                 }
                 set(&mut self.relations.requests, edge, false);

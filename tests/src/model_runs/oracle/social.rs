@@ -7,7 +7,7 @@ use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::privacy::visibility::Audience;
 use model::privacy::visibility::{Access, MessagesFrom, VideoState};
 use model::social::comment::{AddReply, DeleteComment, PostedComment};
-use model::social::conversation::MarkRead;
+use model::social::conversation::{Folder, MarkRead};
 use model::social::message::SendMessage;
 use model::time::Timestamp;
 use model::video::{EditVideo, Publish};
@@ -54,7 +54,7 @@ impl Oracle {
         Ok(Reply::Published { video, published })
     }
 
-    fn check_commenter(&self, user: UserId, video: VideoId) -> Result<(), Rejection> {
+    pub(super) fn check_commenter(&self, user: UserId, video: VideoId) -> Result<(), Rejection> {
         let is_on = !self.usable(user, video)?.access.comments_off;
         is_on.then_some(()).ok_or(Rejection::CommentsOff)
     }
@@ -182,6 +182,9 @@ impl Oracle {
         }
         self.reach(actor, user)?;
         let is_allowed = self.is_inside(Some(actor), user);
+        if is_allowed && !self.follows.contains(&(actor, user)) {
+            self.everyday.folders.remove(&(actor, user));
+        }
         set(&mut self.follows, (actor, user), is_allowed);
         set(&mut self.relations.requests, (actor, user), !is_allowed);
         Ok(Reply::Done)
@@ -223,7 +226,11 @@ impl Oracle {
         }
         if self.between(from, to).is_empty() {
             self.spend(from, Daily::Conversations, None)?;
+            if self.has_v0_10() && !self.is_import && !self.follows.contains(&(to, from)) {
+                self.everyday.folders.insert((to, from), Folder::Requests);
+            }
         }
+        self.everyday.folders.remove(&(from, to));
         let id = MessageId(numbered(self.messages.len() + 1, slot::of_pair(from, to)));
         let last = self.between(from, to).last().map(|last| last.created.0 + 1);
         let created = Timestamp(stamp.0.max(last.unwrap_or(0)));

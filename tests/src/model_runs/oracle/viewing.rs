@@ -4,6 +4,7 @@ use model::engine::command::{Command, Operation, Reply};
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::time::Timestamp;
+use model::video::statistics::{PlayList, Plays, RecordPlays};
 use model::video::viewing::{CountViews, Group, RecordViews, Signal, TuneFeed};
 
 use super::{Expected, Oracle};
@@ -22,7 +23,9 @@ impl Oracle {
     ) -> Option<Expected> {
         let (actor, Batches(last, counted)) = (self.actor(command.actor, now), self.batches);
         match &command.operation {
-            Operation::RecordViews(_) => self.batches.0.0 = time.max(last.0 + 1),
+            Operation::RecordViews(_) | Operation::RecordPlays(_) => {
+                self.batches.0.0 = time.max(last.0 + 1);
+            }
             Operation::CountViews(it) => match it.batches {
                 (after, until) if after == counted && (after..=last).contains(&until) => {
                     self.batches.1 = until;
@@ -44,7 +47,21 @@ impl Oracle {
         let (batches, views) = ((after, until), vec![(video, 1)]);
         let groups = vec![Group::new(UserId(1), 0, vec![(video, Signal::Watched)])];
         match rng.below(6) {
-            0 | 1 => RecordViews { groups }.into(),
+            0 => RecordViews { groups }.into(),
+            1 => {
+                let plays = PlayList(vec![(
+                    video,
+                    Plays {
+                        guests: 1,
+                        ..Plays::default()
+                    },
+                )]);
+                RecordPlays {
+                    views: RecordViews { groups },
+                    plays,
+                }
+                .into()
+            }
             2 | 3 => CountViews { batches, views }.into(),
             4 => TuneFeed::Dismiss(video).into(),
             _ => TuneFeed::ClearHistory.into(),

@@ -14,8 +14,11 @@ use crate::privacy::block::{self, Barrier};
 use crate::privacy::deletion;
 use crate::privacy::visibility;
 use crate::privacy::visibility::{Access, UserState, VideoState};
-use crate::social::message::UserPair;
+use crate::social::comment::change;
+use crate::social::conversation::{self, Folder};
+use crate::social::message::{self, UserPair};
 use crate::social::notification::{self, Notification};
+use crate::social::saved::{self, Collection};
 use crate::social::{comment, favorite, relation};
 use crate::video::job::{self, Task};
 use crate::video::replaced;
@@ -81,54 +84,59 @@ impl<V: View> Step<'_, '_, V> {
     /// Works on the current stage. Returns whether it has ended, or `None` after the last stage.
     fn stage(&mut self) -> Result<Option<bool>, Fault> {
         let PurgeId { part, owner, video } = self.id;
-        let has_ended =
-            match (part, self.pending.position.stage) {
-                (Part::Video, 0) => {
-                    job::cancel(self.tx, Task::Fingerprint.of(owner, video))?;
-                    self.video_record()
-                }
-                (Part::Video, 1) => self.delete_all::<key::FormerFile>(video),
-                (Part::Video, 2) => self.each(video, |step, key: key::Favorite, _| {
-                    favorite::remove(step.tx, key.user, video).map(drop)
-                }),
-                (Part::Video, 3) => self.delete_all::<key::FavoriteEnded>(video),
-                (Part::Video, 4) => self.each(video, |step, key: key::CommentOn, _| {
-                    step.comment(video, key.comment.0)
-                }),
-                (Part::Video, 5) if self.tx.has_v0_10() => self.details(video),
-                (Part::Account, stage) => return self.account_stage(owner, stage),
-                (Part::Spam, _)
-                    if visibility::standing(&self.tx.db, owner)?.state == UserState::Active =>
-                {
-                    return Ok(None);
-                }
-                (Part::Spam, 0) => self.each(owner, |step, key: key::PublishedBy, ()| {
-                    spam::take_down(step.tx, key.video.0)
-                }),
-                (Part::Spam, 1) => self.each(owner, |step, key: key::OpenCaseOf, summary| {
+        let has_ended = match (part, self.pending.position.stage) {
+            (Part::Video, 0) => {
+                job::cancel(self.tx, Task::Fingerprint.of(owner, video))?;
+                self.video_record()
+            }
+            (Part::Video, 1) => self.delete_all::<key::FormerFile>(video),
+            (Part::Video, 2) => self.each(video, |step, key: key::Favorite, _| {
+                favorite::remove(step.tx, key.user, video).map(drop)
+            }),
+            (Part::Video, 3) => self.delete_all::<key::FavoriteEnded>(video),
+            (Part::Video, 4) => self.each(video, |step, key: key::CommentOn, _| {
+                step.comment(video, key.comment.0)
+            }),
+            (Part::Video, 5) if self.tx.has_v0_10() => self.details(video),
+            (Part::Video, 6) if self.tx.has_v0_10() => self.delete_all::<key::StatisticsOf>(video),
+            (Part::Video, 7) => self.each(video, |step, key, ()| {
+                change::unlike(step.tx, &key).map(drop)
+            }),
+            (Part::Account, stage) => return self.account_stage(owner, stage),
+            (Part::Spam, _)
+                if visibility::standing(&self.tx.db, owner)?.state == UserState::Active =>
+            {
+                return Ok(None);
+            }
+            (Part::Spam, 0) => self.each(owner, |step, key: key::PublishedBy, ()| {
+                spam::take_down(step.tx, key.video.0)
+            }),
+            (Part::Spam, 1) => {
+                self.each(owner, |step, key: key::OpenCaseOf, summary| {
                     match summary.is_urgent() {
                         true => Ok(()),
                         false => case::close(step.tx, key.case, CaseStatus::Actioned),
                     }
-                }),
-                // Likes, follows and follow requests.
-                (Part::Spam, stage @ 2..5) => {
-                    return self.account_stage(owner, [5, 6, 9][usize::from(stage) - 2]);
-                }
-                (Part::Comments, 0) | (Part::Spam, 5) => {
-                    let last = self.pending.comments;
-                    let is_due = |key: &key::CommentBy| key.comment.0 >> SLOT_BITS <= last;
-                    self.each_while(owner, is_due, |step, key, video| {
-                        step.comment(video, key.comment)
-                    })
-                }
-                (Part::References, 0) => self.delete_shared(|key: &key::FavoriteEnded| key.user),
-                (Part::References, 1) => self.delete_shared(|key: &key::FollowEnded| key.followee),
-                // In this order, because reading a notification moves it from the first kind to the second.
-                (Part::References, 2) => self.remove_actors::<key::UnreadNotification>(),
-                (Part::References, 3) => self.remove_actors::<key::ReadNotification>(),
-                _ => return Ok(None),
-            };
+                })
+            }
+            // Likes, follows, follow requests, likes of comments, and reposts.
+            (Part::Spam, stage @ 2..7) => {
+                return self.account_stage(owner, [5, 6, 9, 18, 19][usize::from(stage) - 2]);
+            }
+            (Part::Comments, 0) | (Part::Spam, 7) => {
+                let last = self.pending.comments;
+                let is_due = |key: &key::CommentBy| key.comment.0 >> SLOT_BITS <= last;
+                self.each_while(owner, is_due, |step, key, video| {
+                    step.comment(video, key.comment)
+                })
+            }
+            (Part::References, 0) => self.delete_shared(|key: &key::FavoriteEnded| key.user),
+            (Part::References, 1) => self.delete_shared(|key: &key::FollowEnded| key.followee),
+            // In this order, because reading a notification moves it from the first kind to the second.
+            (Part::References, 2) => self.remove_actors::<key::UnreadNotification>(),
+            (Part::References, 3) => self.remove_actors::<key::ReadNotification>(),
+            _ => return Ok(None),
+        };
         has_ended.map(Some)
     }
 
@@ -174,6 +182,28 @@ impl<V: View> Step<'_, '_, V> {
             }),
             16 => self.delete_all::<key::InvitedWith>(user),
             17 => self.delete_all::<key::QueuedMail>(user),
+            18 => self.each(user, |step, key::CommentLikeBy { comment, .. }, video| {
+                change::unlike(
+                    step.tx,
+                    &key::CommentLike {
+                        video,
+                        comment,
+                        user,
+                    },
+                )
+                .map(drop)
+            }),
+            19 => self.each(user, |step, _: key::RepostBy, it| {
+                saved::remove(step.tx, user, Collection::Reposts, it.id).map(drop)
+            }),
+            20 => self.each(user, |step, _: key::BookmarkBy, it| {
+                saved::remove(step.tx, user, Collection::Bookmarks, it.id).map(drop)
+            }),
+            21 => self.delete_all::<key::MutedWordsOf>(user),
+            22 => self.each(user, |step, _: key::DeletedMessage, copy| {
+                message::deletion::discard(step.tx, &copy);
+                Ok(())
+            }),
             _ => return Ok(None),
         };
         has_ended.map(Some)
@@ -320,6 +350,7 @@ impl<V: View> Step<'_, '_, V> {
             let total = self.referenced(&pair.head())?.messages;
             for (user, peer) in [(user, peer), (peer, user)] {
                 self.tx.db.delete(&key::UnreadFrom { user, peer });
+                conversation::move_to(self.tx, user, peer, Folder::Accepted)?;
             }
             for number in (messages + 1..=total).take(self.budget) {
                 let mut message = self.referenced(&pair.message(number))?;

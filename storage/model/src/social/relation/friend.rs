@@ -218,7 +218,7 @@ fn friends_in_inbox(
         last: Newest(last),
     });
     let mut inbox =
-        Filter::new(Some(user), Rule::Senders, limit)
+        Filter::new(Some(user), Rule::Senders(None), limit)
             .scan(view, user, after, |_, peer| Subject::User(*peer));
     while friends.len() < limit {
         let some = inbox

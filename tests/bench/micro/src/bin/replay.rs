@@ -1,19 +1,20 @@
 //! Replays an interaction log through the feed index, and prints the quality of its ranking.
 //!
 //! The input has a header, and then lines of tab-separated Unix time, user and video, in time order. Each line counts
-//! as a view. On each of the last 7 days, a user gets one page just before their first event, without the videos that
+//! as a view, and also as a like if its fourth column is `like`.
+//! On each of the last 7 days, a user gets one page just before their first event, without the videos that
 //! they have had. Hits are that day's events of the user with videos that had an event before the page.
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result, ensure};
 use index::Index as _;
-use index::feed::{FeedIndex, SETTINGS, VideoSet, Viewer};
+use index::feed::{FeedIndex, SETTINGS, SOURCES_MAX, VideoSet, Viewer};
 use model::engine::key::{self, Key as _};
 use model::engine::memory::Memory;
 use model::engine::record::{Record as _, Setting, Totals};
 use model::id::{UserId, VideoId};
 use model::time::Timestamp;
-use model::video::viewing::{self, Group, Preferences, Signal};
+use model::video::viewing::{self, Group, Signal};
 
 const PAGE: usize = 20;
 const TEST_DAYS: u64 = 7;
@@ -31,25 +32,28 @@ fn main() -> Result<()> {
     let end = events.last().context("the log is empty")?.0 + 1;
     let day = |time: u64| (end - time - 1) / DAY_MS;
     let mut wanted = BTreeMap::<_, BTreeSet<_>>::new();
-    for &(time, user, video) in events.iter().filter(|it| day(it.0) < TEST_DAYS) {
+    for &(time, user, video, _) in events.iter().filter(|it| day(it.0) < TEST_DAYS) {
         wanted.entry((day(time), user)).or_default().insert(video);
     }
-    let mut had = BTreeMap::<_, VideoSet>::new();
+    let mut had = BTreeMap::<_, (VideoSet, Vec<_>)>::new();
     let (mut known, mut catalogue) = (VideoSet::new(), Vec::new());
     let (mut qualities, mut pages) = (<[Quality; 3]>::default(), 0.0);
-    for (time, user, video) in events {
-        let had = had.entry(user).or_default();
+    for (time, user, video, is_like) in events {
+        let (had, liked) = had.entry(user).or_default();
         let mut hits = wanted.remove(&(day(time), user)).unwrap_or_default();
         hits.retain(|it| known.contains(it) && !had.contains(it));
         if !hits.is_empty() {
             index.expire(Timestamp(time.saturating_sub(retention_ms)));
-            let (preferences, recent) = (Preferences::default(), Vec::new());
+            let (preferences, recent, followed) = Default::default();
+            let liked = liked.clone();
             let viewer = Viewer {
                 user,
                 preferences,
                 recent,
+                liked,
+                followed,
             };
-            let ranked = |viewer| index.rank(viewer, &mut had.clone());
+            let ranked = |viewer| index.rank(viewer, had);
             let methods = [Vec::new(), ranked(None), ranked(Some(&viewer))];
             for (ranked, quality) in methods.into_iter().zip(&mut qualities) {
                 let mut skip = had.clone();
@@ -61,8 +65,14 @@ fn main() -> Result<()> {
         }
         had.insert(video);
         catalogue.extend(known.insert(video).then_some(video));
-        let group = Group::new(user, 0, vec![(video, Signal::Watched)]);
-        index.add(Timestamp(time), &[group]);
+        let mut signals = vec![(video, Signal::Watched)];
+        if is_like {
+            signals.push((video, Signal::Liked));
+            liked.insert(0, video);
+            liked.truncate(SOURCES_MAX);
+        }
+        index.set_likes(user, liked);
+        index.add(Timestamp(time), &[Group::new(user, 0, signals)]);
     }
     println!("{pages} pages\nmethod    recall@20  nDCG@20  coverage");
     for (name, Quality(recall, ndcg, shown)) in METHODS.into_iter().zip(qualities) {
@@ -91,14 +101,20 @@ fn settings() -> Result<Memory> {
     Ok(state)
 }
 
-fn read() -> Result<Vec<(u64, UserId, VideoId)>> {
+fn read() -> Result<Vec<(u64, UserId, VideoId, bool)>> {
     let mut events = Vec::new();
     for (number, line) in (1..).zip(std::io::stdin().lines()).skip(1) {
-        let fields: Result<Vec<u64>, _> = line?.split('\t').take(3).map(str::parse).collect();
+        let line = line?;
+        let fields: Result<Vec<u64>, _> = line.split('\t').take(3).map(str::parse).collect();
         let Ok(&[time_s, user, video]) = fields.as_deref() else {
             anyhow::bail!("line {number} must begin with three numbers: time, user and video");
         };
-        events.push((time_s * 1_000, UserId(user), VideoId(video)));
+        events.push((
+            time_s * 1_000,
+            UserId(user),
+            VideoId(video),
+            line.split('\t').nth(3) == Some("like"),
+        ));
     }
     ensure!(events.is_sorted_by_key(|it| it.0), "sort the log by time");
     Ok(events)

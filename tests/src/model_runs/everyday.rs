@@ -1,0 +1,149 @@
+//! Random bookmarks, reposts, and changes to comments and messages, and the queries that show them.
+use harness::rng::Rng;
+use model::engine::command::Operation;
+use model::engine::memory::Memory;
+use model::id::{CommentId, MessageId, UserId, VideoId};
+use model::privacy::visibility::Audience;
+use model::social::comment::change::{EditComment, LikeComment, PinComment};
+use model::social::conversation::AnswerRequest;
+use model::social::message::DeleteMessage;
+use model::social::saved::{self, Collection, SetSaved};
+use model::video::following;
+use model::video::viewing::MuteWords;
+
+use super::oracle::Oracle;
+use super::replicas::faulty;
+use super::{Broken, same};
+
+pub(super) fn operation(
+    rng: &mut Rng,
+    oracle: &Oracle,
+    me: UserId,
+    (peer, any): (UserId, VideoId),
+) -> Operation {
+    let comment = rng.choose(oracle.comments()).map(|it| (it.video, it.id));
+    let (video, comment) = comment.unwrap_or((any, CommentId(3)));
+    let message = rng
+        .choose(&oracle.between(me, peer))
+        .map_or(MessageId(3), |it| it.id);
+    let (is_on, text) = (rng.in_thousand(750), rng.below(3).to_string());
+    let collection = [
+        Collection::Bookmarks,
+        Collection::Reposts,
+        Collection::Reposts,
+    ][rng.index(3)];
+    match rng.below(12) {
+        0..5 => SetSaved {
+            collection,
+            video: any,
+            is_on,
+        }
+        .into(),
+        5 => MuteWords {
+            words: Vec::from_iter(is_on.then_some(text)),
+            personalize: Some(is_on),
+        }
+        .into(),
+        6 | 7 => LikeComment {
+            video,
+            comment,
+            is_on,
+        }
+        .into(),
+        8 => EditComment {
+            video,
+            comment,
+            text,
+        }
+        .into(),
+        9 => PinComment {
+            video,
+            comment,
+            is_on,
+        }
+        .into(),
+        10 => DeleteMessage { to: peer, message }.into(),
+        _ => AnswerRequest {
+            peer,
+            is_accepted: !is_on,
+        }
+        .into(),
+    }
+}
+
+/// Checks the bookmarks of `me`, and the following feed in pages of two.
+pub(super) fn check(oracle: &Oracle, view: &Memory, me: UserId) -> Result<(), Broken> {
+    let find = |id| oracle.videos().iter().find(|it| it.id == id);
+    let mut seen = saved::list(view, me, Collection::Bookmarks, None, usize::MAX)
+        .map_err(faulty)?
+        .items;
+    // The oracle does not keep the links of bookmarks.
+    seen.retain(|it| it.access.audience != Audience::Unlisted);
+    let known = oracle
+        .everyday
+        .bookmarks
+        .iter()
+        .rev()
+        .filter(|it| it.0 == me)
+        .filter_map(|it| find(it.1));
+    let known =
+        known.filter(|it| it.access.audience != Audience::Unlisted && oracle.shows(Some(me), it));
+    same(
+        "bookmarks",
+        &Vec::from_iter(seen.iter().map(|it| it.id)),
+        &known.map(|it| it.id).collect(),
+    )?;
+
+    let (mut reposts, mut seen, mut after) = (Vec::new(), Vec::new(), None);
+    for _ in 0..=oracle.videos().len() {
+        let sources = following::sources(view, me).map_err(faulty)?;
+        let page = following::page(view, me, sources, &mut reposts, after, 2).map_err(faulty)?;
+        seen.extend(page.iter().map(|it| it.id));
+        after = page.next;
+        if after.is_none() {
+            break;
+        }
+    }
+    same("following feed", &seen, &following_feed(oracle, me))
+}
+
+fn following_feed(oracle: &Oracle, me: UserId) -> Vec<VideoId> {
+    let is_wanted =
+        |user| !oracle.relations.mutes.contains(&(me, user)) && oracle.lists(None, user);
+    let is_followed = |user| is_wanted(user) && oracle.follows().contains(&(me, user));
+    let mut entries = Vec::new();
+    for (index, it) in oracle.videos().iter().enumerate() {
+        let is_shown = is_wanted(it.author)
+            && oracle.shows(Some(me), it)
+            && it.access.audience != Audience::Unlisted
+            && !it
+                .access
+                .labels
+                .intersects(oracle.standing(me).privacy.hidden_labels);
+        entries.extend((is_shown && is_followed(it.author)).then_some(((index + 1, 0), it.id)));
+        for (number, &(user, video, videos)) in (1..).zip(&oracle.everyday.reposts) {
+            let is_separated = [(user, it.author), (it.author, user)]
+                .iter()
+                .any(|it| oracle.relations.blocks.contains(it));
+            let is_open =
+                oracle.shows(None, it) && !it.media.as_ref().is_some_and(|it| it.is_unavailable());
+            if video == it.id
+                && is_shown
+                && is_open
+                && is_followed(user)
+                && oracle.is_inside(Some(me), user)
+                && !is_separated
+            {
+                entries.push(((videos, number), video));
+            }
+        }
+    }
+    entries.sort_unstable();
+    let mut shown = std::collections::BTreeSet::new();
+    entries
+        .into_iter()
+        .rev()
+        .map(|it| it.1)
+        .filter(|it| shown.insert(*it))
+        .collect()
+}
