@@ -40,7 +40,7 @@ build() {
 # Prints how many instructions and allocations this many requests took, with the start of the program.
 count() {
     local program=$1 kind=$2 requests=$3
-    if ! valgrind --tool=callgrind --toggle-collect=ratchet::Served::ask --separate-threads=yes \
+    if ! valgrind --tool=callgrind --toggle-collect=ratchet::Served::send_request --separate-threads=yes \
         --compress-strings=no --callgrind-out-file="$scratch/profile" \
         "$program" --kind "$kind" --requests "$requests" --users 20 --videos 60 --edges 8 \
         >"$scratch/log" 2>&1; then
@@ -67,6 +67,9 @@ cost() {
 
 "$here/tests/scripts/old-tree.sh" "$commit" "$old"
 cp -p "$here"/tests/ratchet/src/*.rs "$old/tests/ratchet/src/"
+if [ "$commit" = 5368dd1 ]; then
+    sed -i -f "$here/tests/ratchet/0.9.0.sed" "$old/tests/ratchet/src/lib.rs"
+fi
 # The files have the time of their commit, so cargo would take what it has built of another tree.
 find "$old" -name '*.rs' -exec touch {} +
 build "$old" "$scratch/before"
@@ -77,7 +80,7 @@ git -C "$here" ls-files -z --cached --others --exclude-standard |
     tar --extract --touch --directory "$scratch/tree"
 build "$scratch/tree" "$scratch/now"
 
-for kind in feed feed_with_viewer v1_latest v1_for_you like; do
+for kind in feed feed_with_viewer v1_latest v1_for_you like v1_like; do
     before=$(cost "$scratch/before" "$kind")
     now=$(cost "$scratch/now" "$kind")
     echo "$kind $before $now"

@@ -72,6 +72,7 @@ pub enum Kind {
     Followers,
     /// A like, or the removal of one, with token and position.
     Like,
+    V1Like,
     /// The reads of the web app, with token and position.
     V1Me,
     V1Latest,
@@ -110,6 +111,7 @@ impl Kind {
             Self::Published => "published",
             Self::Followers => "followers",
             Self::Like => "like",
+            Self::V1Like => "v1_like",
             Self::V1Me => "v1_me",
             Self::V1Latest => "v1_latest",
             Self::V1ForYou => "v1_for_you",
@@ -175,7 +177,8 @@ impl Served {
         let is_v1 = request.uri().path().starts_with("/v1/");
         let responded = self.runtime.block_on(respond(&self.router, request));
         let is_success = if is_v1 {
-            responded.starts_with(br#"{"items":[{"#)
+            responded.is_empty()
+                || responded.starts_with(br#"{"items":[{"#)
                 || responded.starts_with(br#"{"id":"#)
                 || responded.starts_with(br#"{"user":"#)
         } else {
@@ -198,6 +201,9 @@ impl Served {
         let id = self.users[who].0;
         let token = &self.tokens[who];
         let middle = self.middle;
+        // Each user likes a video, and the next time takes that back.
+        let turn = round / self.users.len();
+        let video = self.videos[turn / 2 % self.videos.len()];
         let path = match kind {
             Kind::User | Kind::UserByToken => format!("/douyin/user/?user_id={id}&token={token}"),
             Kind::Feed => "/douyin/feed/".to_owned(),
@@ -213,20 +219,19 @@ impl Served {
             Kind::V1Following => "/v1/feeds/following".to_owned(),
             Kind::V1Video => format!("/v1/videos/{}", self.videos[who % self.videos.len()]),
             Kind::V1Notifications => "/v1/notifications".to_owned(),
+            Kind::V1Like => format!("/v1/videos/{video}/like"),
             Kind::Like => {
-                // Each user likes a video, and the next time takes that back.
-                let turn = round / self.users.len();
-                let video = self.videos[turn / 2 % self.videos.len()];
                 let action = 1 + turn % 2;
                 format!(
                     "/douyin/favorite/action/?video_id={video}&action_type={action}&token={token}"
                 )
             }
         };
-        let method = if kind == Kind::Like {
-            Method::POST
-        } else {
-            Method::GET
+        let method = match kind {
+            Kind::Like => Method::POST,
+            Kind::V1Like if turn.is_multiple_of(2) => Method::PUT,
+            Kind::V1Like => Method::DELETE,
+            _ => Method::GET,
         };
         let mut request = Request::builder().method(method);
         if path.starts_with("/v1/") {

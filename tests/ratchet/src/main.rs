@@ -36,7 +36,7 @@ fn main() {
     };
     let served = Served::start(scale, flags.value_cache_bytes);
     println!("{:<18} {:>8} {:>12}", "kind", "bytes", "µs processor");
-    for kind in Kind::READS.into_iter().chain([Kind::Like]) {
+    for kind in Kind::READS.into_iter().chain([Kind::Like, Kind::V1Like]) {
         if flags.kind.as_ref().is_some_and(|name| name != kind.name()) {
             continue;
         }
