@@ -12,6 +12,7 @@ mod favorites;
 mod feed;
 mod followers;
 mod graph;
+mod marks;
 mod outbox;
 mod pace;
 mod renditions;
@@ -85,11 +86,12 @@ const KINDS: &[Kind] = &[
     kind("chat", 117, chat::make, chat::check),
     kind("comments", 120, comments::make, comments::check),
     kind("events", 60, events::make, checkers::ordered_log::check),
-    kind("favorite", 120, favorite::make, favorite::check),
+    kind("favorite", 90, favorite::make, favorite::check),
     kind("favorites", 120, favorites::make, favorites::check),
     kind("feed", 10, feed::make, feed::check),
     kind("followers", 110, followers::make, followers::check),
     kind("graph", 120, graph::make, graph::check),
+    kind("marks", 30, marks::make, marks::check),
     kind(
         "moderation",
         20,

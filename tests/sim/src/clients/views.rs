@@ -1,4 +1,5 @@
-//! Reports the same few views again and again, at any node. No fault may count a user twice.
+//! Reports the same few views again and again, at any node. No fault may count a user twice. It also reports them as
+//! a guest and saves their videos, so that the invariants cover those keys.
 use checkers::visibility::requests::Request;
 use serde_json::{Value, json};
 
@@ -17,6 +18,18 @@ impl Client {
             body: json!({"views": [{"video_id": id, "watched_ms": 9_000}]}).to_string(),
         };
         self.send(node, &request).await;
+        let mut other = Request {
+            token: None,
+            ..request.clone()
+        };
+        if let Some(name) = ["bookmark", "repost"].get(self.rng.index(3)) {
+            (other.method, other.path) = (
+                ["PUT", "DELETE"][self.rng.index(2)],
+                format!("/v1/videos/{id}/{name}"),
+            );
+            other.token.clone_from(&request.token);
+        }
+        self.send(node, &other).await;
         (request.method, request.path) = ("GET", format!("/v1/videos/{id}"));
         if let CallResult::HttpResponse(response) = self.send(node, &request).await {
             let video: Value = serde_json::from_slice(&response.body).unwrap_or_default();
