@@ -27,6 +27,7 @@ const PAGES_AFTER_MS = 2_000;
 const PAGES = new Map([
   ["upload", ["Upload", "upload"]],
   ["captions", ["EditCaptions", "captions"]],
+  ["statistics", ["Statistics", "statistics"]],
   ["messages", ["Messages", "inbox"]],
   ["inbox", ["Notifications", "activity"]],
   ["search", ["Search", "search"]],

@@ -12,12 +12,13 @@ const FAR_MS = 150;
 const FAR_ZONE = "Asia/Kathmandu";
 
 export async function inboxStory({ browser, home, third, out, sample, step }) {
-  await step("dora gets many messages from a stranger, and scrolls back to the first", async () => {
+  await step("dora gets many messages from a friend, and scrolls back to the first", async () => {
     const dora = await Person.arrive(browser, home.url, { ...PHONE, timezoneId: FAR_ZONE });
     await dora.menu("Profile").click();
     await dora.button("Log in").click();
     await dora.signUp("dora");
     const [eric, elsewhere] = await Promise.all([register(third.url, "eric"), logIn(third.url, "dora")]);
+    for (const { id } of [sample.lin, eric]) await elsewhere.call("PUT", `users/${id}/follow`);
     const write = (person, text) => person.call("POST", `conversations/${elsewhere.id}/messages`, { text });
     await write(sample.lin, "Welcome, Dora!");
     const first = await write(eric, "Note 1");

@@ -7,6 +7,8 @@ import { glanceAt, lookAt } from "./screens.mjs";
 
 export async function liveStory({ browser, home, out, sample, step }) {
   const { maya } = sample;
+  // Otherwise maya's messages would wait as a request.
+  await sample.lin.call("PUT", `users/${maya.id}/follow`);
   const requests = [];
   const lin = await Person.arrive(browser, `${home.url}/#/messages`, PHONE, async (context) => {
     await loggedIn(sample.lin)(context);

@@ -19,8 +19,8 @@ const COMMENTS = [
 
 export async function addSample(node) {
   // A new cluster raises its feature level shortly after its start.
-  for (let tries = 0; !(await call(node, undefined, "GET", "site")).features.includes("notifications"); tries++) {
-    assert.ok(tries < 900, "the feature `notifications` stays unavailable");
+  for (let tries = 0; !(await call(node, undefined, "GET", "site")).features.includes("everyday"); tries++) {
+    assert.ok(tries < 900, "the feature `everyday` stays unavailable");
     await sleep(100);
   }
   const people = {};

@@ -10,7 +10,9 @@ import { abuseStory } from "./abuse.mjs";
 import { accountStory, upgradeStory } from "./accounts.mjs";
 import { captionsStory } from "./captions.mjs";
 import { communityStory } from "./community.mjs";
+import { FAKE_CAMERAS, creatorsStory } from "./creators.mjs";
 import { discoveryStory } from "./discovery.mjs";
+import { conversationsStory, homeStory, viewersStory } from "./everyday.mjs";
 import { inboxStory } from "./inbox.mjs";
 import { liveStory } from "./live.mjs";
 import { meetingStory } from "./meeting.mjs";
@@ -25,7 +27,10 @@ const STORIES = {
   accounts: [accountStory],
   captions: [captionsStory],
   community: [communityStory],
+  conversations: [conversationsStory],
+  creators: [creatorsStory],
   discovery: [discoveryStory],
+  home: [homeStory],
   inbox: [inboxStory],
   live: [liveStory],
   meeting: [meetingStory],
@@ -34,6 +39,7 @@ const STORIES = {
   readme: [discoveryStory, screensStory, liveStory, composeReadmeImages],
   screens: [screensStory],
   upgrade: [upgradeStory],
+  viewers: [viewersStory],
 };
 
 const [program, out, ...given] = process.argv.slice(2);
@@ -43,7 +49,7 @@ const [home, second, third] = given.map((text) => {
 });
 
 traceFailures(out);
-const [sample, browser] = await Promise.all([addSample(third.url), openBrowser(program)]);
+const [sample, browser] = await Promise.all([addSample(third.url), openBrowser(program, ...FAKE_CAMERAS)]);
 for (const part of STORIES[process.env.YIN_APP_STORY]) await part({ browser, home, second, third, out, sample, step });
 await browser.close();
 

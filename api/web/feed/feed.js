@@ -15,12 +15,16 @@ import { explain, t } from "../lib/texts.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Later } from "../ui/later.js";
+import { showNotice } from "../ui/notice.js";
 
 /** The next page is loaded when so few videos are left. */
 const LEFT_MIN = 5;
 /** Only the videos next to the current one are drawn. */
 const DRAWN = 1;
 const RETRY_MS = 5_000;
+
+/** The account that was told during this visit that no unseen videos are left. */
+let caughtUp = null;
 
 /** `onWatch` gets each video that comes on the screen. `children` are placed above the videos. */
 export function Feed({ list, onWatch, children }) {
@@ -56,6 +60,11 @@ export function Feed({ list, onWatch, children }) {
     }
   }, [list, place, video]);
   useEffect(() => { if (video) expect(videos, place); }, [videos]);
+  useEffect(() => {
+    if (list.origins.get(video?.id)?.reason?.kind !== "seen" || caughtUp === account.value?.id) return;
+    caughtUp = account.value?.id;
+    showNotice(t("caughtUp"));
+  }, [video]);
   // Pages can be short, so one may not be enough.
   useEffect(() => { if (videos.length - place <= LEFT_MIN) list.more(); }, [list, place, videos]);
   useEffect(() => {
@@ -93,7 +102,7 @@ export function Feed({ list, onWatch, children }) {
               aria-label=${t("videoBy", { name: video.author.name, title: video.title })}>
               ${Math.abs(at - place) <= DRAWN && html`
                 <${Slide} video=${video} player=${playerAt(at)} screen=${size} isCurrent=${at === place}
-                  reason=${list === forYou && video.reason} />
+                  ...${list.origins.get(video.id)} />
               `}
             </article>
           `)}
@@ -109,7 +118,7 @@ export function Feed({ list, onWatch, children }) {
   `;
 }
 
-/** What follows the last video. */
+/** What follows the last video. Its element must stay the same, because `followVisibility` observes it. */
 function End({ list, isDistant }) {
   // Without recommendations, only the newest videos tell whether the site has any.
   useStore(newest.changes);
@@ -131,7 +140,17 @@ function End({ list, isDistant }) {
     `;
   }
   if (list === following && list.isEmpty) return html`<${NobodyFollowed} />`;
-  // The recommendations omit what the user has seen.
+  if (list === forYou && !list.isEmpty && !list.failure) {
+    return html`
+      <article class="end" aria-label=${t("caughtUp")}>
+        <${Icon} name="check" />
+        <h2>${t("caughtUp")}</h2>
+        <p>${t("caughtUpHint")}</p>
+        <button class="button main" onClick=${startAgain}>${t("startAgain")}</button>
+      </article>
+    `;
+  }
+  // The recommendations may omit videos that the site has.
   const hasSeenAll = list === forYou && !list.failure && account.value;
   if (list.isEmpty && !list.failure && (!hasSeenAll || newest.isEmpty)) return html`<${NoVideos} />`;
   const [title, hint] = list.failure ? [t("noConnection"), explain(list.failure)] : [t("caughtUp"), t("caughtUpHint")];
@@ -146,6 +165,11 @@ function End({ list, isDistant }) {
       </button>
     </article>
   `;
+}
+
+function startAgain() {
+  caughtUp = account.value?.id;
+  forYou.restart();
 }
 
 function NoVideos() {

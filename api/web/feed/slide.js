@@ -5,14 +5,15 @@ import { Captions } from "./captions.js";
 import { GONE, UNREACHABLE, autoplay } from "./players.js";
 import { Timeline } from "./timeline.js";
 import { account } from "../lib/account.js";
-import { follow, like } from "../lib/reactions.js";
-import { change } from "../lib/records.js";
+import { bookmark, follow, like } from "../lib/reactions.js";
+import { change, nameOf } from "../lib/records.js";
 import { openPanel } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
+import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
-import { AUDIENCES, STATUSES, isOwn, isVeiled, isWithheld, reloadVideo } from "../lib/video.js";
+import { AUDIENCES, STATUSES, isOwn, isVeiled, isWithheld, reloadVideo, viewsOf } from "../lib/video.js";
 import { conditions } from "../playback/scheduler.js";
 import { MediaSourceClass } from "../playback/stream.js";
 import { Cover } from "../ui/cover.js";
@@ -31,13 +32,15 @@ const CUT_MAX = 0.16;
 
 const LABELS = { sensitive: "eyeOff", ai_generated: "sparkle" };
 /** The icon of each kind of reason for a recommendation. */
-export const REASONS = { similar: "sparkle", trending: "trend", new: "sparkle", following: "people", latest: "clock" };
+export const REASONS = {
+  similar: "sparkle", trending: "trend", new: "sparkle", following: "people", latest: "clock", seen: "eye",
+};
 
 /**
- * `reason` reports why the video is recommended, if it is.
+ * `reason` reports why the video is recommended, and `reposted_by` who reposted it, if that is why it is in the list.
  * @param {Props} props
  */
-export function Slide({ video, player, screen, isCurrent, reason }) {
+export function Slide({ video, player, screen, isCurrent, reason, reposted_by }) {
   useStore(account);
   const state = useRenewal(video, player, isCurrent);
   const hasVeil = isVeiled(video);
@@ -69,7 +72,7 @@ export function Slide({ video, player, screen, isCurrent, reason }) {
         ${hasVeil
           ? html`<${SensitiveOverlay} video=${video} player=${player} />`
           : html`<${State} name=${isCurrent ? state : "playing"} video=${video} player=${player} />`}
-        <${Caption} video=${video} reason=${reason}>
+        <${Caption} video=${video} reason=${reason} reposter=${reposted_by}>
           ${isCurrent && !hasVeil && video.captions.length > 0 && html`<${Captions} video=${video} player=${player} />`}
         <//>
         <${Actions} video=${video} reason=${reason} />
@@ -194,10 +197,11 @@ function State({ name, video, player }) {
  * The author, the title and the description. `children` are placed above them.
  * @param {Props} props
  */
-function Caption({ video, reason, children }) {
+function Caption({ video, reason, reposter, children }) {
   const [isLong, setLong] = useState(false);
   const [isOpen, setOpen] = useState(false);
   const text = useRef(null);
+  const views = viewsOf(video);
   useEffect(() => setLong(text.current.scrollHeight > text.current.clientHeight + 2), [video.title, video.description]);
   return html`
     <div class="caption">
@@ -208,13 +212,16 @@ function Caption({ video, reason, children }) {
           <span>${t(reason.title ? "becauseYouWatched" : `recommended.${reason.kind}`, reason)}</span>
         </button>
       `}
+      ${reposter && html`
+        <a class="reason" href="#/user/${reposter.id}">
+          <${Icon} name="repost" /><span>${t("repostedBy", { name: nameOf(reposter) })}</span>
+        </a>
+      `}
       <${Badges} video=${video} />
       <div class="byline">
         <a class="author" href="#/user/${video.author.id}">${video.author.display_name || `@${video.author.name}`}</a>
         <time datetime=${video.created_at}>${ago(video.created_at)}</time>
-        ${video.view_count > 0 && html`
-          <span class="views">${t("views", { count: video.view_count, short: short(video.view_count) })}</span>
-        `}
+        ${views > 0 && html`<span class="views">${t("views", { count: views, short: short(views) })}</span>`}
       </div>
       <p ref=${text} class=${isOpen ? "is-open" : "is-short"} tabindex=${isOpen ? 0 : undefined}>
         <${Linked} ...${video} text=${`${video.title}\n${video.description}`.trim()} />
@@ -266,6 +273,11 @@ function Actions({ video, reason }) {
       <button class="action" onClick=${() => openPanel("comments")}>
         <${Icon} name="comment" /><span class="off-screen">${t("comments")}</span> ${short(video.comment_count)}
       </button>
+      ${useFeature("everyday") && html`
+        <button class="action bookmark" aria-pressed=${video.bookmarked} onClick=${() => bookmark(video, !video.bookmarked)}>
+          <${Icon} name="bookmark" />${t("bookmark")}
+        </button>
+      `}
       <button class="action" onClick=${openShare}>
         <${Icon} name="share" />${t("share")}
       </button>

@@ -19,11 +19,13 @@ class VideoList {
   failure = null;
   /** Grows with each change, for `useStore`. */
   changes = new Store(0);
+  /** The `reason` and `reposted_by` of each video, by its id. A later page that repeats the video does not change them. */
+  origins = new Map();
   #first;
   #next;
   #loading = null;
 
-  /** `first()` returns a page: its `videos` and, unless it is the last, `next()`, which returns the next page. */
+  /** `first()` returns a page: its `videos`, their `origins` and, unless it is the last, `next()` for the next page. */
   constructor(first) {
     this.#first = first;
     this.#next = first;
@@ -41,8 +43,8 @@ class VideoList {
   more() {
     if (this.isComplete) return Promise.resolve();
     return this.#load(this.#next, (page) => {
-      const known = new Set(this.videos);
-      this.videos = [...this.videos, ...page.videos.filter((video) => !known.has(video))];
+      this.videos = [...new Set([...this.videos, ...page.videos])];
+      this.origins = new Map([...(page.origins ?? []), ...this.origins]);
     });
   }
 
@@ -52,6 +54,7 @@ class VideoList {
       // If there are more pages, the rest of the old list stays, too.
       const before = page.next ? this.videos.slice(0, page.videos.length) : this.videos;
       const isSame = before.length === page.videos.length && before.every((video, at) => video === page.videos[at]);
+      this.origins = new Map([...this.origins, ...(page.origins ?? [])]);
       if (isSame && this.videos.length > 0) return false;
       this.videos = page.videos;
       this.place = 0;
@@ -80,6 +83,7 @@ class VideoList {
   /** Forgets all videos but those in `kept`. The list continues with its first page when it is next shown. */
   restart(kept = []) {
     this.videos = kept;
+    this.origins = new Map(kept.map(({ id }) => [id, this.origins.get(id)]));
     this.place = 0;
     this.isComplete = false;
     this.failure = null;
@@ -197,13 +201,15 @@ function recommended() {
 
 async function pageOf(path, query, cursor) {
   // These lists depend on the views.
-  if (path === "feeds/for-you" || path === "me/history") await reportViews();
+  if (account.value && (path === "feeds/for-you" || path === "me/history")) await reportViews();
   const first = cursor ? null : await takeFirst(path);
   const { items, next_cursor: after } = first?.items.length ? first : await readPage(path, cursor, query);
   // The page may have named a video that is no longer the first.
   const isPlaying = ({ id }) => Number(id === globalThis.firstVideo?.id);
   if (first) items.sort((one, other) => isPlaying(other) - isPlaying(one));
-  return { videos: items.map(cacheVideo), next: after && (() => pageOf(path, query, after)) };
+  // Several people may have reposted a video. The first entry counts.
+  const origins = items.map(({ id, reason, reposted_by }) => [id, { reason, reposted_by }]).reverse();
+  return { videos: [...new Set(items.map(cacheVideo))], origins, next: after && (() => pageOf(path, query, after)) };
 }
 
 /** boot.js sends the first request while the modules load. Returns its body once, if it succeeds in time. */
@@ -219,7 +225,7 @@ account.subscribe((own) => {
   // The next person at this browser must not see what was restricted to the previous one.
   if (viewer && viewer !== own?.id) {
     removeVideos((video) => !isPublic(video));
-    videosAt("me/history").restart();
+    for (const name of ["history", "bookmarks", "reposts"]) videosAt(`me/${name}`).restart();
   }
   // A guest who logs in to like a video stays on it.
   const kept = viewer ? [] : forYou.videos.slice(forYou.place, forYou.place + 1);

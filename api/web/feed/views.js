@@ -1,5 +1,6 @@
 // Measures how long each video is watched, and reports that in batches.
 import { account, call, linkKeys } from "../lib/account.js";
+import { hasFeature } from "../lib/site.js";
 
 const REPORT_AFTER_MS = 5_000;
 /** If more views wait, because the cluster is unreachable, the oldest are dropped. */
@@ -31,17 +32,17 @@ export function measureView(video, { currentTime: position, duration, paused }) 
   Object.assign(current, { position, time });
 }
 
-/** Sends the views that have ended. Never fails. A repeated report is harmless: a user counts once per video. */
+/** Sends the views that have ended. Never fails. A user counts once per video, but a guest's report must not be repeated. */
 export async function reportViews() {
   clearTimeout(timer);
   timer = null;
   const views = waiting.splice(0);
   const own = account.value;
-  if (views.length === 0 || !own) return;
+  if (views.length === 0 || !(own || hasFeature("everyday"))) return;
   try {
-    await call("POST", "views", { body: { views }, keepalive: true });
+    await call("POST", "views", { body: { views }, keepalive: true, isOnce: !own });
   } catch (failure) {
-    if (!failure.isRejection && account.value === own) queue(views);
+    if (own && !failure.isRejection && account.value === own) queue(views);
   }
 }
 

@@ -2,7 +2,8 @@
 // HTTP/1.1, six streams would block all other requests. Over plain HTTP there are no locks, so each tab reads the
 // stream while it is visible.
 //
-// After `reset`, events may have been missed, so listeners reload what they show.
+// After `reset`, events may have been missed, so listeners reload what they show. After `resumed`, this applies only
+// to the kinds that the server does not send again, such as `message_deleted`.
 import { useEffect, useRef } from "preact/hooks";
 
 import { account, expectChanges } from "./account.js";
@@ -43,7 +44,7 @@ export function coalesced(load) {
 function receive({ user, event, id }) {
   if (user !== account.value?.id) return;
   position = id ?? position;
-  if (event.kind !== "ping") expectChanges();
+  if (!["ping", "resumed"].includes(event.kind)) expectChanges();
   latest.value = event;
 }
 

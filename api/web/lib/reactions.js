@@ -1,4 +1,4 @@
-// Likes and follows. They are shown at once, and reverted if the cluster rejects them.
+// Likes, bookmarks, reposts and follows. They are shown at once, and reverted if the cluster rejects them.
 import { asUser, call, isLoggedIn } from "./account.js";
 import { newKey } from "./keys.js";
 import { change } from "./records.js";
@@ -8,6 +8,18 @@ import { showNotice } from "../ui/notice.js";
 export function like(video, isLiked) {
   const counts = [[video, "like_count"], [video.author, "received_like_count"]];
   return react(video, "liked", isLiked, counts, `videos/${video.id}/like`);
+}
+
+export function likeComment(video, comment, isLiked) {
+  return react(comment, "liked", isLiked, [[comment, "like_count"]], `videos/${video.id}/comments/${comment.id}/like`);
+}
+
+export function bookmark(video, isOn) {
+  return react(video, "bookmarked", isOn, [], `videos/${video.id}/bookmark`);
+}
+
+export function repost(video, isOn) {
+  return react(video, "reposted", isOn, [], `videos/${video.id}/repost`);
 }
 
 /** Follows or unfollows a user. For a private account, sends or withdraws a follow request. */

@@ -12,7 +12,7 @@ const UNRELATED = {
 /** Defaults for fields that a response may omit, such as `liked` without a login. */
 const PLAIN_VIDEO = {
   liked: false, audience: "public", comments_enabled: true, labels: [], tags: [], mentions: [],
-  description: "", language: "", captions: [], spoken: null,
+  description: "", language: "", captions: [], spoken: null, bookmarked: false, reposted: false,
 };
 
 /** For this long, a change made here wins over what is loaded: that request may have begun before. */

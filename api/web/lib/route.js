@@ -6,10 +6,11 @@
 //   #/inbox                the notifications
 //   #/video/7              one video, followed by the newest; /v/7 leads here; an unlisted one adds ?key=…
 //   #/captions/7           the editor for its captions
-//   #/user/5               a profile; also /liked, /followers, /following
+//   #/statistics/7         its statistics
+//   #/user/5               a profile; also /liked, /followers, /following, and one's own /bookmarks and /reposts
 //   #/name/ada             redirects to the profile with this name; /@ada leads here
 //   #/user/5/video/7       the videos of a user, from this one on; also /liked/7
-//   #/messages/5           a conversation
+//   #/messages/5           a conversation; #/messages/requests and /declined list those with strangers
 //   #/settings             also /profile, /password, /recovery-codes, /email, /sessions, /privacy, /reports and more
 //   #/reset-password       links in emails add ?name=…&code=…
 //   #/verify-email         likewise
@@ -18,7 +19,8 @@
 //   #/moderation           the reports; also /review, /appeals, /manage, /log, /invites, /people, /user/5
 //   #/admin                health and a checklist; also /settings, /settings/site.name, /history
 //   #/about                /about leads here; also /terms and /privacy
-//   #/upload, #/me
+//   #/upload               also /record
+//   #/me
 import { Store } from "./store.js";
 
 /** The parts of the address, such as `["user", "5"]`. */

@@ -85,9 +85,9 @@ export function request(method, path, { query = {}, body, token, key, keepalive,
 /**
  * Calls `send(node, signal)` for one node after the other until one responses.
  *
- * `isSlow`: silence is no reason to query another node.
+ * `isSlow`: silence is no reason to query another node. `isOnce`: the request is not safe to retry, and is sent once.
  */
-export function withFailover(send, { isSlow = false, signal = undefined } = {}) {
+export function withFailover(send, { isSlow = false, isOnce = false, signal = undefined } = {}) {
   // The order can change meanwhile.
   const ring = [...nodes];
   const first = ring.indexOf(currentNode.value);
@@ -103,7 +103,7 @@ export function withFailover(send, { isSlow = false, signal = undefined } = {}) 
   let timer;
 
   const reply = new Promise((resolve, reject) => {
-    const isEnough = () => attempts >= ring.length * ROUNDS || attempts - lost >= ring.length + REPEATS_MAX;
+    const isEnough = () => attempts >= (isOnce ? 1 : ring.length * ROUNDS) || attempts - lost >= ring.length + REPEATS_MAX;
     const tryNext = () => {
       if (isEnough()) return;
       const node = ring[(first + attempts) % ring.length];

@@ -1,6 +1,6 @@
 // The site's name, look, texts, limits and features: the response of /v1/site.
 import { request } from "./server.js";
-import { Store } from "./store.js";
+import { Store, useStore } from "./store.js";
 
 const RELOAD_MS = 10_000;
 /** The relative luminances between which WCAG's contrast of 4.5 holds on the light and dark backgrounds. */
@@ -11,6 +11,17 @@ export const site = new Store(null);
 /** The page has these two and the colour, so that the menu has them before the site is loaded. */
 export const siteName = new Store("");
 export const siteIcon = new Store(null);
+
+/** Returns whether the site is known to have this feature. */
+export function hasFeature(name) {
+  return Boolean(site.value?.features.includes(name));
+}
+
+/** Does the same, and draws the component again when the site changes. */
+export function useFeature(name) {
+  useStore(site);
+  return hasFeature(name);
+}
 
 /** Reloads the site. After a failure, the previous response stays. `isFresh`: it has every committed change. */
 export async function loadSite({ isFresh = false } = {}) {

@@ -15,6 +15,7 @@ export async function followStream(position, onEvent, signal) {
     const node = nodes[(nodes.indexOf(currentNode.value) + failures) % nodes.length];
     let [openedAt, backoffMs] = [Infinity, 0];
     const deliver = (data, id) => {
+      if (openedAt === Infinity && position() && !signal.aborted) onEvent({ kind: "resumed" });
       openedAt = Math.min(openedAt, performance.now());
       if (!signal.aborted) onEvent(data, id);
     };

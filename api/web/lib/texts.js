@@ -70,6 +70,7 @@ function causeOf(failure) {
   if (failure.field === "scopes") return t("chooseScope");
   if (failure.isUpgrading) return t("upgrading");
   if (failure.field === "email") return t("wrongEmail");
+  if (failure.field === "muted_words") return t("mutedWords.wrong");
   const name = `error${failure.code}`;
   if (name in locale.value.texts) return t(name);
   if (failure.status >= 500) return t("error5001");

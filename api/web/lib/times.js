@@ -27,6 +27,11 @@ export function moment(time) {
   return date.toLocaleString(locale(), { ...(isToday ? {} : dayFormat(time)), hour: "numeric", minute: "2-digit" });
 }
 
+/** Returns a duration or a position in a video, such as "1:05". */
+export function clock(ms) {
+  return `${Math.floor(ms / 60_000)}:${String(Math.floor(ms / 1_000) % 60).padStart(2, "0")}`;
+}
+
 /** @returns {Intl.DateTimeFormatOptions} */
 function dayFormat(time) {
   const isThisYear = new Date(time).getFullYear() === new Date().getFullYear();

@@ -5,8 +5,9 @@ import { unread } from "../ui/navigation.js";
 
 const NONE = { messages: 0, notifications: 0 };
 
-function show({ messages, notifications }) {
-  unread.value = { messages, notifications, total: messages + notifications };
+function show({ messages: all, request_messages: requests = 0, notifications }) {
+  const messages = all - requests;
+  unread.value = { messages, requests, notifications, total: messages + notifications };
 }
 
 /** Another tab's stream sends the numbers only when they change. */

@@ -31,6 +31,11 @@ export function isPublic(video) {
   return video.audience === "public" && !STATUSES[video.status] && !video.author.private;
 }
 
+/** Returns the views by users plus the plays by guests. */
+export function viewsOf({ view_count, guest_play_count = 0 }) {
+  return view_count + guest_play_count;
+}
+
 /** Loads a video again, because signed media URLs expire. Returns the record, or the failure. */
 export function reloadVideo(video) {
   return read(`videos/${video.id}`).then(cacheVideo, (failure) => failure);

@@ -4,19 +4,25 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { blockItem } from "./relations.js";
 import { showReport } from "./report.js";
 import { account, asUser, call } from "../lib/account.js";
-import { cacheUser, nameOf, useRecords } from "../lib/records.js";
+import { newKey } from "../lib/keys.js";
+import { likeComment } from "../lib/reactions.js";
+import { cacheUser, change, nameOf, useRecords } from "../lib/records.js";
 import { closePanel } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
+import { hasFeature, useFeature } from "../lib/site.js";
 import { explain, short, t } from "../lib/texts.js";
 import { ago, moment } from "../lib/times.js";
-import { reloadVideo } from "../lib/video.js";
+import { isOwn, reloadVideo } from "../lib/video.js";
 import { showDecision } from "../moderation/decision.js";
-import { Composer } from "../ui/composer.js";
+import { CHARACTERS_MAX, Composer } from "../ui/composer.js";
+import { Dialog } from "../ui/dialog.js";
+import { Field, Form } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Linked } from "../ui/linked.js";
 import { Empty, ListEnd, joined, usePages } from "../ui/lists.js";
 import { confirmFirst, showMenu } from "../ui/menu.js";
+import { closeModal, modal } from "../ui/modal.js";
 import { isModerator } from "../ui/navigation.js";
 import { showNotice } from "../ui/notice.js";
 
@@ -52,6 +58,12 @@ export function Comments({ video }) {
     recount();
   };
   const reply = (target) => setTarget(target);
+  const pin = async (comment, isOn) => {
+    if (!(await asUser(() => call(isOn ? "PUT" : "DELETE", `${path}/${comment.id}/pin`, { key: newKey() })))) return;
+    for (const other of comments.items.filter(({ pinned }) => pinned)) change(other, { pinned: false });
+    change(comment, { pinned: isOn });
+    if (isOn) panel.current?.querySelector(".scroll").scrollTo(0, 0);
+  };
 
   return html`
     <div class="shade" onClick=${closePanel}></div>
@@ -65,8 +77,8 @@ export function Comments({ video }) {
           <${Empty} title=${t("noComments")} hint=${video.comments_enabled && t("noCommentsHint")} />
         `}
         <ul class="comments">
-          ${comments.items.filter(isShown).map((comment) => html`
-            <${Thread} key=${comment.id} comment=${comment} video=${video} onReply=${reply} onGone=${onGone} />
+          ${comments.items.filter(isShown).sort((one, other) => other.pinned - one.pinned).map((comment) => html`
+            <${Thread} key=${comment.id} comment=${comment} video=${video} onReply=${reply} onGone=${onGone} onPin=${pin} />
           `)}
         </ul>
         <${ListEnd} ...${comments} />
@@ -94,7 +106,7 @@ function Writing({ video, target, send, onCancel }) {
 }
 
 /** @param {Props} props */
-function Thread({ comment, video, onReply, onGone }) {
+function Thread({ comment, video, onReply, onGone, onPin }) {
   const replies = usePages(`videos/${video.id}/comments/${comment.id}/replies`, keepComment);
   // Replies written here follow the loaded ones until their page is loaded.
   const [written, setWritten] = useState([]);
@@ -119,7 +131,7 @@ function Thread({ comment, video, onReply, onGone }) {
   };
   return html`
     <li>
-      <${Comment} comment=${{ ...comment, reply_count: count }} video=${video}
+      <${Comment} comment=${comment} video=${video} hasReplies=${count > 0} onPin=${onPin}
         onReply=${() => onReply({ comment, add })} onGone=${() => onGone(comment)} />
       <div class="replies">
         ${shown.filter(isShown).map((reply) => html`
@@ -138,8 +150,8 @@ function Thread({ comment, video, onReply, onGone }) {
 }
 
 /** @param {Props} props */
-function Comment({ comment, video, onReply, onGone }) {
-  const { author, text, created_at } = comment;
+function Comment({ comment, video, onReply, ...menu }) {
+  const { author, text, created_at, edited_at, liked, like_count } = comment;
   return html`
     <div class="comment">
       <a href="#/user/${author.id}" tabindex="-1" aria-hidden="true">
@@ -149,20 +161,50 @@ function Comment({ comment, video, onReply, onGone }) {
         <div class="byline">
           <a class="author" href="#/user/${author.id}">${nameOf(author)}</a>
           ${author.id === video.author.id && html`<span class="tag">${t("creator")}</span>`}
+          ${comment.pinned && html`<span class="tag pinned"><${Icon} name="pin" />${t("pinned")}</span>`}
         </div>
         <p><${Linked} ...${comment} /></p>
         <small>
           <time datetime=${created_at} title=${moment(created_at)}>${ago(created_at)}</time>
+          ${edited_at && html`<span class="edited" title=${moment(edited_at)}>${t("edited")}</span>`}
           ${video.comments_enabled && html`<button onClick=${onReply}>${t("reply")}</button>`}
+          ${useFeature("everyday") && html`
+            <button class="like" aria-pressed=${liked} onClick=${() => likeComment(video, comment, !liked)}>
+              <${Icon} name="heart" /><span class="off-screen">${t("likeComment", { name: nameOf(author) })}</span>
+              ${like_count > 0 && ` ${short(like_count)}`}
+            </button>
+          `}
         </small>
       </div>
       <button class="plain" aria-label=${t("commentActions", { name: nameOf(author) })}
-        onClick=${() => showMenu(text, itemsOf(comment, video, onGone))}><${Icon} name="dots" /></button>
+        onClick=${() => showMenu(text, itemsOf({ comment, video, ...menu }))}><${Icon} name="dots" /></button>
     </div>
   `;
 }
 
-function itemsOf(comment, video, onGone) {
+/** @param {Props} props */
+function EditComment({ comment, video }) {
+  const save = async ({ text }) => {
+    const send = () => call("PATCH", `videos/${video.id}/comments/${comment.id}`, { body: { text: text.trim() }, key: newKey() });
+    const edited = text.trim() !== comment.text && (await asUser(send));
+    if (edited) change(comment, keepComment(edited));
+    closeModal();
+  };
+  return html`
+    <${Dialog} title=${t("editComment")} isSticky>
+      <${Form} action=${t("save")} onSubmit=${save}>
+        <${Field} label=${t("target.comment")} name="text" rows="4" maxlength=${CHARACTERS_MAX} required autofocus
+          defaultValue=${comment.text} hint=${comment.pinned && !isOwn(video) ? t("editUnpins") : undefined} />
+      <//>
+    <//>
+  `;
+}
+
+/**
+ * Replies have no `onPin`.
+ * @param {Props} props
+ */
+function itemsOf({ comment, video, hasReplies, onGone, onPin }) {
   const { id, author } = comment;
   const own = account.value?.id;
   const target = { video_id: video.id, comment_id: id };
@@ -175,11 +217,16 @@ function itemsOf(comment, video, onGone) {
     onGone();
     showNotice(t("deleted"));
   };
-  const title = t(comment.reply_count ? "confirmDeleteThread" : "confirmDelete");
+  const title = t(hasReplies ? "confirmDeleteThread" : "confirmDelete");
   const confirmDelete = () => confirmFirst({ title, text: t("cannotUndo"), action: t("delete"), run });
   const moderate = () => showDecision({ target, user: author, kinds: ["take_down"], onDone: onGone });
   const isOthers = own !== author.id;
+  const edit = () => { modal.value = html`<${EditComment} comment=${comment} video=${video} />`; };
+  const canChange = hasFeature("everyday");
   return [
+    canChange && onPin && isOwn(video)
+      && { icon: "pin", text: t(comment.pinned ? "unpinComment" : "pinComment"), run: () => onPin(comment, !comment.pinned) },
+    canChange && !isOthers && video.comments_enabled && { icon: "pencil", text: t("editComment"), run: edit },
     (!isOthers || own === video.author.id) && { icon: "trash", text: t("deleteComment"), run: confirmDelete, isGrave: true },
     isOthers && blockItem(author),
     isOthers && { icon: "flag", text: t("report.comment"), run: () => showReport("comment", target), isGrave: true },
@@ -193,5 +240,5 @@ function isShown(comment) {
 }
 
 function keepComment(comment) {
-  return { ...comment, author: cacheUser(comment.author) };
+  return { liked: false, like_count: 0, pinned: false, mentions: [], ...comment, author: cacheUser(comment.author) };
 }

@@ -1,14 +1,16 @@
 // A conversation. Older messages load when the user scrolls up; new ones load when an event announces them.
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 
-import { block, userItems } from "./relations.js";
+import { block, blockItem, userItems } from "./relations.js";
 import { showReport } from "./report.js";
-import { asUser, call, read, readPage } from "../lib/account.js";
-import { markRead, refreshInbox } from "../lib/inbox.js";
+import { asUser, call, expectChanges, read, readPage } from "../lib/account.js";
+import { REQUESTS, forgetRequest, markRead, refreshInbox } from "../lib/inbox.js";
+import { newKey } from "../lib/keys.js";
 import { coalesced, onEvents } from "../lib/live.js";
 import { cacheUser, cacheVideo, knownUser, nameOf, useRecords } from "../lib/records.js";
-import { goBack } from "../lib/route.js";
+import { goBack, route } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
+import { useFeature } from "../lib/site.js";
 import { explain, t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { isVeiled } from "../lib/video.js";
@@ -17,7 +19,7 @@ import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
 import { ListEnd, joined } from "../ui/lists.js";
-import { attempt, showMenu } from "../ui/menu.js";
+import { attempt, confirmFirst, showMenu } from "../ui/menu.js";
 
 const RETRY_MS = 2_000;
 const PAGE = { limit: 30 };
@@ -28,14 +30,15 @@ const NEAR_END_PX = 160;
 
 export function Conversation({ peer, own }) {
   const path = `conversations/${peer}/messages`;
-  const { loaded, readUpTo, failure, older } = useMessages(path, peer, knownUser(peer)?.blocked);
+  const { loaded, deleted, folder, readUpTo, failure, older, reload, erase } = useMessages(path, peer, knownUser(peer)?.blocked);
   // Acknowledged messages are shown at once. The next load puts them in order.
   const [sent, setSent] = useState([]);
-  const messages = joined(loaded ?? [], sent);
+  const messages = joined(loaded ?? [], sent).map((message) => (deleted.has(message.id) ? erased(message) : message));
   const log = useScrolling(messages, sent.length);
   const user = knownUser(peer);
-  // Touch screens have no hover, so the menu reveals the report button of each message.
-  const [isPicking, setPicking] = useState(false);
+  // Touch screens have no hover, so the menu reveals the messages' buttons: those to "report" or to "delete".
+  const [picking, setPicking] = useState(null);
+  const canDelete = useFeature("everyday");
   useRecords();
   // If the user does not exist, loading the messages reports it. One who blocks the viewer is known from the inbox.
   useEffect(() => { read(`users/${peer}`).then(cacheUser, () => {}); }, []);
@@ -49,29 +52,46 @@ export function Conversation({ peer, own }) {
   };
   const name = user ? nameOf(user) : "";
   const report = ({ id }) => {
-    setPicking(false);
+    setPicking(null);
     showReport("message", { user_id: peer, message_id: id });
+  };
+  const confirmDelete = ({ id }) => {
+    setPicking(null);
+    const run = async () => {
+      if (!(await asUser(() => call("DELETE", `${path}/${id}`, { key: newKey() })))) return;
+      erase([id]);
+      refreshInbox();
+    };
+    confirmFirst({ title: t("confirmDeleteMessage"), text: t("deleteMessageHint"), action: t("delete"), run });
   };
   const lastRead = messages.findLast((message) => message.sender_id === own && Number(message.id) <= readUpTo);
   // A response implies that the messages before it were read.
   const hasResponse = messages.at(-1)?.sender_id === peer;
   const receiptOf = (message) => !hasResponse && (message === lastRead ? "seen" : message === messages.at(-1) && "sent");
-  const canPick = messages.some((message) => message.sender_id === peer);
+  const pickItem = (sender, kind, icon, text) => messages.some((message) => message.sender_id === sender && !message.deleted)
+    && { icon, text, run: () => setPicking(kind), isGrave: true };
+  const items = [
+    pickItem(peer, "report", "flag", t("reportAMessage")),
+    canDelete && pickItem(own, "delete", "trash", t("deleteAMessage")),
+  ];
+  const isRequest = REQUESTS.has(folder);
   return html`
-    <section class="conversation ${isPicking ? "is-picking" : ""}" aria-label=${t("conversation", { name })}>
-      <${Head} user=${user} onPick=${canPick && (() => setPicking(true))} />
+    <section class="conversation ${picking ? `is-picking-${picking}` : ""}" aria-label=${t("conversation", { name })}>
+      <${Head} user=${user} items=${items} />
       <div class="scroll" role="log" tabindex="0" aria-label=${t("messages")} ref=${log}>
         ${!loaded && !failure && html`<${Spinner} />`}
         ${loaded && messages.length === 0 && html`<p class="hello">${t("sayHello", { name })}</p>`}
         ${!older.isComplete && html`<${ListEnd} ...${older} />`}
         ${messages.map((message, at) => html`
           <${Message} key=${message.id} ...${message} isOwn=${message.sender_id === own} previous=${messages[at - 1]}
-            receipt=${receiptOf(message)} onReport=${() => report(message)} />
+            receipt=${receiptOf(message)} onReport=${() => report(message)}
+            onDelete=${canDelete && (() => confirmDelete(message))} />
         `)}
       </div>
-      ${isPicking && html`
+      ${picking && html`
         <p class="footnote" role="status">
-          ${t("pickMessage")}<button class="link" onClick=${() => setPicking(false)}>${t("cancel")}</button>
+          ${t(picking === "report" ? "pickMessage" : "pickOwnMessage")}
+          <button class="link" onClick=${() => setPicking(null)}>${t("cancel")}</button>
         </p>
       `}
       ${user?.blocked && html`
@@ -80,7 +100,10 @@ export function Conversation({ peer, own }) {
           <button class="link" onClick=${() => attempt(() => block(user, false))}>${t("unblock")}</button>
         </p>
       `}
-      ${!isPicking && !user?.blocked && html`
+      ${!picking && !user?.blocked && isRequest && html`
+        <${Request} peer=${peer} user=${user} isDeclined=${folder === "declined"} onAccepted=${reload} />
+      `}
+      ${!picking && !user?.blocked && !isRequest && html`
         <${Composer} name="message.${peer}" label=${t("writeMessage")} send=${send} quota="conversations">
           ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
         <//>
@@ -89,12 +112,42 @@ export function Conversation({ peer, own }) {
   `;
 }
 
-/** @param {Props} props */
-function Head({ user, onPick }) {
-  const openMenu = () => showMenu(nameOf(user), [
-    ...userItems(user),
-    onPick && { icon: "flag", text: t("reportAMessage"), run: onPick, isGrave: true },
-  ]);
+/**
+ * Replaces the composer until a stranger's conversation is accepted.
+ * @param {Props} props
+ */
+function Request({ peer, user, isDeclined, onAccepted }) {
+  const [isWaiting, setWaiting] = useState(false);
+  const decide = async (isAccepted) => {
+    setWaiting(true);
+    await attempt(async () => {
+      if (!(await asUser(() => call(isAccepted ? "PUT" : "DELETE", `me/message-requests/${peer}`, { key: newKey() })))) return;
+      expectChanges();
+      forgetRequest(peer);
+      if (isAccepted) return Promise.all([onAccepted(), refreshInbox()]);
+      if (route.value[1] === peer) goBack("/messages/requests");
+    });
+    setWaiting(false);
+  };
+  return html`
+    <div class="request">
+      <b>${t(isDeclined ? "youDeclined" : "wantsToMessage", { name: user ? nameOf(user) : t("someone") })}</b>
+      <p class="hint">${t("requestHint")}</p>
+      <div class="buttons halves">
+        ${user && html`<button class="button" onClick=${blockItem(user).run}>${t("block")}</button>`}
+        ${!isDeclined && html`<button class="button" disabled=${isWaiting} onClick=${() => decide(false)}>${t("decline")}</button>`}
+        <button class="button main" disabled=${isWaiting} onClick=${() => decide(true)}>${t("accept")}</button>
+      </div>
+    </div>
+  `;
+}
+
+/**
+ * `items` are added to the menu.
+ * @param {Props} props
+ */
+function Head({ user, items }) {
+  const openMenu = () => showMenu(nameOf(user), [...userItems(user), ...items]);
   return html`
     <header class="bar">
       <button class="plain back" aria-label=${t("back")} onClick=${() => goBack("/messages")}>
@@ -115,23 +168,30 @@ function Head({ user, onPick }) {
  * `receipt` is the text below it, if any.
  * @param {Props} props
  */
-function Message({ text, video, video_id, created_at, isOwn, previous, receipt, onReport }) {
+function Message({ text, video, video_id, created_at, isOwn, previous, receipt, onReport, onDelete }) {
+  const isGone = !text && !video_id;
   const isAfterGap = !previous || Date.parse(created_at) - Date.parse(previous.created_at) > GAP_MS;
   return html`
     ${isAfterGap && html`<time datetime=${created_at}>${moment(created_at)}</time>`}
-    <div class="line">
+    <div class="line" tabindex="-1">
+      ${isOwn && !isGone && onDelete && html`
+        <button class="plain delete" aria-label=${t("deleteMessage")} onClick=${onDelete}><${Icon} name="trash" /></button>
+      `}
       <div class="parts ${isOwn ? "is-own" : ""}" title=${moment(created_at)}>
         ${video_id && html`<${SharedVideo} loaded=${video} />`}
-        ${(text || !video_id) && html`
-          <p class="bubble ${isOwn ? "is-own" : ""}">${text || html`<i>${t("messageRemoved")}</i>`}</p>
-        `}
+        ${text && html`<p class="bubble ${isOwn ? "is-own" : ""}">${text}</p>`}
+        ${isGone && html`<p class="bubble is-gone">${t("messageRemoved")}</p>`}
       </div>
-      ${!isOwn && (text || video_id) && html`
-        <button class="plain" aria-label=${t("report.message")} onClick=${onReport}><${Icon} name="flag" /></button>
+      ${!isOwn && html`
+        <button class="plain report" aria-label=${t("report.message")} onClick=${onReport}><${Icon} name="flag" /></button>
       `}
     </div>
-    ${receipt && html`<small class="receipt">${t(receipt)}</small>`}
+    ${receipt && !isGone && html`<small class="receipt">${t(receipt)}</small>`}
   `;
+}
+
+function erased({ id, sender_id, created_at }) {
+  return { id, sender_id, created_at, deleted: true };
 }
 
 /** `loaded` is missing if the viewer may not see the video. */
@@ -147,12 +207,21 @@ function SharedVideo({ loaded }) {
   `;
 }
 
-/** Returns the `loaded` messages (oldest first), the peer's mark `readUpTo`, a `failure`, and `older` for `ListEnd`. */
+/**
+ * Returns the `loaded` messages (oldest first), the ids of those `deleted` since, the `folder`, the peer's mark
+ * `readUpTo`, a `failure`, and `older` for `ListEnd`. `erase` adds ids to `deleted`.
+ */
 function useMessages(path, peer, isBlocked) {
   const [loaded, setLoaded] = useState(null);
+  const [deleted, setDeleted] = useState(new Set());
+  const [folder, setFolder] = useState(undefined);
   const [readUpTo, setReadUpTo] = useState(0);
   const [failure, setFailure] = useState(null);
   const [{ cursor, failure: olderFailure }, setOlder] = useState(/** @type {Props} */ ({}));
+  const erase = (ids) => setDeleted((deleted) => new Set([...deleted, ...ids]));
+  const reload = useRef(null);
+  const oldest = useRef(null);
+  oldest.current = loaded?.[0];
 
   useEffect(() => {
     let isClosed = false;
@@ -160,6 +229,13 @@ function useMessages(path, peer, isBlocked) {
     // The id of the last loaded message, and of the last one that is not yet marked as read.
     let after;
     let unmarked;
+    // Loaded messages may have been deleted while there was no connection.
+    let isStale = false;
+    const findDeleted = async (cursor) => {
+      const { items, next_cursor } = await readPage(path, cursor, PAGE);
+      erase(items.filter((message) => message.deleted).map(({ id }) => id));
+      if (next_cursor && Number(items.at(-1).id) > Number(oldest.current.id)) await findDeleted(next_cursor);
+    };
     const load = async () => {
       const page = await call("GET", path, { query: { ...PAGE, after } });
       if (isClosed) return;
@@ -167,14 +243,18 @@ function useMessages(path, peer, isBlocked) {
       if (!after) setOlder({ cursor: page.next_cursor });
       if (!after) setLoaded(fresh);
       else if (fresh.length > 0) setLoaded((loaded) => joined(loaded, fresh));
+      setFolder(page.folder);
       setReadUpTo(Number(page.peer_read_up_to ?? 0));
       if (after && page.next_cursor && fresh.length > 0) update();
       after = fresh.at(-1)?.id ?? after ?? "0";
       if (fresh.some((message) => message.sender_id === peer)) unmarked = after;
-      if (unmarked && !document.hidden) {
+      // A stranger gets no read receipt.
+      if (unmarked && !document.hidden && !REQUESTS.has(page.folder)) {
         await markRead(peer, unmarked);
         unmarked = undefined;
       }
+      if (isStale && oldest.current) await findDeleted();
+      isStale = false;
     };
     const update = coalesced(async () => {
       clearTimeout(timer);
@@ -184,7 +264,13 @@ function useMessages(path, peer, isBlocked) {
       if (failure && !failure.isNotFound) timer = setTimeout(update, RETRY_MS);
     });
     // An event only triggers a load, so that there is one source of messages and of their order.
-    const stop = onEvents(["message", "read", "reset"], ({ user_id = peer }) => user_id === peer && update());
+    const stop = onEvents(["message", "message_deleted", "read", "reset", "resumed"], ({ kind, user_id = peer, message_id }) => {
+      if (user_id !== peer) return;
+      if (kind === "message_deleted") return erase([message_id]);
+      isStale ||= kind === "reset" || kind === "resumed";
+      update();
+    });
+    reload.current = update;
     update();
     return () => {
       isClosed = true;
@@ -201,7 +287,8 @@ function useMessages(path, peer, isBlocked) {
       setOlder({ cursor, failure });
     }
   };
-  return { loaded, readUpTo, failure, older: { isComplete: !cursor, failure: olderFailure, more } };
+  const older = { isComplete: !cursor, failure: olderFailure, more };
+  return { loaded, deleted, folder, readUpTo, failure, older, reload: () => reload.current(), erase };
 }
 
 /** Returns a reference for the log, and keeps the log at its end, or at the messages that the user is reading. */

@@ -8,7 +8,8 @@ import { goBack, rename } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
-import { AUDIENCES, STATUSES, isVeiled } from "../lib/video.js";
+import { clock } from "../lib/times.js";
+import { AUDIENCES, STATUSES, isVeiled, viewsOf } from "../lib/video.js";
 import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
@@ -38,7 +39,7 @@ function Tile({ video, to, hasTitle }) {
         <${Cover} video=${video} alt=${video.title} loading="lazy" />
         ${text && html`<strong><${Icon} name=${icon} />${t(text)}</strong>`}
         <span>
-          <${Icon} name="play" />${short(video.view_count)}
+          <${Icon} name="play" />${short(viewsOf(video))}
           ${audience && html`<i role="img" aria-label=${t(`badge.${video.audience}`)}><${Icon} name=${audience} /></i>`}
         </span>
       </a>
@@ -49,10 +50,6 @@ function Tile({ video, to, hasTitle }) {
       `}
     </li>
   `;
-}
-
-function clock(ms) {
-  return `${Math.floor(ms / 60_000)}:${String(Math.floor(ms / 1_000) % 60).padStart(2, "0")}`;
 }
 
 /** Plays the videos of a grid from the id `start` on, and search results from where the words are said. `parent` is the grid's route. */

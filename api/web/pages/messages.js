@@ -1,16 +1,18 @@
-// The inbox, and the conversation or the notifications beside it.
+// The inbox, and a conversation, the message requests or the notifications beside it.
 import { useEffect } from "preact/hooks";
 
 import { Conversation } from "./conversation.js";
 import { Activity } from "./notifications.js";
 import { account } from "../lib/account.js";
-import { inbox, loadMoreConversations, refreshInbox } from "../lib/inbox.js";
+import { REQUESTS, inbox } from "../lib/inbox.js";
 import { useEvents } from "../lib/live.js";
 import { notices, refreshNotices } from "../lib/notices.js";
 import { nameOf } from "../lib/records.js";
+import { goBack } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
+import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
-import { t } from "../lib/texts.js";
+import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
@@ -21,6 +23,7 @@ import { unread } from "../ui/navigation.js";
 
 export function Messages({ id }) {
   const own = useStore(account);
+  if (REQUESTS.has(id)) return html`<${Frame} current=${id} pane=${html`<${Requests} name=${id} />`} />`;
   const conversation = id && own && html`<${Conversation} peer=${id} own=${own.id} key="${own.id} ${id}" />`;
   return html`<${Frame} current=${id} pane=${conversation} />`;
 }
@@ -37,21 +40,27 @@ function Frame({ current, isActivity, pane }) {
     <div class="messages ${pane ? "is-open" : ""}" key=${own.id}>
       <section class="inbox" aria-labelledby="inbox-title">
         <h1 id="inbox-title">${t("inbox")}</h1>
-        <${Notices} isActivity=${isActivity} />
-        <${Inbox} current=${current} />
+        <${Notices} isActivity=${isActivity} isRequests=${REQUESTS.has(current)} />
+        <${Conversations} folder=${inbox} current=${current}>
+          <${Empty} title=${t("noConversations")} hint=${t("noConversationsHint")} />
+        <//>
       </section>
       ${pane || html`<div class="conversation none"><${Icon} name="messages" /><p>${t("chooseConversation")}</p></div>`}
     </div>
   `;
 }
 
-function Notices({ isActivity }) {
+function Notices({ isActivity, isRequests }) {
   const { requests, decisions, unseen } = useStore(notices);
-  const { notifications } = useStore(unread);
+  const { notifications, requests: count } = useStore(unread);
   useEffect(() => { refreshNotices(); }, []);
   return html`
     <ul class="sheet menu">
       <${LinkRow} to="inbox" icon="bell" text=${t("activity")} count=${notifications} isCurrent=${isActivity} />
+      ${useFeature("everyday") && html`
+        <${LinkRow} to="messages/requests" icon="mail" text=${t("folder.requests")} value=${count > 0 && short(count)}
+          isCurrent=${isRequests} />
+      `}
       ${requests > 0 && html`
         <${LinkRow} to="settings/follow-requests" icon="people" text=${t("followRequests")} count=${requests} />
       `}
@@ -62,30 +71,51 @@ function Notices({ isActivity }) {
   `;
 }
 
-function Inbox({ current }) {
-  const { items, cursor, failure } = useStore(inbox);
-  useEffect(() => { refreshInbox(); }, []);
-  useEvents(["message", "unread", "reset"], refreshInbox);
+/** `name` is a key of `REQUESTS`. */
+function Requests({ name }) {
+  const title = t(`folder.${name}`);
+  return html`
+    <section class="conversation folder" aria-label=${title}>
+      <header class="bar">
+        <button class="plain ${name === "requests" ? "back" : ""}" aria-label=${t("back")} onClick=${() => goBack("/messages")}>
+          <${Icon} name="back" />
+        </button>
+        <h2>${title}</h2>
+        ${name === "requests" && html`<a class="button small last" href="#/messages/declined">${t("declined")}</a>`}
+      </header>
+      <div class="scroll">
+        <p class="hint">${t(`folderHint.${name}`)}</p>
+        <${Conversations} folder=${REQUESTS.get(name)}><${Empty} icon="mail" title=${t(`folderEmpty.${name}`)} /><//>
+      </div>
+    </section>
+  `;
+}
+
+/** `children` replace an empty list. */
+function Conversations({ folder, current, children }) {
+  const { items, cursor, failure } = useStore(folder);
+  useEffect(() => { folder.refresh(); }, [useFeature("everyday")]);
+  useEvents(["message", "message_deleted", "unread", "reset", "resumed"], folder.refresh);
   if (!items && !failure) return html`<${Spinner} />`;
-  if (!items) return html`<${ListEnd} failure=${failure} more=${refreshInbox} />`;
-  if (items.length === 0) return html`<${Empty} title=${t("noConversations")} hint=${t("noConversationsHint")} />`;
+  if (!items) return html`<${ListEnd} failure=${failure} more=${folder.refresh} />`;
+  if (items.length === 0) return children;
   return html`
     <ul class="rows">
       ${items.map((item) => html`<${Row} key=${item.user.id} ...${item} isCurrent=${item.user.id === current} />`)}
     </ul>
-    ${cursor && html`<${ListEnd} failure=${failure} more=${loadMoreConversations} />`}
+    ${cursor && html`<${ListEnd} failure=${failure} more=${folder.more} />`}
   `;
 }
 
 /** @param {Props} props */
 function Row({ user, last_message: message, unread_count: count, isCurrent }) {
-  const { sender_id, created_at } = message;
-  const text = message.text || t(message.video_id ? "sharedVideo" : "messageRemoved");
+  const { sender_id, created_at, deleted } = message;
+  const text = message.text || t(message.video_id && !deleted ? "sharedVideo" : "messageRemoved");
   return html`
     <li>
       <a href="#/messages/${user.id}" class=${count ? "is-unread" : ""} aria-current=${isCurrent ? "page" : undefined}>
         <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
-        <span><b>${nameOf(user)}</b><small>${sender_id === user.id ? text : t("you", { text })}</small></span>
+        <span><b>${nameOf(user)}</b><small>${sender_id === user.id || deleted ? text : t("you", { text })}</small></span>
         <div class="when">
           <time datetime=${created_at}>${ago(created_at)}</time>
           ${count > 0 && html`<em aria-label=${t("unread", { count })}>${count > 99 ? "99+" : count}</em>`}

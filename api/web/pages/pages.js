@@ -17,5 +17,6 @@ export { ResetPassword, VerifyEmail } from "./recovery.js";
 export { Search, Tag } from "./search.js";
 export { Settings } from "./settings.js";
 export { ShareVideo } from "./share_video.js";
+export { Statistics } from "./statistics.js";
 export { Upload } from "./upload.js";
 export { VideoMenu } from "./video_menu.js";

@@ -12,6 +12,7 @@ import { notices } from "../lib/notices.js";
 import { cacheUser, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { decoded, go } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
+import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, short, t } from "../lib/texts.js";
 import { FollowButton } from "../ui/follow_button.js";
@@ -22,6 +23,8 @@ import { LinkRow, attempt, showMenu } from "../ui/menu.js";
 import { share } from "../ui/share.js";
 
 const BIO_LINES_MAX = 6;
+/** The tabs that only the profile's owner has, and their icons. */
+const OWN_TABS = new Map([["reposts", "repost"], ["bookmarks", "lock"]]);
 
 /** @param {Props} props */
 export function Profile({ id, tab = "video" }) {
@@ -57,6 +60,7 @@ export function Profile({ id, tab = "video" }) {
  */
 function Content({ user, tab, own }) {
   const { id } = user;
+  const ownTabs = useFeature("everyday") && own === id ? [...OWN_TABS.keys()] : [];
   if (user.blocked) return html`<${Empty} icon="ban" title=${t("youBlocked", user)} hint=${t("youBlockedHint")} />`;
   if (user.private && !user.followed && own !== id) {
     const hint = t(user.requested ? "requestPending" : "privateHint");
@@ -66,6 +70,9 @@ function Content({ user, tab, own }) {
     <div class="tabs">
       <a href="#/user/${id}" aria-current=${tab === "video" ? "page" : undefined}>${t("videos")}</a>
       <a href="#/user/${id}/liked" aria-current=${tab === "liked" ? "page" : undefined}>${t("liked")}</a>
+      ${ownTabs.map((name) => html`
+        <a href="#/user/${id}/${name}" aria-current=${tab === name ? "page" : undefined}>${t(name)}</a>
+      `)}
     </div>
     <${Videos} user=${id} kind=${tab} isOwn=${own === id} key="${tab} ${own} ${user.followed}" />
   `;
@@ -150,6 +157,10 @@ function Stat({ name, count }) {
 
 /** @param {Props} props */
 function Videos({ user, kind, isOwn }) {
+  if (isOwn && OWN_TABS.has(kind)) {
+    const empty = html`<${Empty} icon=${OWN_TABS.get(kind)} title=${t(`${kind}.none`)} hint=${t(`${kind}.hint`)} />`;
+    return html`<${Grid} ...${videosOf(user, kind)}>${empty}<//>`;
+  }
   return html`
     <${Grid} ...${videosOf(user, kind)}>
       <${Empty} title=${t(kind === "liked" ? (isOwn ? "noLiked" : "noLikedShown") : "noUploads")}>
@@ -167,8 +178,9 @@ export function VideosOf({ user, kind, start }) {
   return html`<${Playlist} ...${videosOf(user, kind)} start=${start} parent="/user/${user}" />`;
 }
 
-/** The videos that a user published (`"video"`) or likes (`"liked"`). */
+/** The videos that a user published (`"video"`) or likes (`"liked"`), or those of one of `OWN_TABS`. */
 function videosOf(user, kind) {
-  const list = videosAt(`users/${user}/${kind === "liked" ? "likes" : "videos"}`);
+  const isOwnTab = OWN_TABS.has(kind) && user === account.value?.id;
+  const list = videosAt(isOwnTab ? `me/${kind}` : `users/${user}/${kind === "liked" ? "likes" : "videos"}`);
   return { list, to: (id) => `/user/${user}/${kind}/${id}` };
 }

@@ -3,6 +3,7 @@ import { ApiTokens } from "./api_tokens.js";
 import { DeleteAccount, Export, Usage } from "./data.js";
 import { EditProfile } from "./edit_profile.js";
 import { LoginMethods } from "./login_methods.js";
+import { MutedWords } from "./muted_words.js";
 import { NotificationSettings } from "./notifications.js";
 import { Blocked, FollowRequests, Muted, Privacy } from "./privacy.js";
 import { History, WatchedVideos } from "./recommendations.js";
@@ -16,7 +17,7 @@ import { useMe } from "../lib/me.js";
 import { notices } from "../lib/notices.js";
 import { nameOf } from "../lib/records.js";
 import { currentNode, reachable } from "../lib/server.js";
-import { site, siteName } from "../lib/site.js";
+import { site, siteName, useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { LANGUAGES, chosenLanguage, languageName, t } from "../lib/texts.js";
 import { Switch } from "../ui/form.js";
@@ -44,6 +45,7 @@ const SUBPAGES = new Map([
   ["follow-requests", [FollowRequests, "followRequests"]],
   ["blocked", [Blocked, "blockedAccounts"]],
   ["muted", [Muted, "mutedAccounts"]],
+  ["muted-words", [MutedWords, "mutedWords"]],
   ["status", [Standing, "accountStatus"]],
   ["reports", [Reports, "yourReports"]],
   ["storage", [Usage, "storage"]],
@@ -128,6 +130,7 @@ function Account({ name }) {
       <${Entry} to="privacy" icon="eye" value=${me?.privacy?.private && t("privacy.private")} />
       <${Entry} to="notifications" icon="bell" />
       <${Entry} to="history" icon="sparkle" />
+      ${useFeature("everyday") && html`<${Entry} to="muted-words" icon="hash" />`}
       <${Entry} to="password" icon="lock" />
       <${Entry} to="login" icon="phone" />
       <${Entry} to="secure" icon="shield" />

@@ -2,16 +2,20 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
 
 import { account, call, linkKeys, readPage } from "../lib/account.js";
+import { folderQuery } from "../lib/inbox.js";
 import { newKey } from "../lib/keys.js";
+import { repost } from "../lib/reactions.js";
 import { cacheUser, nameOf } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
+import { hasFeature } from "../lib/site.js";
 import { explain, t } from "../lib/texts.js";
-import { isPublic } from "../lib/video.js";
+import { isOwn, isPublic } from "../lib/video.js";
 import { Dialog } from "../ui/dialog.js";
 import { html } from "../ui/html.js";
 import { Spinner } from "../ui/icon.js";
 import { joined } from "../ui/lists.js";
 import { Options } from "../ui/menu.js";
+import { showNotice } from "../ui/notice.js";
 import { SearchField } from "../ui/search_field.js";
 import { hasShareSheet, share } from "../ui/share.js";
 
@@ -26,9 +30,19 @@ export function ShareVideo({ video }) {
       ${!isPublic(video) && video.audience !== "unlisted" && html`<p class="hint">${t("sharedRestricted")}</p>`}
       <${SearchField} label=${t("find.users")} value=${q} onSearch=${setQuery} />
       <div class="recipients"><${Recipients} video=${video} q=${q} key=${q} /></div>
-      <${Options} items=${[{ ...link, run: () => share(video.title, video.share_url) }]} />
+      <${Options} items=${[repostItem(video), { ...link, run: () => share(video.title, video.share_url) }]} />
     <//>
   `;
+}
+
+function repostItem(video) {
+  const isOn = !video.reposted;
+  const run = async () => {
+    await repost(video, isOn);
+    if (video.reposted === isOn) showNotice(t(isOn ? "reposted" : "repostRemoved"));
+  };
+  const isOffered = hasFeature("everyday") && (video.reposted || (isPublic(video) && !isOwn(video)));
+  return isOffered && { icon: "repost", text: t(isOn ? "repost" : "removeRepost"), run };
 }
 
 /** @param {Props} props */
@@ -46,7 +60,7 @@ async function findPeople(q) {
   const own = account.value?.id;
   const load = async (path, query) => (await readPage(path, undefined, { ...PEOPLE, ...query })).items;
   const [recent, others] = await Promise.all(
-    q ? [[], load("search/users", { q })] : [load("conversations"), load(`users/${own}/following`)],
+    q ? [[], load("search/users", { q })] : [load("conversations", folderQuery("accepted")), load(`users/${own}/following`)],
   );
   const people = joined(recent.map((item) => item.user), others).map(cacheUser);
   return people.filter((user) => user.id !== own && user.name && !user.blocked);

@@ -4,11 +4,13 @@ import { useEffect, useMemo, useState } from "preact/hooks";
 import { AccessFields, accessOf } from "./access.js";
 import { DetailFields } from "./details.js";
 import { CoverChooser, Processing, useProcessing } from "./processing.js";
+import { RecordButton, Recorder, confirmDiscard } from "./recorder.js";
 import { Suspension } from "./standing.js";
 import { Trimmer } from "./trimmer.js";
 import { newest } from "../feed/videos.js";
 import { account } from "../lib/account.js";
 import { useMe } from "../lib/me.js";
+import { isRecorded } from "../lib/recording.js";
 import { site } from "../lib/site.js";
 import { persistentStore, useStore } from "../lib/store.js";
 import { explain, sizeOf, t } from "../lib/texts.js";
@@ -29,10 +31,11 @@ const OUTCOMES = {
 /** The language and the choice of automatic captions at the last upload. */
 const habits = persistentStore("draft.habits", {});
 
-export function Upload() {
+export function Upload({ id }) {
   const own = useStore(account);
   const current = useStore(upload);
   if (!own) return html`<${Invitation} icon="plus" text=${t("logInToUpload")} />`;
+  if (id === "record" && !current.file) return html`<${Recorder} />`;
   return html`
     <div class="page upload">
       <h1>${t("upload")}</h1>
@@ -75,6 +78,7 @@ function Chooser({ stored }) {
           ? html`<small>${t("upload.continueHint", stored)}</small>`
           : html`<span class="for-mouse">${t("dropVideo")}</span><small>${t(canConvert ? "videoKindsConverted" : "videoKinds")}</small>`}
       </label>
+      <${RecordButton} />
       ${stored && html`<button class="button small" onClick=${discard}>${t("upload.discard")}</button>`}
     </div>
   `;
@@ -125,7 +129,12 @@ function Preview(current) {
       <div class="details">
         <b class="file">${file.name}</b>
         <${Progress} ...${current} />
-        ${step === "editing" && html`
+        ${step === "editing" && isRecorded(file) && html`
+          <div class="buttons">
+            <button class="button small" onClick=${() => confirmDiscard(discard)}>${t("record.discard")}</button>
+          </div>
+        `}
+        ${step === "editing" && !isRecorded(file) && html`
           <div class="buttons">
             <label class="button small"><${FileInput} />${t("otherVideo")}</label>
             <button class="round" aria-label=${t("upload.remove")} onClick=${discard}><${Icon} name="trash" /></button>

@@ -9,7 +9,7 @@ import { removeVideos } from "../feed/videos.js";
 import { asUser, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { go, goBack, route } from "../lib/route.js";
-import { site } from "../lib/site.js";
+import { hasFeature, site } from "../lib/site.js";
 import { t } from "../lib/texts.js";
 import { isOwn } from "../lib/video.js";
 import { showDecision, videoKinds } from "../moderation/decision.js";
@@ -37,6 +37,7 @@ function ownItems(video) {
   return [
     video.status === "taken_down" && { icon: "info", text: t("seeWhy"), run: () => go("/settings/status") },
     { icon: "pencil", text: t("editVideoAndPrivacy"), run: edit },
+    hasFeature("everyday") && { icon: "chart", text: t("statistics"), run: () => go(`/statistics/${video.id}`) },
     embedItem(video),
     site.value?.features.includes("captions") && video.status !== "taken_down"
       && { icon: "list", text: t("captions.edit"), run: () => go(`/captions/${video.id}`) },

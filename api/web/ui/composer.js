@@ -9,7 +9,7 @@ import { newKey } from "../lib/keys.js";
 import { Store, keep, readStored } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
 
-const CHARACTERS_MAX = 500;
+export const CHARACTERS_MAX = 500;
 
 /** The key of the text that was sent last. */
 const sentKey = new Store(null);

@@ -8,8 +8,8 @@ import { t } from "../lib/texts.js";
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
 
-/** The numbers of unread `messages` and `notifications`, and the `total` of the menu's badge: see lib/unread.js. */
-export const unread = new Store({ messages: 0, notifications: 0, total: 0 });
+/** The numbers of unread `messages`, `requests` and `notifications`, and the badge's `total`: see lib/unread.js. */
+export const unread = new Store({ messages: 0, requests: 0, notifications: 0, total: 0 });
 /** Whether the account may use the moderation console: see lib/me.js. */
 export const isModerator = new Store(false);
 

@@ -37,9 +37,28 @@ macro_rules! stories {
 }
 
 stories!(
-    abuse, accounts, captions, community, discovery, inbox, live, meeting, playback, processing,
-    screens, upgrade
+    abuse,
+    accounts,
+    captions,
+    community,
+    conversations,
+    discovery,
+    home,
+    inbox,
+    live,
+    meeting,
+    playback,
+    processing,
+    screens,
+    upgrade,
+    viewers
 );
+
+/// Only in Chromium, which has the fake cameras.
+#[tokio::test]
+async fn creators() {
+    play("story.mjs", "creators", "chromium").await;
+}
 
 #[tokio::test]
 async fn uploads_survive_a_tunnel_and_a_dead_node() {
