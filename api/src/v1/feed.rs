@@ -1,6 +1,6 @@
 //! The feed of the latest videos, and the caches of all feeds: JSON without the members that depend on the viewer.
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use model::error::Fault;
@@ -223,22 +223,29 @@ impl RenderedVideos {
 /// Appends the members that a viewer adds to an author who is neither blocked nor muted, closes the author, and appends
 /// those of the video.
 fn write_marks(followed: bool, liked: bool, marks: Marks, text: &mut Vec<u8>) {
-    for (member, flag) in [
-        (
-            r#","blocked":false,"muted":false,"requested":false,"followed":"#,
-            followed,
-        ),
-        (r#","follows_you":"#, marks.follows_you),
-        (r#"},"liked":"#, liked),
-        (r#","bookmarked":"#, marks.saved.bookmark != 0),
-        (r#","reposted":"#, marks.saved.repost != 0),
-    ] {
-        text.extend_from_slice(member.as_bytes());
-        match flag {
-            true => text.extend_from_slice(b"true"),
-            false => text.extend_from_slice(b"false"),
-        }
-    }
+    // All combinations, so that a video needs one copy instead of ten.
+    static TEXTS: LazyLock<[String; 32]> = LazyLock::new(|| {
+        std::array::from_fn(|bits| {
+            let [followed, follows_you, liked, bookmarked, reposted] =
+                [16, 8, 4, 2, 1].map(|bit| bits & bit != 0);
+            let author = format!(r#""followed":{followed},"follows_you":{follows_you}"#);
+            let video =
+                format!(r#""liked":{liked},"bookmarked":{bookmarked},"reposted":{reposted}"#);
+            format!(r#","blocked":false,"muted":false,"requested":false,{author}}},{video}"#)
+        })
+    });
+    let Marks { follows_you, saved } = marks;
+    let flags = [
+        followed,
+        follows_you,
+        liked,
+        saved.bookmark != 0,
+        saved.repost != 0,
+    ];
+    let bits = flags
+        .into_iter()
+        .fold(0, |bits, it| 2 * bits + usize::from(it));
+    text.extend_from_slice(TEXTS[bits].as_bytes());
 }
 
 fn end_page(next_cursor: Option<String>, text: &mut Vec<u8>) {
