@@ -221,8 +221,11 @@ fn newest_first(
     });
     let entries =
         entries.map(|entry| entry.map(|(key, it)| (key.comment.0.0, (key.comment.0, it))));
-    let entries =
-        entries.filter(|entry| !entry.as_ref().is_ok_and(|(_, (id, _))| pinned == Some(*id)));
+    // Its replies too, or the last page would have a cursor if only they are left.
+    let is_pinned = |(_, (id, it)): &(u64, (CommentId, record::Comment))| {
+        pinned == Some(it.reply_to.unwrap_or(*id))
+    };
+    let entries = entries.filter(|entry| !entry.as_ref().is_ok_and(is_pinned));
     let page = Page::collect(first.into_iter().chain(entries), limit, |mut batch| {
         batch.retain(|(_, comment)| is_wanted(comment));
         let mut items = items(view, viewer, is_host, batch)?;
