@@ -35,7 +35,8 @@ const USER_SIGNALS_MAX: usize = 10_000;
 const UNIT: f64 = (1 << 24) as f64;
 /// The epoch advances after this many of the shortest half-life, so that no counter overflows.
 const EPOCH_HALF_LIVES: u64 = 8;
-/// More uncounted views than this wait for [`COUNT_DELAY_MS`], so that a popular video needs one write for many.
+/// More uncounted views than this, or more than a batch with the sums of plays, wait for [`COUNT_DELAY_MS`], so that a
+/// popular video needs one write for many.
 const COUNT_AT_ONCE_MAX: usize = 200;
 const COUNT_DELAY_MS: u64 = 60_000;
 /// One command counts about this many views and sums of plays at most, which bounds what it reads.
@@ -224,9 +225,12 @@ impl FeedIndex {
     /// Returns the command that counts the next views, if that is due at the request time `now`.
     #[must_use]
     pub fn due_counts(&self, now: Timestamp) -> Option<CountViews> {
-        let waiting: usize = self.uncounted.iter().map(|it| it.1.len()).sum();
+        let listed = self.uncounted.iter().flat_map(|it| &it.1);
+        let is_view = |it: &&(VideoId, u64)| it.1 > 0;
+        let is_many = listed.clone().nth(BATCH_MAX).is_some()
+            || listed.filter(is_view).nth(COUNT_AT_ONCE_MAX).is_some();
         let mut until = self.uncounted.front()?.0;
-        if waiting > COUNT_AT_ONCE_MAX && now.0 < until.0 + COUNT_DELAY_MS {
+        if is_many && now.0 < until.0 + COUNT_DELAY_MS {
             return None;
         }
         let (mut views, mut size) = (BTreeMap::new(), 0);
