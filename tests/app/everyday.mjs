@@ -195,6 +195,9 @@ export async function conversationsStory({ browser, home, second, third, out, sa
     await emil.button("Delete message").click();
     await emil.press("Delete");
     await lin.page.getByText("Where is that lake?").waitFor({ state: "detached" });
+    // His only message is deleted, and she can still report it.
+    await lin.choose("Report a message");
+    await lin.page.locator(".is-picking-report .line .report").waitFor();
   });
   for (const person of [lin, emil]) {
     person.hasNoErrors();

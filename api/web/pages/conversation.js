@@ -68,7 +68,8 @@ export function Conversation({ peer, own }) {
   // A response implies that the messages before it were read.
   const hasResponse = messages.at(-1)?.sender_id === peer;
   const receiptOf = (message) => !hasResponse && (message === lastRead ? "seen" : message === messages.at(-1) && "sent");
-  const pickItem = (sender, kind, icon, text) => messages.some((message) => message.sender_id === sender && !message.deleted)
+  // A deleted message can still be reported.
+  const pickItem = (sender, kind, icon, text) => messages.some((it) => it.sender_id === sender && (kind === "report" || !it.deleted))
     && { icon, text, run: () => setPicking(kind), isGrave: true };
   const items = [
     pickItem(peer, "report", "flag", t("reportAMessage")),
