@@ -177,7 +177,7 @@ impl Served {
         let is_v1 = request.uri().path().starts_with("/v1/");
         let responded = self.runtime.block_on(respond(&self.router, request));
         let is_success = if is_v1 {
-            responded.is_empty()
+            (kind == Kind::V1Like && responded.is_empty())
                 || responded.starts_with(br#"{"items":[{"#)
                 || responded.starts_with(br#"{"id":"#)
                 || responded.starts_with(br#"{"user":"#)
