@@ -221,7 +221,7 @@ fn newest_first(
     });
     let entries =
         entries.map(|entry| entry.map(|(key, it)| (key.comment.0.0, (key.comment.0, it))));
-    // Its replies too, or the last page would have a cursor if only they are left.
+    // Also skips the replies to the pinned comment. If only they remained, the last page would have a needless cursor.
     let is_pinned = |(_, (id, it)): &(u64, (CommentId, record::Comment))| {
         pinned == Some(it.reply_to.unwrap_or(*id))
     };
