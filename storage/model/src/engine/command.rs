@@ -248,8 +248,8 @@ impl Operation {
         )
     }
 
-    /// Returns whether the operation may use a single node's disk reserve: it frees space, or keeps the site safe
-    /// and reachable. This does not affect how it is applied.
+    /// Returns whether the operation may use a single node's disk reserve: it frees space, withdraws something,
+    /// protects a user, or keeps the site safe and reachable. This does not affect how it is applied.
     #[must_use]
     #[rustfmt::skip]
     pub fn is_essential(&self) -> bool {
@@ -267,6 +267,10 @@ impl Operation {
             | O::EditVideo(_) | O::SetPrivacy(_) | O::SetBlock(_) | O::RemoveFollower(_) | O::UnsubscribePush(_)
             | O::LimitReach(_) | O::FileReport(_) | O::Decide(_) | O::WithdrawInvitation(_) | O::SetWebhook(_)
             | O::DecideUnchanged(_) | O::RemoveSpam(_) | O::SecureAccount(_) | O::ReportWarnings(_)
+            | O::FileAppeal(_) | O::EditDetails(_) | O::EditProfile(_) | O::Unlike(_) | O::Unfollow(_)
+            // What a user does not want to see.
+            | O::SetMute(_) | O::MuteWords(_) | O::TuneFeed(_) | O::AnswerRequest(_) | O::SetNotifications(_)
+            | O::MarkRead(_) | O::ReadNotifications(_)
             // Without these, webhooks and push messages would be sent again and again.
             | O::AckEvents(_) | O::SettlePushes(_) | O::AckMail(_)
             // Settings, certificates, clocks, membership and backups.
@@ -276,8 +280,9 @@ impl Operation {
             O::CreateInvitation(it) => it.is_operator,
             O::Administer(it) => !matches!(it, Administer::Icon(Some(_)) | Administer::RetryJobs(_)),
             O::SetAvatar(it) => it.image.is_none(),
-            O::EditDetails(_) => true,
             O::SetSaved(it) => !it.is_on,
+            O::LikeComment(it) => !it.is_on,
+            O::PinComment(it) => !it.is_on,
             O::SetCaptions(it) => it.captions.cues.0.is_empty(),
             other => other.inner().is_some_and(Self::is_essential),
         }

@@ -117,6 +117,76 @@ async fn a_full_disk_stops_uploads_and_the_admin_frees_it_in_the_browser() {
 }
 
 #[tokio::test]
+async fn a_full_disk_lets_users_withdraw_and_protect_themselves() {
+    let Some(_mounts) = lock_mounts() else { return };
+    let mut site = Site::new(true).await;
+    site.run("config set registration open").await.unwrap();
+    let video = format!("videos/{}", site.upload(1_000).await.unwrap().id);
+    let eve = sign_up(&site.node.client(), "eve", None).await.unwrap();
+    let post = |path: &str| {
+        site.request(Method::POST, path)
+            .json(&json!({"text": "Hi"}))
+    };
+    let comment = send(post(&format!("{video}/comments"))).await.unwrap();
+    let [comment, ada] = [&comment["id"], &comment["author"]["id"]].map(|it| it.as_str().unwrap());
+    let (comment, messages) = (
+        format!("{video}/comments/{comment}"),
+        format!("conversations/{ada}/messages"),
+    );
+    let request = site
+        .node
+        .client()
+        .raw(Method::POST, &format!("/v1/{messages}"));
+    let message = send(request.bearer_auth(&eve.token).json(&json!({"text": "Hi"})));
+    let eve = message.await.unwrap()["sender_id"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+
+    site.fill_disk(100);
+    site.kill();
+    site.start().await.unwrap();
+    let additions = [
+        format!("{video}/like"),
+        format!("{video}/bookmark"),
+        format!("{comment}/like"),
+        format!("{comment}/pin"),
+        format!("users/{eve}/follow"),
+    ];
+    let mut allowed = vec![
+        (
+            Method::DELETE,
+            format!("me/message-requests/{eve}"),
+            json!({}),
+        ),
+        (Method::DELETE, "me/history".into(), json!({})),
+        (Method::PUT, format!("users/{eve}/mute"), json!({})),
+        (Method::PUT, format!("conversations/{eve}/read"), json!({})),
+        (Method::PUT, "notifications/read".into(), json!({})),
+        (Method::PATCH, "me".into(), json!({"bio": ""})),
+        (
+            Method::PATCH,
+            "me/feed-preferences".into(),
+            json!({"muted_words": ["spam"]}),
+        ),
+        (
+            Method::PATCH,
+            "me/notification-preferences".into(),
+            json!({"likes": false}),
+        ),
+    ];
+    for path in additions {
+        let response = send(site.request(Method::PUT, &path)).await;
+        assert_eq!(response.unwrap_err()["name"], "disk_low", "{path}");
+        allowed.push((Method::DELETE, path, json!({})));
+    }
+    for (method, path, body) in allowed {
+        let response = send(site.request(method, &path).json(&body)).await;
+        assert!(response.is_ok(), "{path}: {response:?}");
+    }
+}
+
+#[tokio::test]
 async fn repair_shows_its_plan_and_rebuilds_from_each_base() {
     let mut site = Site::new(false).await;
     let (mut videos, data) = (Vec::new(), site.node.data.clone());
