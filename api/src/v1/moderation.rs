@@ -56,6 +56,10 @@ pub(super) struct Case {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     copied_text: Option<String>,
+    /// The present text of a comment, which may have been edited since. Absent unless you can open its video.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    current_text: Option<String>,
     /// Each version of the target that was reported, oldest first, until it expires. At most 200.
     evidence: Vec<Evidence>,
     /// Pass it with a decision, which is then rejected if the target has changed.
@@ -156,6 +160,7 @@ impl Case {
             user: User::of(call, reader, item.user)?,
             video: video.transpose()?,
             copied_text: item.copied_text,
+            current_text: item.current_text,
             evidence: item
                 .evidence
                 .into_iter()

@@ -166,6 +166,31 @@ async fn a_comment_can_be_liked_pinned_and_edited() {
 }
 
 #[tokio::test]
+async fn a_moderator_sees_the_edit_of_a_reported_comment_unless_its_video_is_hidden() {
+    let (cluster, guest) = start(1).await;
+    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
+    let mia = guest.register_as(&cluster, "mia", Role::Moderator).await;
+    let video = anna.publish("t").await;
+    let route = format!("POST {video}/comments");
+    let comment = id(&bert.send(&route, json!({"text": "rude"})).await.is(201));
+    let report =
+        json!({"video_id": video.rsplit('/').next(), "comment_id": comment, "category": "spam"});
+    anna.send("POST /reports", report).await.is(201);
+    let route = format!("PATCH {video}/comments/{comment}");
+    bert.send(&route, json!({"text": "worse"})).await.is(200);
+    bert.run(format!("PUT /users/{}/block", mia.id())).await;
+    let case = &mia.queue("reports").await[0];
+    assert!(
+        case["copied_text"] == "rude" && case["current_text"] == "worse",
+        "{case}"
+    );
+    anna.send(&format!("PATCH {video}"), json!({"audience": "private"}))
+        .await
+        .is(200);
+    assert!(!mia.queue("reports").await.to_string().contains("worse"));
+}
+
+#[tokio::test]
 async fn a_strangers_message_waits_as_a_request_and_can_be_deleted() {
     let (cluster, guest) = start(1).await;
     let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);

@@ -46,7 +46,7 @@ export async function decide(body, key, video) {
     if (["take_down", "hold"].includes(body.kind)) removeFromFeeds((other) => other === video);
     reloadVideo(video);
   }
-  showNotice(term("done", body.kind));
+  showNotice(body.action_id && body.kind === "restore" && !video ? t("done.overturn") : term("done", body.kind));
   return action;
 }
 

@@ -68,8 +68,9 @@ function keepCase(item) {
 
 function Case({ item, ...choices }) {
   const { target, user, video, copied_text, report_count: count, appeal, created_at } = item;
-  const { evidence = [] } = item;
+  const { evidence = [], current_text } = item;
   const texts = [...new Set([copied_text, ...evidence.map(({ text }) => text)])].filter((it) => it && it !== video?.title);
+  const isEdited = Boolean(current_text) && texts.some((text) => text !== current_text);
   const [hasHistory, setHistory] = useState(false);
   return html`
     <li class="card case ${video ? "has-player" : ""}">
@@ -83,7 +84,10 @@ function Case({ item, ...choices }) {
         ${video && html`<div><p class="quoted"><b>${video.title}</b></p><${Badges} video=${video} /></div>`}
         ${video?.description && html`<blockquote class="evidence">${video.description}</blockquote>`}
         ${video?.captions.map((track) => html`<${Transcript} key=${track.url} track=${track} />`)}
-        ${texts.map((text) => html`<blockquote class="evidence">${text}</blockquote>`)}
+        ${texts.map((text) => html`
+          <blockquote class="evidence">${isEdited && html`<small>${t("asReported")}</small>`}${text}</blockquote>
+        `)}
+        ${isEdited && html`<blockquote class="evidence"><small>${t("asEdited")}</small>${current_text}</blockquote>`}
         ${evidence.map(({ avatar }) => avatar && !appeal && html`<${ReportedAvatar} user=${user.id} avatar=${avatar} />`)}
         ${target.kind === "video" && !video && html`<p class="hint">${t("videoDeleted")}</p>`}
         ${target.kind === "comment" && html`<${VideoLink} id=${target.video_id} isComment />`}

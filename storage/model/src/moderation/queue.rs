@@ -13,6 +13,7 @@ use crate::error::Fault;
 use crate::id::{UserId, VideoId};
 use crate::page::Page;
 use crate::privacy::visibility::{self, Context, UserState, VideoState};
+use crate::social::comment;
 use crate::time::Timestamp;
 use crate::video::{self, VideoItem};
 
@@ -51,6 +52,8 @@ pub struct QueueItem {
     pub video: Option<VideoItem>,
     /// The subject's text at its first report, until it expires.
     pub copied_text: Option<String>,
+    /// The present text of a reported comment, if the viewer may open its video and its author is not hidden from guests.
+    pub current_text: Option<String>,
     /// The reported versions, oldest first, up to [`EVIDENCE_SHOWN_MAX`].
     pub evidence: Vec<Evidence>,
     pub summary: CaseSummary,
@@ -197,6 +200,7 @@ impl Queue {
             user: profile,
             video: None,
             copied_text: None,
+            current_text: None,
             evidence: Vec::new(),
             summary: CaseSummary::default(),
             version: case::version(view, target)?,
@@ -208,6 +212,12 @@ impl Queue {
             && visibility::video(view, viewer, video, Context::Media)?.is_some()
         {
             item.video = video::named_items(view, viewer, &[video])?.pop();
+        }
+        // Read as a guest, because a block must not hide an edit from a moderator.
+        if let Subject::Comment(video, id) = target.subject
+            && visibility::video(view, viewer, video, Context::Direct)?.is_some()
+        {
+            item.current_text = comment::visible(view, None, video, id)?.map(|it| it.text);
         }
         if let Some(case) = case {
             item.read_case(view, case)?;

@@ -160,7 +160,7 @@ pub(crate) fn take_down(tx: &mut Transaction<'_, impl View>, video: VideoId) -> 
         ..record.access
     };
     let (user, subject) = (record.author, Subject::Video(video));
-    let reason = "its account was removed as spam".to_owned();
+    let reason = "The account was suspended for spam.".to_owned();
     let action = enforce::automated(
         Target { user, subject },
         Measure::TakeDown,
