@@ -147,6 +147,7 @@ async function takeDownAndRestore({ mira, guest, theo, step, look }, video) {
     await look(mira, "appeals");
     await mira.button("Restore").click();
     await mira.sees("There are no open appeals.");
+    await theo.sees("Appeal accepted");
     await mira.link("Manage").click();
     await mira.link("Audit log").click();
     await mira.sees("Appeal accepted");

@@ -104,6 +104,27 @@ export async function viewersStory({ browser, home, second, third, out, sample, 
     assert.deepEqual(await ivo.page.locator(".tabs a").allTextContents(), ["Videos", "Liked"]);
   });
 
+  await step("the second tap of a double tap chooses nothing in the menu that the first one opened", async () => {
+    await ivo.open("#/following");
+    await ivo.button("More").waitFor();
+    await ivo.button("More").evaluate(async (more) => {
+      more.click();
+      await new Promise(requestAnimationFrame);
+      document.querySelector("dialog .options button").dispatchEvent(new MouseEvent("click", { bubbles: true, detail: 2 }));
+    });
+    await ivo.press("Close");
+  });
+
+  await step("a list that could not load recovers when the network returns", async () => {
+    ivo.hasNoErrors();
+    await ivo.context.setOffline(true);
+    await ivo.open(`#/user/${client.id}/bookmarks`);
+    await ivo.button("Try again").waitFor();
+    await ivo.context.setOffline(false);
+    await ivo.sees("No bookmarks yet");
+    ivo.faults.length = 0;
+  });
+
   await step("ivo mutes a hashtag and a word, and the feeds that he has loaded omit them", async () => {
     await ivo.openFeed("Latest");
     await ivo.video.getByText("The lake festival").waitFor();

@@ -56,6 +56,8 @@ export async function liveStory({ browser, home, out, sample, step }) {
     await lin.sees("Sent");
     await maya.call("PUT", `conversations/${sample.lin.id}/read`, {});
     await lin.sees("Seen");
+    // This picture is in the README, and a notice from the feed may still cover it.
+    await lin.page.locator(".notice span").waitFor({ state: "detached" });
     await glanceAt(lin, "shared-video", out);
   });
 

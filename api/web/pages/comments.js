@@ -59,10 +59,16 @@ export function Comments({ video }) {
   };
   const reply = (target) => setTarget(target);
   const pin = async (comment, isOn) => {
-    if (!(await asUser(() => call(isOn ? "PUT" : "DELETE", `${path}/${comment.id}/pin`, { key: newKey() })))) return;
-    for (const other of comments.items.filter(({ pinned }) => pinned)) change(other, { pinned: false });
-    change(comment, { pinned: isOn });
+    const before = comments.items.find(({ pinned }) => pinned);
+    const show = (chosen) => [before, comment].forEach((it) => it && change(it, { pinned: it === chosen }));
+    show(isOn && comment);
     if (isOn) panel.current?.querySelector(".scroll").scrollTo(0, 0);
+    let response;
+    try {
+      response = await asUser(() => call(isOn ? "PUT" : "DELETE", `${path}/${comment.id}/pin`, { key: newKey() }));
+    } finally {
+      if (!response) show(before);
+    }
   };
 
   return html`

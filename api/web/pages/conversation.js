@@ -41,7 +41,8 @@ export function Conversation({ peer, own }) {
   const canDelete = useFeature("everyday");
   useRecords();
   // If the user does not exist, loading the messages reports it. One who blocks the viewer is known from the inbox.
-  useEffect(() => { read(`users/${peer}`).then(cacheUser, () => {}); }, []);
+  // After an outage, the request is repeated when the messages arrive.
+  useEffect(() => { if (!loaded || !user) read(`users/${peer}`).then(cacheUser, () => {}); }, [Boolean(loaded)]);
 
   const send = async (text, key) => {
     const message = await asUser(() => call("POST", path, { body: { text }, key }));

@@ -31,8 +31,12 @@ export function MutedWords() {
     return (saving = saving.then(send, send));
   };
   const add = async ({ muted_words: word }, form) => {
-    await save((words) => [...new Set([...words, word.trim()])]);
+    // The user may type the next word while this one is saved.
     form.reset();
+    await save((words) => [...new Set([...words, word.trim()])]).catch((failure) => {
+      form.elements.muted_words.value ||= word;
+      throw failure;
+    });
   };
   const remove = (word) => attempt(() => save((words) => words.filter((other) => other !== word)));
   return html`

@@ -7,7 +7,7 @@ import { newKey } from "../lib/keys.js";
 import { change } from "../lib/records.js";
 import { go } from "../lib/route.js";
 import { t } from "../lib/texts.js";
-import { confirmFirst } from "../ui/menu.js";
+import { attempt, confirmFirst } from "../ui/menu.js";
 import { isModerator } from "../ui/navigation.js";
 import { showNotice } from "../ui/notice.js";
 
@@ -41,7 +41,7 @@ export async function mute(user, isOn) {
   change(user, { muted: isOn });
   if (isOn) removeFromFeeds((video) => video.author === user);
   else restartFeeds();
-  showNotice(t(isOn ? "mutedUser" : "unmutedUser", user));
+  showNotice(t(isOn ? "mutedUser" : "unmutedUser", user), isOn && (() => attempt(() => mute(user, false))));
 }
 
 export async function block(user, isOn) {

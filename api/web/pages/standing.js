@@ -16,7 +16,7 @@ import { Dialog } from "../ui/dialog.js";
 import { Field, Form } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { Empty, ListEnd, usePages } from "../ui/lists.js";
+import { Empty, ListEnd, joined, usePages } from "../ui/lists.js";
 import { closeModal, modal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 
@@ -25,6 +25,8 @@ export function Standing() {
   const contact = useStore(site)?.contact;
   const isLoaded = actions.items.length > 0;
   useEffect(() => { if (isLoaded) markSeen(actions.items); }, [isLoaded]);
+  // A decision may arrive while the page is open.
+  useEffect(() => notices.subscribe(() => actions.setItems((items) => joined(notices.value.decisions, items))), []);
   if (actions.isEmpty) return html`<${Empty} icon="shield" title=${t("goodStanding")} hint=${t("goodStandingHint")} />`;
   const onAppealed = (action, text) => {
     const appealed = { ...action, can_appeal: false, appeal: { text, status: "open" } };

@@ -6,10 +6,13 @@ import { Icon } from "./icon.js";
 import { closeModal } from "./modal.js";
 import { t } from "../lib/texts.js";
 
+const DOUBLE_TAP_MS = 600;
+
 /** `isSticky`: a click outside does not close it. `isSheet`: on a phone, it rises from the bottom edge. */
 export function Dialog({ title, icon, onClose = closeModal, isSticky, isSheet, children }) {
   const dialog = useRef(null);
   const pressed = useRef(null);
+  const opened = useRef(performance.now());
   useLayoutEffect(() => {
     const element = dialog.current;
     element.showModal();
@@ -20,9 +23,15 @@ export function Dialog({ title, icon, onClose = closeModal, isSticky, isSheet, c
   const closeOutside = ({ target }) => {
     if (!isSticky && target === dialog.current && target === pressed.current) onClose();
   };
+  // If a double tap opened the dialog, its second tap would choose whatever has appeared under the finger.
+  const ignoreSecondTap = (event) => {
+    if (event.detail < 2 || event.timeStamp - opened.current > DOUBLE_TAP_MS) return;
+    event.preventDefault();
+    event.stopImmediatePropagation();
+  };
   return html`
     <dialog class=${isSheet ? "is-sheet" : ""} aria-label=${title} ref=${dialog} onCancel=${onClose}
-      onPointerDown=${(event) => { pressed.current = event.target; }} onClick=${closeOutside}>
+      onPointerDown=${(event) => { pressed.current = event.target; }} onClickCapture=${ignoreSecondTap} onClick=${closeOutside}>
       <div class="stack">
         <button class="plain close" aria-label=${t("close")} onClick=${onClose}><${Icon} name="close" /></button>
         ${icon && html`<span class="sign"><${Icon} name=${icon} /></span>`}

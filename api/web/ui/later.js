@@ -3,11 +3,12 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { html } from "./html.js";
+import { Spinner } from "./icon.js";
 import { withFailover, currentNode, home } from "../lib/server.js";
 import { t } from "../lib/texts.js";
 
-/** After this time without the pages, a sentence reports it. */
-const HEDGE_MS = 5_000;
+/** After this time without the pages, a notice offers a reload. At 400 kbit/s, they take about 7 s. */
+const TIMEOUT_MS = 20_000;
 
 let pages = null;
 
@@ -22,7 +23,7 @@ export function Later({ page, ...properties }) {
   const [isMissing, setMissing] = useState(false);
   useEffect(() => {
     let isGone = false;
-    const timer = setTimeout(() => setMissing(true), HEDGE_MS);
+    const timer = setTimeout(() => setMissing(true), TIMEOUT_MS);
     loadPages().then((pages) => {
       if (isGone) return;
       if (pages) clearTimeout(timer);
@@ -36,7 +37,8 @@ export function Later({ page, ...properties }) {
   }, []);
   const Page = loaded?.[page];
   if (Page) return html`<${Page} ...${properties} />`;
-  return isMissing && html`
+  if (!isMissing) return html`<div class="later"><${Spinner} /></div>`;
+  return html`
     <div class="notice" role="alert">
       <span>${t("notLoaded")} <button onClick=${reload}>${t("reload")}</button></span>
     </div>

@@ -46,7 +46,7 @@ export function joined(first, second) {
   return [...first, ...second.filter((item) => !ids.has(item.id))];
 }
 
-/** The end of a list. Calls `more` when it comes into view. */
+/** The end of a list. Calls `more` when it comes into view, and after a failure when the network returns. */
 export function ListEnd({ isComplete, failure, more }) {
   const place = useRef(null);
   const latest = useRef(null);
@@ -69,6 +69,12 @@ export function ListEnd({ isComplete, failure, more }) {
     observer.observe(place.current);
     return () => observer.disconnect();
   }, [isWaiting]);
+  useEffect(() => {
+    if (!failure) return;
+    const retry = () => latest.current();
+    addEventListener("online", retry);
+    return () => removeEventListener("online", retry);
+  }, [Boolean(failure)]);
   return html`
     <div class="list-end" ref=${place}>
       ${isWaiting && html`<${Spinner} />`}
