@@ -91,7 +91,7 @@ codes! {
     3001 UserNotFound          200 404 "no such user";
     3002 VideoNotFound         200 404 "no such video";
     3003 CommentNotFound       200 404 "no such comment on this video";
-    3004 NotTheAuthor          200 403 "only the author may do this; a video's author may also pin and delete its comments";
+    3004 NotTheAuthor          200 403 "only the author may do this; a comment is pinned by the author of its video";
     3005 CannotFollowSelf      200 400 "you cannot follow yourself";
     3006 CannotMessageSelf     200 400 "you cannot send a message to yourself";
     3007 FriendsOnly           200 403 "messages can only be sent to friends: follow each other first";

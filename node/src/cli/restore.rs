@@ -93,7 +93,7 @@ pub(crate) async fn run(flags: &RestoreArgs) -> Result<ExitCode> {
         let restored = restore(&flags.data, &order).await?;
         let shown = flags.data.display();
         println!(
-            "{}\nStart it:           yin serve --data {shown} … (or yin up …)\nAdd further nodes:  yin token --data {shown}\n\
+            "{}\nStart it:           yin up --data {shown} … (or yin serve …)\nAdd further nodes:  yin token --data {shown}\n\
              Users stay logged in. Nodes of the old cluster cannot join with their old data.",
             describe(&restored)
         );
