@@ -105,6 +105,7 @@ async fn open_site(cluster: &mut Cluster) -> Login {
         "registration open",
         "quota.uploads_per_day --default",
         "quota.comments_per_day --default",
+        "quota.new_account_actions_per_day --default",
     ] {
         run_admin(cluster, &format!("config set {change}"))
             .await
