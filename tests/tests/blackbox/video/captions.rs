@@ -58,9 +58,9 @@ async fn install(cluster: &mut Cluster, from: &Path) {
 
 /// Waits until `word` finds a video on `node`, and returns that and its captions.
 async fn find(node: &Node, word: &str) -> (Value, String) {
-    let path = format!("/v1/search/videos?q={word}");
+    let (client, path) = (node.client(), format!("/v1/search/videos?q={word}"));
     let video = wait::until("automatic captions", Duration::from_secs(900), || async {
-        let response = node.client().raw(Method::GET, &path).send().await.ok()?;
+        let response = client.raw(Method::GET, &path).send().await.ok()?;
         let page: Value = response.json().await.ok()?;
         page["items"].get(0).cloned()
     });
