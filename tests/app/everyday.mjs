@@ -106,12 +106,13 @@ export async function viewersStory({ browser, home, second, third, out, sample, 
 
   await step("the second tap of a double tap chooses nothing in the menu that the first one opened", async () => {
     await ivo.open("#/following");
-    await ivo.button("More").waitFor();
-    await ivo.button("More").evaluate(async (more) => {
-      more.click();
-      await new Promise(requestAnimationFrame);
-      document.querySelector("dialog .options button").dispatchEvent(new MouseEvent("click", { bubbles: true, detail: 2 }));
-    });
+    await ivo.page.evaluate(() => new MutationObserver((_, observer) => {
+      const first = document.querySelector("dialog .options button");
+      if (!first) return;
+      observer.disconnect();
+      first.dispatchEvent(new MouseEvent("click", { bubbles: true, detail: 2 }));
+    }).observe(document.body, { childList: true, subtree: true }));
+    await ivo.button("More").click();
     await ivo.press("Close");
   });
 

@@ -172,7 +172,8 @@ async fn a_moderator_sees_the_edit_of_a_reported_comment_unless_its_video_is_hid
     let mia = guest.register_as(&cluster, "mia", Role::Moderator).await;
     let video = anna.publish("t").await;
     let route = format!("POST {video}/comments");
-    let comment = id(&bert.send(&route, json!({"text": "rude"})).await.is(201));
+    let comment = bert.send(&route, json!({"text": "rude"})).await.is(201);
+    let comment = id(&comment);
     let report =
         json!({"video_id": video.rsplit('/').next(), "comment_id": comment, "category": "spam"});
     anna.send("POST /reports", report).await.is(201);
