@@ -116,7 +116,7 @@ goes_on() {
     "$yin" serve >"$work/node.log" 2>&1 &
     node=$!
     within_30_s "$1: yin status to name \"$2\"" named "$2"
-    judge "$1" "$2" "$("$yin" status | grep '^warning: .*bucket')"
+    judge "$1" "$2" "$("$yin" status | grep -E '^warning: .*(bucket|S3 server)')"
     stop "$node"
     node=
 }
