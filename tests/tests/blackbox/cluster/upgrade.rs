@@ -132,12 +132,15 @@ async fn rollback_is_rejected(cluster: &mut Cluster, old: PathBuf) {
     cluster.verify().await;
 }
 
-/// Unpacks the site that `tests/fixtures/make-site.py` made with release 0.9.0.
-fn old_site() -> TempDir {
+/// Unpacks the site that `tests/fixtures/make-site.py` made with the release `version`.
+fn old_site(version: &str) -> TempDir {
     let dir = tempfile::tempdir().expect("a directory");
-    let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/site-0.9.0.tar.gz");
+    let fixture = format!(
+        "{}/fixtures/site-{version}.tar.gz",
+        env!("CARGO_MANIFEST_DIR")
+    );
     let mut tar = Command::new("tar");
-    tar.args(["-xzf", fixture, "-C", path(dir.path())]);
+    tar.args(["-xzf", &fixture, "-C", path(dir.path())]);
     harness::process::run(tar).expect("unpacked");
     dir
 }
@@ -157,7 +160,16 @@ fn pairs(data: &Path) -> BTreeSet<(String, Vec<u8>)> {
 
 #[tokio::test]
 async fn a_site_of_0_9_opens_and_its_backup_and_log_replay_to_the_same_bytes() {
-    let sites = [old_site(), old_site()];
+    open_and_replay("0.9.0").await;
+}
+
+#[tokio::test]
+async fn a_site_of_0_10_opens_and_its_backup_and_log_replay_to_the_same_bytes() {
+    open_and_replay("0.10.0").await;
+}
+
+async fn open_and_replay(version: &str) {
+    let sites = [old_site(version), old_site(version)];
     let [data, repaired] = sites.each_ref().map(|it| it.path().join("data"));
     let [backups, restored, config] =
         ["backups", "restored", "yin.toml"].map(|it| sites[0].path().join(it));
@@ -221,7 +233,7 @@ async fn a_site_of_0_9_opens_and_its_backup_and_log_replay_to_the_same_bytes() {
         let video = &feed["video_list"][0];
         assert_eq!(video["title"], "Paper lanterns #night");
         contract::media_is_reachable(video).await;
-        // The setting has the old value `refuse`.
+        // In 0.9.0, the setting has the value `refuse`.
         let comment = client.comment(&ben, video["id"].as_u64().expect("an id"), "forbidden");
         assert_eq!(
             expect_response("comment", comment.await)["status_code"],
@@ -232,7 +244,7 @@ async fn a_site_of_0_9_opens_and_its_backup_and_log_replay_to_the_same_bytes() {
 
 #[test]
 fn data_of_an_unsupported_level_is_rejected_and_unchanged() {
-    let site = old_site();
+    let site = old_site("0.9.0");
     let [data, backups, new] = ["data", "backups", "new"].map(|it| site.path().join(it));
     let file = data.join("identity.json");
     let contents = || {
