@@ -60,7 +60,7 @@ def kotlin(url):
 
 
 def schemathesis(url):
-    pip("schemathesis==4.32.5", "hypothesis==6.179.0", "aiosmtpd==1.4.6")
+    pip("schemathesis==4.32.5", "hypothesis==6.179.0", "aiosmtpd==1.4.6", "pyotp==2.9.0")
     seed = os.environ.get("YIN_SEED", "0")
     os.environ.update(SCHEMATHESIS_HOOKS="hooks", YIN_SEED=seed, URL=url, CLIP=str(CLIP), IMAGE=str(IMAGE))
     run("venv/bin/schemathesis", "run", "openapi.json", "--url", url, "--exclude-path", "/v1/events",

@@ -8,6 +8,7 @@ import random
 import re
 import subprocess
 
+import pyotp
 import requests
 import schemathesis
 from aiosmtpd.controller import Controller
@@ -19,6 +20,8 @@ paths = json.loads(pathlib.Path("openapi.json").read_text())["paths"]
 unreached = {f"{method.upper()} {path}" for path, item in paths.items() for method in item}
 # A stream never ends. events.py tests it.
 unreached.remove("GET /v1/events")
+# These get only invalid input here. To succeed, they need an authenticator or a provider, which tests/app/login.mjs has.
+unreached -= {it for it in unreached if re.search("oidc|identity|passkey-sessions|(POST|DELETE) /v1/me/passkeys", it)}
 
 
 class Mailbox:
@@ -51,10 +54,17 @@ class Account:
         self.call("PUT", "/me/email", json={"email": address, "password": PASSWORD})
         return Mailbox.codes[address]
 
+    def totp_code(self):
+        return pyotp.TOTP(self.call("POST", "/me/totp", json={"password": PASSWORD})["secret"]).now()
+
+    def api_token(self):
+        return self.call("POST", "/me/tokens", json={"name": "bot", "scopes": ["read"], "password": PASSWORD})
+
 
 Controller(Mailbox(), hostname="127.0.0.1", port=int(os.environ["SMTP_PORT"])).start()
 owner, peer, chief = Account(), Account(), Account()
 video = owner.call("POST", "/videos", data={"title": "a clip"}, files={"file": CLIP})["id"]
+video_to_repost = chief.call("POST", "/videos", data={"title": "a clip"}, files={"file": CLIP})["id"]
 message = peer.call("POST", f"/conversations/{owner.id}/messages", json={"text": "hello"})["id"]
 for admin in [owner, chief]:
     subprocess.run([os.environ["YIN"], "user", "role", admin.name, "admin", "--data", os.environ["YIN_DATA"]], check=True)
@@ -68,7 +78,7 @@ def action():
 
 def reported_avatar():
     url = peer.call("PUT", "/me/avatar", data=IMAGE)["avatar_url"]
-    chief.call("POST", "/reports", json={"user_id": peer.id, "category": "spam"})
+    Account().call("POST", "/reports", json={"user_id": peer.id, "category": "spam"})
     return url.rsplit("-", 1)[1]
 
 
@@ -92,17 +102,23 @@ def requester(account):
 
 @schemathesis.hook
 def before_call(_context, case, _kwargs):
-    path = case.operation.path
+    path, method = case.operation.path, case.operation.method
     # These requests can end a session, change a password, delay later logins or hide the owner, so each gets a new account.
-    account = Account() if re.search("session|security|password|recovery|email|deletion|privacy|block|follow-requests", path) else owner
+    is_risky = re.search("session|security|password|recovery|email|deletion|privacy|block|follow-requests|totp|tokens", path)
+    account = Account() if is_risky else owner
+    if (method, path) == ("delete", "/v1/me/totp"):
+        account.call("PUT", "/me/totp", json={"code": account.totp_code()})
     case.headers.update(account.headers)
     valid = {
         "id": lambda: {"users": peer.id, "videos": video, "me": "current", "moderation": peer.id, "reports": report["id"]}[path.split("/")[2]],
         **({"id": lambda: video if "/videos/" in path else Account().id} if "/admin/" in path else {}),
         **({"id": invitation} if "invites" in path else {}),
         **({"id": lambda: requester(account)} if "follow-requests" in path else {}),
-        **({"id": lambda: peer.id} if "/me/followers" in path else {}),
-        **({"id": upload} if (case.method.upper(), path) == ("DELETE", "/v1/videos/{id}") else {}),
+        **({"id": lambda: peer.id} if re.search("/me/followers|message-requests", path) else {}),
+        **({"id": lambda: owner.call("POST", f"/conversations/{peer.id}/messages", json={"text": "hi"})["id"]} if "/messages/" in path else {}),
+        **({"id": lambda: account.api_token()["id"]} if "tokens" in path else {}),
+        **({"id": lambda: video_to_repost} if "repost" in path else {}),
+        **({"id": upload} if (method, path) == ("delete", "/v1/videos/{id}") else {}),
         "comments_enabled": lambda: True,
         "audience": lambda: "public",
         "user_id": lambda: peer.id,
@@ -113,6 +129,11 @@ def before_call(_context, case, _kwargs):
         "password": lambda: PASSWORD,
         "old_password": lambda: PASSWORD,
         "code": lambda: account.mailed_code() if "email" in path else account.recovery_code,
+        **({"code": account.totp_code} if "totp" in path else {}),
+        "token": lambda: account.call("POST", "/sessions", json={"name": account.name, "password": PASSWORD})["token"],
+        "scopes": lambda: ["read"],
+        "language": lambda: "en",
+        "app_url": lambda: "https://yin.example/",
         "file": lambda: CLIP,
         "video_id": lambda: video,
         "action_id": action,
@@ -132,14 +153,18 @@ def before_call(_context, case, _kwargs):
     if path in ["/v1/reports", "/v1/moderation/actions"] and isinstance(case.body, dict) and rng.random() < 0.5:
         case.body = {name: case.body[name] for name in ["category", "kind", "reason"] if name in case.body}
         case.body["user_id"] = peer.id
+    # A random query parameter may be named `file`, and the clip does not fit into a URL.
+    declared = {it.get("name") for it in paths[path][method].get("parameters", [])}
     for values in [case.path_parameters, case.query, case.body]:
         for name in list(values) if isinstance(values, dict) else []:
+            if values is case.query and name not in declared:
+                continue
             if name in valid and rng.random() < 0.75:
                 values[name] = valid[name]()
             elif name == "cursor" and rng.random() < 0.75:
                 del values[name]
     if case.media_type == "application/octet-stream" and rng.random() < 0.25:
-        case.body = IMAGE
+        case.body = b"WEBVTT\n\n00:00.000 --> 00:01.000\nHello\n" if "captions" in path else IMAGE
 
 
 @schemathesis.hook
