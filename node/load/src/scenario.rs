@@ -2,7 +2,7 @@
 //!
 //! Every write must change data, because a repeated like would cost the server nothing. Users and videos are therefore
 //! paired in sequence. When all pairs are used, the likes are removed in the same order, and the cycle repeats.
-use http::HeaderValue;
+use http::{HeaderValue, Method};
 
 use crate::client::{ApiRequest, Client, Consistency};
 use crate::error::LoadError;
@@ -15,6 +15,8 @@ pub enum Scenario {
     Like,
     /// Likes of one single video.
     LikeHot,
+    /// Like [`Self::Like`], through `/v1`.
+    LikeV1,
     Follow,
     Comment,
     /// Sends a message and polls for it as the receiver: two requests.
@@ -43,6 +45,8 @@ pub enum Scenario {
     ReadLocal,
     /// The same, with linearizable consistency.
     ReadLinearizable,
+    /// The same, through `/v1`.
+    ReadLinearizableV1,
     Publish,
     /// Downloads a whole video.
     Media,
@@ -50,9 +54,10 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios for a cluster, in the order of the report.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 21] = [
         Self::Like,
         Self::LikeHot,
+        Self::LikeV1,
         Self::Follow,
         Self::Comment,
         Self::Chat,
@@ -68,6 +73,7 @@ impl Scenario {
         Self::ReadStaying,
         Self::ReadLocal,
         Self::ReadLinearizable,
+        Self::ReadLinearizableV1,
         Self::Publish,
         Self::Media,
     ];
@@ -76,6 +82,7 @@ impl Scenario {
         match self {
             Self::Like => "like",
             Self::LikeHot => "like-hot",
+            Self::LikeV1 => "like-v1",
             Self::Follow => "follow",
             Self::Comment => "comment",
             Self::Chat => "chat",
@@ -91,6 +98,7 @@ impl Scenario {
             Self::ReadStaying => "read-staying",
             Self::ReadLocal => "read-local",
             Self::ReadLinearizable => "read-linearizable",
+            Self::ReadLinearizableV1 => "read-linearizable-v1",
             Self::Publish => "publish",
             Self::Media => "media",
         }
@@ -111,6 +119,7 @@ impl Scenario {
         match self {
             Self::Like => like(world, client).await,
             Self::LikeHot => like_hot(world, client).await,
+            Self::LikeV1 => like_v1(world, client).await,
             Self::Follow => follow(world, client).await,
             Self::Comment => comment(world, client).await,
             Self::Chat => chat(world, client).await,
@@ -131,6 +140,7 @@ impl Scenario {
             }
             Self::ReadLocal => read(world, client, Consistency::Local).await,
             Self::ReadLinearizable => read(world, client, Consistency::Linearizable).await,
+            Self::ReadLinearizableV1 => read_v1(world, client).await,
             Self::Publish => publish(world, client).await,
             Self::Media => {
                 let path = world.any_video(&mut client.rng).path.clone();
@@ -315,17 +325,42 @@ async fn feed(
         .map(drop)
 }
 
+fn v1(user: &User, method: Method, path: String) -> Result<ApiRequest, LoadError> {
+    let authorization = HeaderValue::try_from(format!("Bearer {}", user.token))
+        .map_err(|_| LoadError::Wrong("the token is not a valid header value"))?;
+    Ok(ApiRequest {
+        method,
+        authorization: Some(authorization),
+        ..ApiRequest::get(path).plain()
+    })
+}
+
+async fn like_v1(world: &World, client: &mut Client) -> Result<(), LoadError> {
+    let (user, video, action) = world.next_like();
+    let method = if action == 1 {
+        Method::PUT
+    } else {
+        Method::DELETE
+    };
+    let request = v1(user, method, format!("/v1/videos/{video}/like"))?;
+    client.send(request).await.map(drop)
+}
+
 /// Requests 30 videos, as many as a page of the Douyin feed has.
 async fn feed_v1(world: &World, client: &mut Client) -> Result<(), LoadError> {
-    let token = &world.any_user(&mut client.rng).token;
-    let authorization = HeaderValue::try_from(format!("Bearer {token}"))
-        .map_err(|_| LoadError::Wrong("the token is not a valid header value"))?;
-    let request = ApiRequest {
-        authorization: Some(authorization),
-        ..ApiRequest::get("/v1/feeds/latest?limit=30".to_owned())
-    };
+    let user = world.any_user(&mut client.rng);
+    let request = v1(user, Method::GET, "/v1/feeds/latest?limit=30".to_owned())?;
     client
-        .send(request.fresh(Consistency::Position).plain())
+        .send(request.fresh(Consistency::Position))
+        .await
+        .map(drop)
+}
+
+async fn read_v1(world: &World, client: &mut Client) -> Result<(), LoadError> {
+    let user = world.any_user(&mut client.rng);
+    let request = v1(user, Method::GET, format!("/v1/users/{}", user.id))?;
+    client
+        .send(request.fresh(Consistency::Linearizable))
         .await
         .map(drop)
 }

@@ -22,8 +22,8 @@ pub(crate) struct BenchArgs {
     /// A node's URL, `http://host:port`. May be repeated; connections are distributed across the nodes.
     #[arg(long, required = true, value_delimiter = ',')]
     pub(crate) node: Vec<String>,
-    /// Scenarios to run: like, like-hot, follow, comment, chat, register, login, feed, feed-viewer, feed-roaming,
-    /// feed-v1, read, read-roaming, read-staying, read-local, read-linearizable, publish, media.
+    /// Scenarios to run: like, like-hot, like-v1, follow, comment, chat, register, login, feed, feed-viewer, feed-roaming,
+    /// feed-v1, read, read-roaming, read-staying, read-local, read-linearizable, read-linearizable-v1, publish, media.
     #[arg(
         long,
         value_delimiter = ',',

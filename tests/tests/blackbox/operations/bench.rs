@@ -46,14 +46,14 @@ async fn a_cluster_is_measured_and_a_bench_runs_to_its_report() {
 
 fn measure_with_yin_bench(url: &str) {
     let flags = "--users 4 --videos 2 --seconds 0.5 --connections 2 --output json \
-                 --scenario like,feed,feed-v1,chat,read-linearizable";
+                 --scenario like,like-v1,feed,feed-v1,chat,read-linearizable,read-linearizable-v1";
     let mut arguments = words(&["bench", "--node", url]);
     arguments.extend(flags.split_whitespace().map(str::to_owned));
     let (status, output, errors) = run(&arguments);
     assert!(status.success(), "{errors}");
     assert!(errors.contains("This benchmark creates"), "{errors}");
     let all: Vec<Value> = serde_json::from_str(&output).expect("JSON");
-    assert_eq!(all.len(), 5, "{output}");
+    assert_eq!(all.len(), 7, "{output}");
     for stats in &all {
         assert_eq!(stats["errors"], serde_json::json!({}), "{stats:#}");
     }
