@@ -107,12 +107,13 @@ export async function viewersStory({ browser, home, second, third, out, sample, 
   await step("the second tap of a double tap chooses nothing in the menu that the first one opened", async () => {
     await ivo.open("#/following");
     await ivo.page.evaluate(() => new MutationObserver((_, observer) => {
-      const first = document.querySelector("dialog .options button");
-      if (!first) return;
+      const mute = [...document.querySelectorAll("dialog .options button")].find((it) => it.textContent.includes("Mute"));
+      if (!mute) return;
       observer.disconnect();
-      first.dispatchEvent(new MouseEvent("click", { bubbles: true, detail: 2 }));
+      mute.dispatchEvent(new MouseEvent("click", { bubbles: true, detail: 2 }));
     }).observe(document.body, { childList: true, subtree: true }));
     await ivo.button("More").click();
+    await ivo.page.getByRole("dialog").getByRole("button", { name: "Mute" }).waitFor();
     await ivo.press("Close");
   });
 
