@@ -25,7 +25,14 @@ LIMITS = ["register_per_address", "login_per_address", "upload_per_address", "up
 CONFIG = """
 api.public_url = "https://yin.example"
 mail = {{ host = "127.0.0.1", port = {smtp}, tls = "none", from = "yin@example.org" }}
+oidc = {{ issuer = "http://127.0.0.1:{oidc}", client_id = "yin", client_secret_file = "{secret}" }}
 """ + "".join(f"api.limits.{limit} = {{{{ per_second = 0, burst = 0 }}}}\n" for limit in LIMITS)
+
+
+def config(work):
+    secret = pathlib.Path(work, "oidc-secret")
+    secret.write_text("any secret")
+    return CONFIG.format(smtp=os.environ["SMTP_PORT"], oidc=os.environ["OIDC_PORT"], secret=secret)
 
 
 def run(*command):
@@ -60,7 +67,9 @@ def kotlin(url):
 
 
 def schemathesis(url):
-    pip("schemathesis==4.32.5", "hypothesis==6.179.0", "aiosmtpd==1.4.6", "pyotp==2.9.0")
+    # With authlib 1.10, the provider fails every authorization.
+    pip("schemathesis==4.32.5", "hypothesis==6.179.0", "aiosmtpd==1.4.6", "pyotp==2.9.0", "fido2==2.3.0",
+        "oidc-provider-mock==0.3.4", "authlib==1.6.12")
     seed = os.environ.get("YIN_SEED", "0")
     os.environ.update(SCHEMATHESIS_HOOKS="hooks", YIN_SEED=seed, URL=url, CLIP=str(CLIP), IMAGE=str(IMAGE))
     run("venv/bin/schemathesis", "run", "openapi.json", "--url", url, "--exclude-path", "/v1/events",
@@ -76,9 +85,8 @@ def main():
     arguments.add_argument("--yin", default="yin", help="the binary")
     arguments.add_argument("tools", nargs="*", default=list(tools), help="default: all")
     chosen = arguments.parse_args()
-    os.environ["SMTP_PORT"] = str(free_port())
-    config = CONFIG.format(smtp=os.environ["SMTP_PORT"])
-    with tempfile.TemporaryDirectory() as work, Cluster(chosen.yin, work, 1, config) as cluster:
+    os.environ.update(SMTP_PORT=str(free_port()), OIDC_PORT=str(free_port()))
+    with tempfile.TemporaryDirectory() as work, Cluster(chosen.yin, work, 1, config(work)) as cluster:
         os.environ.update(YIN=cluster.yin, YIN_DATA=f"{work}/node0")
         for name in chosen.tools:
             os.chdir(shutil.copytree(SOURCES, f"{work}/{name}"))

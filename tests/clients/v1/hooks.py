@@ -2,16 +2,22 @@
 ones. The file `unreached` lists the operations that have not succeeded yet."""
 import email.policy
 import json
+import logging
 import os
 import pathlib
 import random
 import re
 import subprocess
+import threading
+import urllib.parse
 
+import oidc_provider_mock
 import pyotp
 import requests
 import schemathesis
+import werkzeug.serving
 from aiosmtpd.controller import Controller
+from authenticator import Authenticator
 
 PASSWORD = "correct horse"
 CLIP, IMAGE = (pathlib.Path(os.environ[name]).read_bytes() for name in ["CLIP", "IMAGE"])
@@ -20,8 +26,6 @@ paths = json.loads(pathlib.Path("openapi.json").read_text())["paths"]
 unreached = {f"{method.upper()} {path}" for path, item in paths.items() for method in item}
 # A stream never ends. events.py tests it.
 unreached.remove("GET /v1/events")
-# These get only invalid input here. To succeed, they need an authenticator or a provider, which tests/app/login.mjs has.
-unreached -= {it for it in unreached if re.search("oidc|identity|passkey-sessions|(POST|DELETE) /v1/me/passkeys", it)}
 
 
 class Mailbox:
@@ -60,6 +64,47 @@ class Account:
     def api_token(self):
         return self.call("POST", "/me/tokens", json={"name": "bot", "scopes": ["read"], "password": PASSWORD})
 
+    def new_passkey(self):
+        begun = self.call("POST", "/me/passkey-challenges", json={"password": PASSWORD})
+        self.authenticator = Authenticator("https://yin.example")
+        return {"ceremony": begun["ceremony"], "credential": self.authenticator.create(begun["options"]), "name": "key"}
+
+    def add_passkey(self):
+        return self.call("POST", "/me/passkeys", json=self.new_passkey())["id"]
+
+    def passkey_proof(self):
+        self.add_passkey()
+        begun = self.call("POST", "/passkey-challenges", json={})
+        return {"ceremony": begun["ceremony"], "credential": self.authenticator.get(begun["options"])}
+
+    def provider_response(self):
+        begun = self.call("POST", "/oidc/authorizations", json={})
+        redirect = requests.post(begun["url"], data={"sub": self.name}, allow_redirects=False, timeout=60)
+        query = urllib.parse.urlsplit(redirect.headers["Location"]).query
+        return {"ceremony": begun["ceremony"], **dict(urllib.parse.parse_qsl(query))}
+
+    def ticket(self):
+        return {"ticket": self.call("POST", "/oidc/tickets", json=self.provider_response())["ticket"]}
+
+    def linked_ticket(self):
+        self.call("PUT", "/me/identity", json={**self.ticket(), "password": PASSWORD})
+        return self.ticket()
+
+
+# The members of these bodies are valid only together.
+PROOFS = {
+    "/v1/me/passkeys": Account.new_passkey,
+    "/v1/passkey-sessions": Account.passkey_proof,
+    "/v1/oidc/tickets": Account.provider_response,
+    "/v1/oidc/sessions": Account.linked_ticket,
+    "/v1/oidc/users": lambda account: {**account.ticket(), "name": f"new{rng.getrandbits(64)}"},
+    "/v1/me/identity": Account.ticket,
+}
+
+os.environ["AUTHLIB_INSECURE_TRANSPORT"] = "1"
+logging.getLogger("werkzeug").setLevel(logging.ERROR)
+provider = werkzeug.serving.make_server("127.0.0.1", int(os.environ["OIDC_PORT"]), oidc_provider_mock.app())
+threading.Thread(target=provider.serve_forever, daemon=True).start()
 
 Controller(Mailbox(), hostname="127.0.0.1", port=int(os.environ["SMTP_PORT"])).start()
 owner, peer, chief = Account(), Account(), Account()
@@ -104,10 +149,12 @@ def requester(account):
 def before_call(_context, case, _kwargs):
     path, method = case.operation.path, case.operation.method
     # These requests can end a session, change a password, delay later logins or hide the owner, so each gets a new account.
-    is_risky = re.search("session|security|password|recovery|email|deletion|privacy|block|follow-requests|totp|tokens", path)
+    is_risky = re.search("session|security|password|recovery|email|deletion|privacy|block|follow-requests|totp|tokens|passkey|oidc|identity", path)
     account = Account() if is_risky else owner
     if (method, path) == ("delete", "/v1/me/totp"):
         account.call("PUT", "/me/totp", json={"code": account.totp_code()})
+    if (method, path) == ("delete", "/v1/me/identity"):
+        account.linked_ticket()
     case.headers.update(account.headers)
     valid = {
         "id": lambda: {"users": peer.id, "videos": video, "me": "current", "moderation": peer.id, "reports": report["id"]}[path.split("/")[2]],
@@ -117,6 +164,7 @@ def before_call(_context, case, _kwargs):
         **({"id": lambda: peer.id} if re.search("/me/followers|message-requests", path) else {}),
         **({"id": lambda: owner.call("POST", f"/conversations/{peer.id}/messages", json={"text": "hi"})["id"]} if "/messages/" in path else {}),
         **({"id": lambda: account.api_token()["id"]} if "tokens" in path else {}),
+        **({"id": account.add_passkey} if "passkeys" in path else {}),
         **({"id": lambda: video_to_repost} if "repost" in path else {}),
         **({"id": upload} if (method, path) == ("delete", "/v1/videos/{id}") else {}),
         "comments_enabled": lambda: True,
@@ -163,6 +211,8 @@ def before_call(_context, case, _kwargs):
                 values[name] = valid[name]()
             elif name == "cursor" and rng.random() < 0.75:
                 del values[name]
+    if path in PROOFS and isinstance(case.body, dict) and rng.random() < 0.5:
+        case.body.update(PROOFS[path](account))
     if case.media_type == "application/octet-stream" and rng.random() < 0.25:
         case.body = b"WEBVTT\n\n00:00.000 --> 00:01.000\nHello\n" if "captions" in path else IMAGE
 
