@@ -18,7 +18,7 @@ pub struct ResourceLimits {
     pub cpu_s: u64,
     /// Size of the largest file that it may write.
     pub file_bytes: u64,
-    /// Added to the `nice` value. With 5, the process gets about a quarter of a core that requests also want.
+    /// Added to the `nice` value. With 7, the process gets about a sixth of a core that requests also want.
     pub niceness: i32,
 }
 
@@ -29,7 +29,7 @@ impl Default for ResourceLimits {
             memory_bytes: 1 << 30,
             cpu_s: 8,
             file_bytes: 8 << 20,
-            niceness: 5,
+            niceness: 7,
         }
     }
 }
