@@ -15,6 +15,9 @@ use crate::http::error::ApiError;
 use crate::service::call::Call;
 use crate::service::session::Caller;
 
+/// The leader stamps a command at least every 30 s, so a clock that is further ahead of log time is wrong.
+const CLOCK_AHEAD_MS_MAX: u64 = 60_000;
+
 impl Call {
     /// Returns whether the cluster can transcode an upload and withhold it meanwhile.
     pub(crate) async fn can_convert(&self) -> Result<bool, ApiError> {
@@ -25,9 +28,12 @@ impl Call {
         Ok(transcodes && level::of(&view)? >= level::V0_10)
     }
 
-    /// Estimates the log time of the next command. On an idle cluster, the state's own is up to 30 s old.
+    /// Estimates the log time of the next command. On an idle cluster, the state's own is up to 30 s old. A wrong
+    /// clock on this node changes the result by at most a minute.
     pub(crate) fn now(&self, view: &SharedView) -> Result<Timestamp, Fault> {
-        Ok(log_time(view)?.max(self.app.parts.clock.now()))
+        let earliest = log_time(view)?;
+        let latest = Timestamp(earliest.0.saturating_add(CLOCK_AHEAD_MS_MAX));
+        Ok(self.app.parts.clock.now().clamp(earliest, latest))
     }
 
     /// Runs `check` on this node's state. That may be stale, so a rejection is confirmed on a current view.

@@ -1,7 +1,13 @@
 //! Resumable uploads: the tus protocol, broken and concurrent requests, and cleanup.
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
 use api::sweeper::SweepScope;
 use futures_util::StreamExt as _;
+use model::engine::level;
 use model::time::{AdvanceClock, Timestamp};
+use raft::clock::{Clock, SystemClock};
 use reqwest::header::{HeaderMap, HeaderName};
 use storage::blob::{Blobs as _, ByteRange};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -20,7 +26,11 @@ struct Tus(Cluster, Api, String);
 
 impl Tus {
     async fn begin(length: usize, first: &[u8]) -> Self {
-        let (cluster, guest) = start(3).await;
+        Self::begin_in(start(3).await.0, length, first).await
+    }
+
+    async fn begin_in(cluster: Cluster, length: usize, first: &[u8]) -> Self {
+        let guest = Api::new(cluster.client());
         let mut tus = Self(cluster, guest.register("anna").await, String::new());
         let length = format!("Upload-Length: {length}");
         let created = tus.send(0, "POST /uploads", &length, b"").await;
@@ -171,4 +181,28 @@ async fn pieces_are_swept_when_their_upload_expires() {
     assert_eq!(sweeper.audit().await.unwrap().orphaned, 1);
     sweeper.sweep(SweepScope::All).await.unwrap();
     assert!(tus.pieces().is_empty());
+}
+
+/// A wall clock that is ahead by so many milliseconds.
+#[derive(Default)]
+struct WrongClock(AtomicU64);
+
+impl Clock for WrongClock {
+    fn now(&self) -> Timestamp {
+        Timestamp(now_ms() + self.0.load(Ordering::Relaxed))
+    }
+
+    fn since_boot(&self) -> Duration {
+        SystemClock.since_boot()
+    }
+}
+
+#[tokio::test]
+async fn an_upload_does_not_expire_by_a_wrong_clock() {
+    let clock = Arc::new(WrongClock::default());
+    let cluster = Cluster::with_clock(clock.clone()).await;
+    cluster.propose(level::raise(level::LATEST)).await;
+    let tus = Tus::begin_in(cluster, 5, b"abc").await;
+    clock.0.store(584 * 24 * 3_600_000, Ordering::Relaxed);
+    tus.patch(0, 3, b"de").await.is(204);
 }
