@@ -197,9 +197,20 @@ function asOverPlainHttp(context) {
   });
 }
 
-/** The next request to this path is applied, but its response is lost. The app's retry is then rejected. */
+/**
+ * The next request to this path is applied, but its response is lost. The app's retry is then rejected. This happens
+ * in the page, because Playwright's `route.fetch()` times out in Firefox if the request has a body.
+ */
 function loseResponse(person, path) {
-  return person.routeOnce(`**/v1/${path}`, (route) => route.fetch().then(() => route.abort()));
+  return person.page.evaluate((path) => {
+    const original = fetch;
+    globalThis.fetch = async (url, options) => {
+      if (!String(url).endsWith(`/v1/${path}`)) return original(url, options);
+      globalThis.fetch = original;
+      await original(url, options);
+      throw new TypeError("the response was lost");
+    };
+  }, path);
 }
 
 function copied(person) {
