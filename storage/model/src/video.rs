@@ -218,8 +218,9 @@ pub(crate) fn page(
 ) -> Result<Page<VideoItem>, Fault> {
     Page::collect(videos, limit, |ids| {
         let mut items = named_items(view, viewer, &ids)?;
-        let is_liked_link = |it: &VideoItem| it.is_favorite && it.access.link != 0;
-        let likes_grant_access = items.iter().any(is_liked_link) && level::of(view)? < level::V0_10;
+        let needs_like =
+            |it: &VideoItem| it.is_favorite && it.access.audience == Audience::Unlisted;
+        let likes_grant_access = items.iter().any(needs_like) && level::of(view)? < level::V0_10;
         items.retain(|it| it.is_visible(viewer, context, it.is_favorite && likes_grant_access));
         Ok(items)
     })
