@@ -18,15 +18,14 @@ use model::time::{self, Timestamp};
 use parking_lot::Mutex;
 use raft::clock::Clock;
 
+use crate::service::precheck::CLOCK_AHEAD_MS_MAX;
+
 /// A conversation has at most one message in each millisecond.
 pub(crate) const MESSAGES_PER_SECOND: usize = 1_000;
 const SECOND_MS: u64 = 1_000;
 /// The leader stamps a message before it is committed. So this node may get the last message of a second this
 /// much after the second's end.
 const ARRIVAL_MS: u64 = 300;
-/// A leader stamps a command at least every 30 s, so a clock that is further ahead of the last stamp is
-/// wrong.
-const AHEAD_MS_MAX: u64 = 60_000;
 
 /// Estimates the time of the leader's stamps, which may differ from this node's clock.
 #[derive(Debug, Default)]
@@ -66,7 +65,7 @@ impl LeaderTime {
             .0
             .saturating_add(u64::try_from(passed).unwrap_or(u64::MAX));
         let own = clock.now().0.saturating_add_signed(-ahead_ms);
-        let is_right = (least..=least.saturating_add(AHEAD_MS_MAX)).contains(&own);
+        let is_right = (least..=least.saturating_add(CLOCK_AHEAD_MS_MAX)).contains(&own);
         Ok(Timestamp(if is_right { own } else { least }))
     }
 }

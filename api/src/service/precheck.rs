@@ -15,8 +15,8 @@ use crate::http::error::ApiError;
 use crate::service::call::Call;
 use crate::service::session::Caller;
 
-/// The leader stamps a command at least every 30 s, so a clock that is further ahead of log time is wrong.
-const CLOCK_AHEAD_MS_MAX: u64 = 60_000;
+/// The leader stamps a command at least every 30 s, so a clock that is further ahead of the last stamp is wrong.
+pub(crate) const CLOCK_AHEAD_MS_MAX: u64 = 60_000;
 
 impl Call {
     /// Returns whether the cluster can transcode an upload and withhold it meanwhile.
