@@ -48,8 +48,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.button("Show password").click();
     await fay.field("Password").and(fay.page.locator("[type=text]")).waitFor();
     await look("sign-up");
-    await loseResponse(fay, "users");
-    await fay.field("Password").press("Enter");
+    await loseResponse(fay, "users", () => fay.field("Password").press("Enter"));
     await fay.button("Copy").click();
     await fay.button("Copied").waitFor();
     codes = await fay.page.locator(".codes code").allTextContents();
@@ -97,8 +96,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.submit({ "Current password": "not this one", "New password": SECOND });
     await fay.sees("This isn’t your current password.");
     await look("password");
-    await loseResponse(fay, "me/password");
-    await fay.submit({ "Current password": PASSWORD });
+    await loseResponse(fay, "me/password", () => fay.submit({ "Current password": PASSWORD }));
     await fay.link("Recovery codes").click();
     await fay.reads(`You have ${codes.length} unused codes.`);
     await look("recovery-codes");
@@ -132,8 +130,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
     await fay.submit({ "User name": NAME, Code: "a guess", "New password": THIRD });
     await fay.reads("This code is wrong");
     await look("reset-password");
-    await loseResponse(fay, "password-resets");
-    await fay.submit({ Code: codes[0] });
+    await loseResponse(fay, "password-resets", () => fay.submit({ Code: codes[0] }));
     await fay.link("Edit profile").waitFor();
   });
 
@@ -198,19 +195,23 @@ function asOverPlainHttp(context) {
 }
 
 /**
- * The next request to this path is applied, but its response is lost. The app's retry is then rejected. This happens
- * in the page, because Playwright's `route.fetch()` times out in Firefox if the request has a body.
+ * Runs `action`, whose request to this path is applied but loses its response. The app's retry is then rejected. The
+ * response is dropped in the page, because Playwright's `route.fetch()` timed out on such a request in Firefox.
  */
-function loseResponse(person, path) {
-  return person.page.evaluate((path) => {
+async function loseResponse(person, path, action) {
+  await person.page.evaluate((path) => {
     const original = fetch;
+    globalThis.isResponseLost = false;
     globalThis.fetch = async (url, options) => {
       if (!String(url).endsWith(`/v1/${path}`)) return original(url, options);
       globalThis.fetch = original;
       await original(url, options);
+      globalThis.isResponseLost = true;
       throw new TypeError("the response was lost");
     };
   }, path);
+  await action();
+  await person.page.waitForFunction(() => globalThis.isResponseLost);
 }
 
 function copied(person) {
