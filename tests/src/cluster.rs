@@ -10,10 +10,10 @@ use tempfile::TempDir;
 
 use crate::process::{run, run_program};
 
+const UPLOAD_CONFIG: &str = "[api.upload]\nbytes_max = 3221225472\n";
+
 /// Small enough for the small disks of some tests.
-const CONFIG: &str = "
-[api.upload]
-bytes_max = 3221225472
+const STORAGE_CONFIG: &str = "
 [storage]
 disk_reserve_bytes = 33554432
 spool_reserve_bytes = 33554432
@@ -184,7 +184,9 @@ impl Cluster {
     /// # Panics
     /// When it cannot be written.
     pub fn configure(&self, lines: &str) {
-        let text = format!("{CONFIG}{lines}");
+        // TOML allows each table only once.
+        let (lines, upload) = lines.split_once("[api.upload]\n").unwrap_or((lines, ""));
+        let text = format!("{UPLOAD_CONFIG}{upload}{STORAGE_CONFIG}{lines}");
         std::fs::write(self.dir.path().join("yin.toml"), text).expect("written");
     }
 
