@@ -127,6 +127,11 @@ impl<'a> Fixture<'a> {
             if matches!(status, Some(200..423)) && !NOT_REACHED.iter().any(is_rejected) {
                 return status;
             }
+            if status == Some(429) && operation.path == "/v1/reports" {
+                // The limit is one report per minute and user, and has no setting. Continue as a new user.
+                self.known["token"].take();
+                self.known["video_id"].take();
+            }
             tokio::time::sleep(REQUEST_TIMEOUT).await;
         }
         None
