@@ -2,7 +2,8 @@
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
@@ -84,7 +85,8 @@ impl Drain {
     }
 
     /// Reads the rest in the background, unless too many others are read.
-    pub(crate) fn start(&self, body: Body) {
+    pub(crate) fn start(&self, mut body: Body) {
+        discard_ready_frame(&mut body);
         if body.is_end_stream() {
             return;
         }
@@ -139,6 +141,13 @@ impl Drain {
     }
 }
 
+/// Discards the next frame if it has arrived. For a small request, that is the whole body.
+fn discard_ready_frame(body: &mut (impl HttpBody + Unpin)) {
+    if !body.is_end_stream() {
+        let _ = Pin::new(body).poll_frame(&mut Context::from_waker(Waker::noop()));
+    }
+}
+
 pub(crate) fn too_large(bytes_max: u64) -> ApiError {
     ApiError::new(
         Code::TooLarge,
@@ -152,6 +161,54 @@ pub(crate) fn broke_off(error: &axum::Error) -> ApiError {
         Code::BodyMalformed,
         "the request body was interrupted: send it again",
     )
+}
+
+/// A request body that reports whether it was received completely.
+pub(crate) struct TrackedBody {
+    body: Body,
+    is_complete: Arc<AtomicBool>,
+}
+
+impl TrackedBody {
+    /// Wraps `body`, and returns the flag that is set at its end.
+    pub(crate) fn wrap(body: &mut Body) -> Arc<AtomicBool> {
+        let is_complete = Arc::<AtomicBool>::default();
+        *body = Body::new(Self {
+            body: std::mem::take(body),
+            is_complete: Arc::clone(&is_complete),
+        });
+        is_complete
+    }
+}
+
+impl HttpBody for TrackedBody {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
+        if frame.is_none() || self.body.is_end_stream() {
+            self.is_complete.store(true, Ordering::Relaxed);
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+impl Drop for TrackedBody {
+    fn drop(&mut self) {
+        discard_ready_frame(self);
+    }
 }
 
 /// A body that keeps something alive until its last byte is sent, or its client is gone.

@@ -4,13 +4,16 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody};
 use axum::middleware::{self, Next};
 use axum::response::Response;
 use axum::{BoxError, Router};
-use http::{Request, Version};
+use futures_util::TryFutureExt as _;
+use http::header::CONNECTION;
+use http::{HeaderValue, Request, Version};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyper_util::service::TowerToHyperService;
@@ -24,7 +27,7 @@ use tower::{Service, ServiceExt, service_fn};
 
 use crate::edge::handshake;
 use crate::http::address::{ConnectionInfo, Networks};
-use crate::http::body::GuardedBody;
+use crate::http::body::{GuardedBody, TrackedBody};
 use crate::http::log_throttle::is_new_cause;
 use crate::http::sendfile::{FileSlot, PlainSocket};
 use crate::limits::connections::{ConnectionLimit, ConnectionSlot, ConnectionSlots, Usage};
@@ -384,6 +387,9 @@ fn is_of_the_peer(error: &io::Error) -> bool {
 }
 
 /// Tells the router which connection a request came on, and notes that the connection is used.
+///
+/// An HTTP/1 response that precedes the end of its request has `Connection: close` (RFC 9110, section 10.1.1),
+/// because the rest of the request may never be read.
 fn with_peer<B>(
     router: Router,
     peer: ConnectionInfo,
@@ -402,6 +408,14 @@ where
         peer.file_slot
             .take_if(|_| request.version() >= Version::HTTP_2);
         request.extensions_mut().insert(peer);
-        router.clone().oneshot(request)
+        let is_tracked = request.version() < Version::HTTP_2 && !request.body().is_end_stream();
+        let is_complete = is_tracked.then(|| TrackedBody::wrap(request.body_mut()));
+        router.clone().oneshot(request).map_ok(|mut response| {
+            if is_complete.is_some_and(|it| !it.load(Ordering::Relaxed)) {
+                let close = HeaderValue::from_static("close");
+                response.headers_mut().insert(CONNECTION, close);
+            }
+            response
+        })
     })
 }

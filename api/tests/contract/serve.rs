@@ -3,6 +3,7 @@ use std::time::{Duration, Instant};
 
 use reqwest::multipart::{Form, Part};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
 use crate::support::clip::H264;
@@ -36,7 +37,7 @@ async fn a_stop_finishes_what_is_in_flight() {
     let server = cluster.nodes[0].stop();
     // New connections are rejected.
     let rejected = async {
-        while tokio::net::TcpStream::connect(address).await.is_ok() {
+        while TcpStream::connect(address).await.is_ok() {
             tokio::task::yield_now().await;
         }
     };
@@ -64,9 +65,7 @@ async fn a_connection_may_be_idle_for_a_time_that_can_be_set() {
     let mut options = options();
     options.idle_timeout_ms = 700;
     let cluster = Cluster::with(1, options).await;
-    let mut stream = tokio::net::TcpStream::connect(cluster.first().address)
-        .await
-        .unwrap();
+    let mut stream = TcpStream::connect(cluster.first().address).await.unwrap();
     let begun = Instant::now();
     stream
         .write_all(b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -89,9 +88,7 @@ async fn an_idle_connection_with_http_2_is_closed_as_well() {
     options.idle_timeout_ms = 700;
     let cluster = Cluster::with(1, options).await;
     let begun = Instant::now();
-    let mut stream = tokio::net::TcpStream::connect(cluster.first().address)
-        .await
-        .unwrap();
+    let mut stream = TcpStream::connect(cluster.first().address).await.unwrap();
     // The preface, no settings, and `GET /healthz` as stream 1.
     let mut bytes = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
     bytes.extend([0, 0, 0, 4, 0, 0, 0, 0, 0]);
@@ -144,10 +141,51 @@ async fn idle_connections_block_no_client() {
     let address = cluster.first().address;
     let mut idle = Vec::new();
     for _ in 0..CONNECTIONS_MAX + 50 {
-        idle.push(tokio::net::TcpStream::connect(address).await.unwrap());
+        idle.push(TcpStream::connect(address).await.unwrap());
     }
     let another = reqwest::Client::new().get(format!("http://{address}/healthz"));
     let response = tokio::time::timeout(Duration::from_secs(10), another.send()).await;
     assert!(response.unwrap().unwrap().status().is_success());
     assert!(polling.await.unwrap().is_empty());
+}
+
+/// Sends a `POST` of `declared` bytes, of which only `sent` arrive, and returns the head of the response.
+async fn post_part(stream: &mut TcpStream, path: &str, declared: usize, sent: &str) -> String {
+    let request =
+        format!("POST {path} HTTP/1.1\r\nHost: x\r\nContent-Length: {declared}\r\n\r\n{sent}");
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") {
+        let byte = tokio::time::timeout(TIMEOUT, stream.read_u8()).await;
+        head.push(byte.unwrap().unwrap());
+    }
+    let head = String::from_utf8(head).unwrap();
+    let length = head
+        .lines()
+        .find_map(|line| line.strip_prefix("content-length: "));
+    let mut body = vec![0; length.unwrap().parse().unwrap()];
+    stream.read_exact(&mut body).await.unwrap();
+    head
+}
+
+/// The node may never read the rest, so a client or a proxy must not plan to reuse the connection.
+#[tokio::test]
+async fn a_response_that_precedes_the_end_of_its_request_closes_the_connection() {
+    let cluster = Cluster::one().await;
+    let large = 16 << 20;
+    for path in ["/healthz", "/v1/sessions"] {
+        let mut stream = TcpStream::connect(cluster.first().address).await.unwrap();
+        // A complete request keeps the connection, whether or not its handler reads the body.
+        let head = post_part(&mut stream, path, 2, "{}").await;
+        assert!(!head.contains("connection: close"), "{head}");
+        let head = post_part(&mut stream, path, large, "{").await;
+        assert!(head.contains("connection: close"), "{head}");
+        if head.starts_with("HTTP/1.1 413") {
+            // Many clients read the response only after they have sent everything.
+            stream.write_all(&vec![b' '; large - 1]).await.unwrap();
+            assert_eq!(stream.read(&mut [0]).await.unwrap(), 0);
+        } else {
+            assert_eq!(path, "/healthz");
+        }
+    }
 }
