@@ -22,6 +22,8 @@ pub const SUBSCRIPTIONS_MAX: usize = 10;
 pub const QUEUED_MAX: u64 = 100_000;
 /// Maximum number of entries that one command removes.
 pub const SETTLED_MAX: u64 = 1_000;
+/// How many of a conversation's latest messages are searched for one that is not deleted.
+const SEARCHED_MAX: usize = 8;
 
 /// Where and how one device receives push messages. The fields are already validated.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,8 +106,8 @@ pub fn queued(
     listed.map(|entry| entry.map(|(key, entry)| (key.number, entry)))
 }
 
-/// Returns the sender and the latest message of a conversation, if its message `id` is still unread. `None` also if
-/// `user` has replied, has muted the sender, or no longer sees the conversation, or if that message is deleted.
+/// Returns the sender and the latest undeleted message from `id` on, if the message `id` is still unread. `None` also
+/// if `user` has replied, has muted the sender, or no longer sees the conversation.
 pub fn unread_message(
     view: &impl View,
     user: UserId,
@@ -121,8 +123,11 @@ pub fn unread_message(
     }
     let sender = user::profile(view, Some(user), peer)?;
     let sender = sender.filter(|it| it.is_listed(Some(user)) && !it.barrier.mutes);
-    let latest = message::between(view, user, peer, Part::Latest, 1)?.and_then(|mut it| it.pop());
-    Ok(sender.zip(latest.filter(|it| it.from == peer && !it.is_deleted())))
+    let recent = message::between(view, user, peer, Part::Latest, SEARCHED_MAX)?;
+    let latest = (recent.into_iter().flatten().rev())
+        .take_while(|it| it.from == peer && it.id >= id)
+        .find(|it| !it.is_deleted());
+    Ok(sender.zip(latest))
 }
 
 /// Queues what the running command gave subscribed users to read.

@@ -6,7 +6,7 @@ use model::engine::record::Record as _;
 use model::id::{MessageId, UserId};
 use model::privacy::block::{SetBlock, SetMute};
 use model::social::conversation::MarkRead;
-use model::social::message::SendMessage;
+use model::social::message::{DeleteMessage, SendMessage};
 use model::social::push::{
     self, PushBounds, PushEntry, QUEUED_MAX, SETTLED_MAX, SUBSCRIPTIONS_MAX, SettlePushes, Subject,
     SubscribePush, Subscription, Subscriptions, UnsubscribePush,
@@ -106,6 +106,20 @@ fn a_message_is_pushed_only_while_it_is_unread_and_wanted() {
         let pushed = push::unread_message(&world.memory, alice, user, id).unwrap();
         assert_eq!(pushed.map(|it| it.1.text).as_deref(), expected, "{step}");
     }
+}
+
+#[test]
+fn deleting_a_message_cancels_only_its_own_push() {
+    let (mut world, to, bob) = two_users();
+    let ids = ["one", "two"].map(|text| match world.run("bob", message(to, text)) {
+        Reply::Sent { message, .. } => message,
+        other => panic!("{other:?}"),
+    });
+    let message = ids[1];
+    world.run("bob", DeleteMessage { to, message }.into());
+    let pushed = ids.map(|id| push::unread_message(&world.memory, to, bob, id).unwrap());
+    let texts = pushed.map(|it| it.map(|(_, message)| message.text));
+    assert_eq!(texts, [Some("one".to_owned()), None]);
 }
 
 fn two_users() -> (World, UserId, UserId) {
