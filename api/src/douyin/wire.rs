@@ -100,7 +100,7 @@ impl Shape for FriendItem {
         json.raw("{");
         write_user(&self.profile, context, json, Json::flag);
         json.raw(",\"message\":");
-        json.text(&self.message);
+        json.text(self.message.as_ref().map_or("", message_text));
         json.raw(",\"msgType\":");
         json.number(u64::from(self.is_sent));
         json.raw("}");
@@ -194,15 +194,19 @@ impl Shape for ChatMessage {
         json.raw(",\"from_user_id\":");
         json.number(self.from.0);
         json.raw(",\"content\":");
-        // These clients would show an empty message.
-        json.text(match &*self.text {
-            "" if self.is_deleted() => "[deleted]",
-            "" => "[video]",
-            text => text,
-        });
+        json.text(message_text(self));
         json.raw(",\"create_time\":");
         json.number(self.created.0);
         json.raw("}");
+    }
+}
+
+/// Returns a message's text, or a placeholder where these clients would show an empty message.
+fn message_text(message: &ChatMessage) -> &str {
+    match &*message.text {
+        "" if message.is_deleted() => "[deleted]",
+        "" => "[video]",
+        text => text,
     }
 }
 

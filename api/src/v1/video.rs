@@ -7,7 +7,7 @@ use model::page::Page;
 use model::privacy::visibility::{Labels, VideoRef, VideoState};
 use model::social::favorite::{self, Like, Unlike};
 use model::social::marks;
-use model::social::saved::Saved;
+use model::social::saved::{self, Saved};
 use model::video::details::{self, Track};
 use model::video::job::{self, JobId, Task};
 use model::video::media::{Need, Status};
@@ -165,7 +165,13 @@ impl Marks {
         let read = |viewer| {
             let (videos, authors): (Vec<_>, Vec<_>) =
                 items.iter().map(|it| (it.id, it.author.id)).unzip();
-            Self::read(&reader.view, viewer, &videos, &authors)
+            let mut all = Self::read(&reader.view, viewer, &videos, &authors)?;
+            for (marks, item) in all.iter_mut().zip(items) {
+                if saved::is_bookmark_expired(&reader.view, viewer, item, marks.saved)? {
+                    marks.saved.bookmark = 0;
+                }
+            }
+            Ok::<_, Fault>(all)
         };
         let marks = reader.viewer().map(read).transpose()?.into_iter().flatten();
         Ok(marks.map(Some).chain(std::iter::repeat(None)))

@@ -69,6 +69,14 @@ async fn a_repost_reaches_followers_once_and_only_while_everybody_may_see_it() {
             .is(200);
         assert_eq!(fan.titles("/me/bookmarks").await, "");
     }
+    // With the new link, the video is not shown as bookmarked until it is saved again.
+    let url = anna.get(&video).await["share_url"].take();
+    let (_, key) = url.as_str().unwrap().split_once('?').unwrap();
+    for is_saved in [false, true] {
+        let shown = fan.get(&format!("{video}?{key}")).await;
+        assert_eq!(shown["bookmarked"], is_saved);
+        fan.run(format!("PUT {video}/bookmark?{key}")).await;
+    }
     fan.run(format!("DELETE {video}/bookmark")).await;
 }
 
@@ -239,6 +247,11 @@ async fn a_strangers_message_waits_as_a_request_and_can_be_deleted() {
             .await
             .contains("[deleted]")
     );
+    for (user, other) in [(&anna, &bert), (&bert, &anna)] {
+        user.run(format!("PUT /users/{}/follow", other.id())).await;
+    }
+    let friends = format!("relation/friend/list/?user_id={}", anna.id());
+    assert!(anna.douyin(&friends).await.contains("[deleted]"));
     assert_eq!(anna.get("/me/unread").await["messages"], 0);
     // The deletion does not prevent a report.
     let report = json!({"user_id": bert.id(), "message_id": id(&sent), "category": "spam"});

@@ -153,6 +153,10 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     let comment = post(&anna, &format!("{other}/comments"), "\"nice\" 好").await;
     post(&friend, &format!("{own}/comments"), "not anna's").await;
     relate([&anna, &friend, &pest, &shy]).await;
+    let to_anna = format!("/conversations/{}/messages", anna.id());
+    let sent = post(&friend, &to_anna, "oops").await;
+    let route = format!("DELETE {to_anna}/{}", id(&sent));
+    friend.call(&route).await.is(204);
     anna.caption(&own, "en", "Said").await.is(204);
     let changes = json!({"audience": "private", "description": "More"});
     anna.send(&format!("PATCH {own}"), changes).await.is(200);
@@ -203,8 +207,14 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
         ("blocks.json", "/id", json!([])),
         ("mutes.json", "/name", json!(["friend"])),
         ("notifications.json", "/actor/name", json!(["shy"])),
-        (&with_friend, "/text", json!(["hi", "ho"])),
-        (&with_friend, "/from/name", json!([null, "friend"])),
+        (&with_friend, "/text", json!(["hi", "ho", ""])),
+        (
+            &with_friend,
+            "/from/name",
+            json!([null, "friend", "friend"]),
+        ),
+        (&with_friend, "/deleted", json!([false, false, true])),
+        (&with_friend, "/unread", json!([false, true, false])),
         (&with_pest, "/to", json!([{"id": pest.id(), "name": null}])),
     ] {
         assert_eq!(export.column(path, pointer), expected, "{path}");

@@ -235,11 +235,13 @@ impl Query<'_> {
             .into_iter()
             .take(self.limit)
             .map(|friend| match last(friend) {
-                Some(it) => (friend, it.text.clone(), it.from == user),
-                None => (friend, String::new(), false),
+                Some(it) => (friend, Some(it.text.clone()), it.from == user),
+                None => (friend, None, false),
             });
         let seen = relation::friends(self.view, viewer, user, self.limit);
-        let seen = listed(seen, |it| (it.profile.id, it.message, it.is_sent))?;
+        let seen = listed(seen, |it| {
+            (it.profile.id, it.message.map(|it| it.text), it.is_sent)
+        })?;
         same("friends", &seen, &known.collect())
     }
 

@@ -219,14 +219,6 @@ proptest! {
         };
         prop_assert_eq!(written(&comment), serde_json::to_vec(&shape).unwrap());
 
-        let friend = FriendItem { profile: profile.clone(), message: text.clone(), is_sent };
-        let shape = FriendShape {
-            user: user(&profile),
-            message: &text,
-            msg_type: u8::from(is_sent),
-        };
-        prop_assert_eq!(written(&friend), serde_json::to_vec(&shape).unwrap());
-
         let message = ChatMessage {
             video: None,
             id: MessageId(numbers.0),
@@ -243,5 +235,13 @@ proptest! {
             create_time: created,
         };
         prop_assert_eq!(written(&message), serde_json::to_vec(&shape).unwrap());
+
+        let friend = FriendItem { profile: profile.clone(), message: Some(message), is_sent };
+        let shape = FriendShape {
+            user: user(&profile),
+            message: &text,
+            msg_type: u8::from(is_sent),
+        };
+        prop_assert_eq!(written(&friend), serde_json::to_vec(&shape).unwrap());
     }
 }

@@ -252,7 +252,8 @@ pub(super) fn messages(
                 "video_id": message.video.map(|it| Id(it.id.0)),
                 "created_at": Time(message.created),
                 "folder": folder,
-                "unread": !is_sent && unread.is_some_and(|it| key.number >= it.first),
+                "deleted": message.is_deleted(),
+                "unread": !is_sent && !message.is_deleted() && unread.is_some_and(|it| key.number >= it.first),
             })
         }))
     })

@@ -454,7 +454,8 @@ pub struct Message {
 }
 
 impl Message {
-    pub(crate) fn is_deleted(&self) -> bool {
+    #[must_use]
+    pub fn is_deleted(&self) -> bool {
         self.text.is_empty() && self.video.is_none()
     }
 }

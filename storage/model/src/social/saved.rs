@@ -61,9 +61,7 @@ pub fn list(
         let items = video::named_items(view, viewer, &ids)?
             .into_iter()
             .zip(batch);
-        let shown = items.filter(|(it, saved)| {
-            it.is_visible(viewer, context, saved.link == Some(it.access.link))
-        });
+        let shown = items.filter(|(item, saved)| is_listed(user, item, *saved));
         Ok(shown.map(|(item, _)| item).collect())
     };
     match collection {
@@ -80,6 +78,29 @@ pub fn list(
         }
         Collection::Reposts => Page::collect(reposts(view, filter, user, after), limit, resolve),
     }
+}
+
+/// Returns whether a bookmark of `user` is missing from the list because it lacks the current link of its video.
+pub fn is_bookmark_expired(
+    view: &impl View,
+    user: UserId,
+    item: &VideoItem,
+    saved: Saved,
+) -> Result<bool, Fault> {
+    if saved.bookmark == 0 || item.access.link == 0 {
+        return Ok(false);
+    }
+    let position = Newest(saved.bookmark);
+    let stored = view.read(&key::BookmarkBy { user, position })?;
+    Ok(stored.is_some_and(|it| !is_listed(user, item, it)))
+}
+
+fn is_listed(user: UserId, item: &VideoItem, saved: VideoRef) -> bool {
+    item.is_visible(
+        Some(user),
+        Context::List,
+        saved.link == Some(item.access.link),
+    )
 }
 
 /// Scans the reposts of `user` with their positions, latest first.

@@ -11,7 +11,7 @@ use crate::id::{MessageId, UserId};
 use crate::page::Page;
 use crate::page::filter::{Filter, Rule, Subject};
 use crate::privacy::visibility::Viewpoint;
-use crate::social::message;
+use crate::social::message::{self, ChatMessage, UserPair};
 
 /// How many conversations are checked for friends in one read.
 const INBOX_STEP: usize = 64;
@@ -24,9 +24,8 @@ const FRIENDS_SORTED_MAX: usize = 512;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FriendItem {
     pub profile: Profile,
-    /// Text of the latest message with this friend; empty if there is none, or in another user's
-    /// list.
-    pub message: String,
+    /// The latest message with this friend. Always `None` in another user's list.
+    pub message: Option<ChatMessage>,
     /// Whether the viewer sent that message.
     pub is_sent: bool,
 }
@@ -127,17 +126,10 @@ fn all_friends_after(
     let items = profiles
         .into_iter()
         .zip(last)
-        .map(|(profile, last)| match last {
-            Some(last) => FriendItem {
-                profile,
-                is_sent: last.from == viewer,
-                message: last.text,
-            },
-            None => FriendItem {
-                profile,
-                message: String::new(),
-                is_sent: false,
-            },
+        .map(|(profile, last)| FriendItem {
+            is_sent: last.as_ref().is_some_and(|it| it.from == viewer),
+            message: last.map(|it| UserPair::of(user, profile.id).chat_message(it)),
+            profile,
         });
     Ok(items.collect())
 }

@@ -503,7 +503,8 @@ impl Player {
                     relation::friends(view, viewer, user(), limit).unwrap(),
                     |it| {
                         let sent = if it.is_sent { "sent" } else { "received" };
-                        format!("{} {:?} {sent}", it.profile.name, it.message)
+                        let text = it.message.as_ref().map_or("", |it| &it.text);
+                        format!("{} {text:?} {sent}", it.profile.name)
                     },
                 )
             }
