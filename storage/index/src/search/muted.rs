@@ -52,8 +52,15 @@ fn has_phrase(text: &str, phrase: &str) -> bool {
         let class = inner.map(Class::of);
         class == Some(Class::Dense) || class != outer.map(Class::of)
     };
+    // A flag is a pair of regional indicators, so a match must not begin in the middle of one.
+    let is_indicator = |it: &char| matches!(it, '\u{1f1e6}'..='\u{1f1ff}');
+    let splits_flag = |at: usize| {
+        phrase.chars().next().as_ref().is_some_and(is_indicator)
+            && text[..at].chars().rev().take_while(is_indicator).count() % 2 == 1
+    };
     text.match_indices(phrase).any(|(at, _)| {
-        is_boundary(phrase.chars().next(), text[..at].chars().next_back())
+        !splits_flag(at)
+            && is_boundary(phrase.chars().next(), text[..at].chars().next_back())
             && is_boundary(
                 phrase.chars().next_back(),
                 text[at + phrase.len()..].chars().next(),
@@ -83,6 +90,7 @@ fn whole_words_and_hashtags_match_in_any_spelling() {
         ("café", "CAFE|cafe\u{301}", "cafeteria"),
         ("剧透", "别剧透啊|別劇透啊", "剧情透露"),
         ("🕷", "look🕷\u{fe0f}", "🕸"),
+        ("🇸🇪", "🇺🇸🇸🇪|a🇸🇪🇸🇪", "🇺🇸🇪🇸"),
         ("c++", "c++", "abc"),
     ] {
         let muted = MutedWords::new([&entry.to_owned()]);
