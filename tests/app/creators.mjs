@@ -43,6 +43,14 @@ export async function creatorsStory({ browser, home, second, out, sample, step }
     await maya.button("Switch camera").click();
     await maya.button("Resume").click();
     await recordUntil(3);
+    // She closes the recorder while a slow camera opens. It must not resume behind the question.
+    await maya.page.evaluate(() => { globalThis.opening = Promise.withResolvers(); });
+    await maya.button("Switch camera").click();
+    await maya.button("Close").click();
+    await maya.page.evaluate(() => globalThis.opening.resolve());
+    await maya.page.locator(".shutter:enabled").waitFor();
+    assert.equal(await maya.page.locator(".is-recording").count(), 0);
+    await maya.press("Cancel");
     // Leaving the page turns the camera off, and keeps the recording.
     await maya.page.goBack();
     await maya.link("Review your recording").click();
@@ -104,13 +112,14 @@ export async function creatorsStory({ browser, home, second, out, sample, step }
   await maya.context.close();
 }
 
-/** Runs in the page. Keeps all `tracks`, and refuses the kinds of devices in `denied`. */
+/** Runs in the page. Keeps all `tracks`, denies the kinds of devices in `denied`, and waits for `opening`. */
 function watchDevices() {
   const { mediaDevices } = navigator;
   const getUserMedia = mediaDevices.getUserMedia.bind(mediaDevices);
   Object.assign(globalThis, { tracks: [], denied: [] });
   mediaDevices.getUserMedia = async (wanted) => {
     if (denied.some((kind) => wanted[kind])) throw new DOMException("Permission denied", "NotAllowedError");
+    await globalThis.opening?.promise;
     const stream = await getUserMedia(wanted);
     tracks.push(...stream.getTracks());
     return stream;

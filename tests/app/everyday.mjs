@@ -67,6 +67,7 @@ export async function homeStory({ browser, home, second, third, out, sample, ste
 
 export async function viewersStory({ browser, home, second, third, out, sample, step }) {
   const client = await register(third.url, "ivo");
+  const stranger = await register(second.url, "jo");
   await client.call("PUT", `users/${sample.emil.id}/follow`);
   const emil = await arrive(browser, `${home.url}/#/latest`, PHONE, sample.emil);
 
@@ -117,13 +118,31 @@ export async function viewersStory({ browser, home, second, third, out, sample, 
     await ivo.press("Close");
   });
 
-  await step("a list that could not load recovers when the network returns", async () => {
+  await step("a mute can be undone, and one of emil removes his repost from the loaded feed", async () => {
+    await ivo.choose("Mute @lin");
+    await ivo.button("Undo").click();
+    await ivo.link("emil reposted").click();
+    await ivo.link("Liked").waitFor();
+    await ivo.choose("Mute @emil");
+    await ivo.seesNotice("videos by @emil");
+    await ivo.page.goBack();
+    await ivo.page.getByRole("group", { name: "Feeds" }).waitFor();
+    assert.equal(await ivo.page.getByText("emil reposted").count(), 0);
+    await client.call("DELETE", `users/${sample.emil.id}/mute`);
+  });
+
+  await step("a list and a conversation that could not load recover when the network returns", async () => {
     ivo.hasNoErrors();
     await ivo.context.setOffline(true);
     await ivo.open(`#/user/${client.id}/bookmarks`);
     await ivo.button("Try again").waitFor();
     await ivo.context.setOffline(false);
     await ivo.sees("No bookmarks yet");
+    await ivo.context.setOffline(true);
+    await ivo.open(`#/messages/${stranger.id}`);
+    await ivo.page.locator(".conversation .problem").waitFor();
+    await ivo.context.setOffline(false);
+    await ivo.page.locator(".conversation header").getByText("@jo").waitFor();
     ivo.faults.length = 0;
   });
 
@@ -132,10 +151,15 @@ export async function viewersStory({ browser, home, second, third, out, sample, 
     await ivo.video.getByText("The lake festival").waitFor();
     await ivo.open("#/settings");
     await ivo.link("Muted words").click();
-    for (const word of ["#boats", "rain"]) {
-      await ivo.submit({ "Word or hashtag": word });
-      await ivo.button(`Unmute ${word}`).waitFor();
-    }
+    // He types the second word while the first is saved.
+    const field = ivo.field("Word or hashtag");
+    await field.waitFor();
+    await ivo.routeOnce("**/me/feed-preferences", (route) => field.fill("rain").then(() => route.fallback()));
+    await ivo.submit({ "Word or hashtag": "#boats" });
+    await ivo.button("Unmute #boats").waitFor();
+    assert.equal(await field.inputValue(), "rain");
+    await field.press("Enter");
+    await ivo.button("Unmute rain").waitFor();
     await glanceAt(ivo, "muted-words", out);
     await ivo.open("#/latest");
     await ivo.video.getByText("Four friends").waitFor();

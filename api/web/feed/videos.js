@@ -191,6 +191,11 @@ export function removeFromFeeds(test) {
   shared?.list.remove((video) => video.id !== shared.id && test(video));
 }
 
+/** Removes the videos that are in the feed `following` because `user` has reposted them. */
+export function removeRepostsBy(user) {
+  following.remove(({ id }) => following.origins.get(id)?.reposted_by?.id === user.id);
+}
+
 function latest() {
   return pageOf("feeds/latest");
 }

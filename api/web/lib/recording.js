@@ -41,6 +41,8 @@ export class Camera extends Store {
   #owner = owner;
   #closed = new AbortController();
   #isAtLimit = false;
+  /** Whether the recording continues after a switch of cameras. A pause during the switch cancels that. */
+  #shouldResume = false;
   #preview;
   #picture;
   #sound;
@@ -87,13 +89,14 @@ export class Camera extends Store {
     const wasRecording = this.value.step === "recording";
     const { facingMode, deviceId } = this.#picture.getSettings();
     this.pause();
+    this.#shouldResume = wasRecording;
     this.#set({ isLive: false });
     const ids = await listCameras();
     // A phone lists each lens of its back camera.
     await this.connect(facingMode && matchMedia("(pointer: coarse)").matches
       ? { facingMode: facingMode === "user" ? "environment" : "user" }
       : { deviceId: { exact: ids[(ids.indexOf(deviceId) + 1) % ids.length] } });
-    if (wasRecording && !document.hidden) this.record();
+    if (this.#shouldResume) this.record();
   }
 
   /** Starts or resumes the recording. */
@@ -112,6 +115,7 @@ export class Camera extends Store {
   }
 
   pause() {
+    this.#shouldResume = false;
     if (this.value.step !== "recording") return;
     clearInterval(this.#timer);
     this.#recorder.pause();

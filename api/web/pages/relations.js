@@ -1,6 +1,6 @@
 // Blocking, muting and removing a follower: the actions, and their menu items.
 import { showReport } from "./report.js";
-import { removeFromFeeds, removeVideos, restartFeeds } from "../feed/videos.js";
+import { removeFromFeeds, removeRepostsBy, removeVideos, restartFeeds } from "../feed/videos.js";
 import { asUser, call, isLoggedIn } from "../lib/account.js";
 import { refreshInbox } from "../lib/inbox.js";
 import { newKey } from "../lib/keys.js";
@@ -39,16 +39,24 @@ export function userItems(user) {
 export async function mute(user, isOn) {
   if (!(await send(isOn, `users/${user.id}/mute`))) return;
   change(user, { muted: isOn });
-  if (isOn) removeFromFeeds((video) => video.author === user);
-  else restartFeeds();
+  if (isOn) {
+    removeFromFeeds((video) => video.author === user);
+    removeRepostsBy(user);
+  } else {
+    restartFeeds();
+  }
   showNotice(t(isOn ? "mutedUser" : "unmutedUser", user), isOn && (() => attempt(() => mute(user, false))));
 }
 
 export async function block(user, isOn) {
   if (!(await send(isOn, `users/${user.id}/block`))) return;
   change(user, { blocked: isOn, followed: false, follows_you: false, requested: false });
-  if (isOn) removeVideos((video) => video.author === user);
-  else restartFeeds();
+  if (isOn) {
+    removeVideos((video) => video.author === user);
+    removeRepostsBy(user);
+  } else {
+    restartFeeds();
+  }
   refreshInbox();
   showNotice(t(isOn ? "blockedUser" : "unblockedUser", user));
 }
