@@ -153,10 +153,6 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     let comment = post(&anna, &format!("{other}/comments"), "\"nice\" 好").await;
     post(&friend, &format!("{own}/comments"), "not anna's").await;
     relate([&anna, &friend, &pest, &shy]).await;
-    let to_anna = format!("/conversations/{}/messages", anna.id());
-    let sent = post(&friend, &to_anna, "oops").await;
-    let route = format!("DELETE {to_anna}/{}", id(&sent));
-    friend.call(&route).await.is(204);
     anna.caption(&own, "en", "Said").await.is(204);
     let changes = json!({"audience": "private", "description": "More"});
     anna.send(&format!("PATCH {own}"), changes).await.is(200);
@@ -207,20 +203,29 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
         ("blocks.json", "/id", json!([])),
         ("mutes.json", "/name", json!(["friend"])),
         ("notifications.json", "/actor/name", json!(["shy"])),
-        (&with_friend, "/text", json!(["hi", "ho", ""])),
-        (
-            &with_friend,
-            "/from/name",
-            json!([null, "friend", "friend"]),
-        ),
-        (&with_friend, "/deleted", json!([false, false, true])),
-        (&with_friend, "/unread", json!([false, true, false])),
+        (&with_friend, "/text", json!(["hi", "ho"])),
+        (&with_friend, "/from/name", json!([null, "friend"])),
         (&with_pest, "/to", json!([{"id": pest.id(), "name": null}])),
     ] {
         assert_eq!(export.column(path, pointer), expected, "{path}");
     }
     let export = Export::of(&pest, &pest.export_url("secret-pest").await).await;
     assert_eq!(export.column("blocks.json", "/name"), json!(["anna"]));
+}
+
+#[tokio::test]
+async fn an_export_marks_a_deleted_message_and_does_not_call_it_unread() {
+    let (_cluster, guest) = start(1).await;
+    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
+    let messages = format!("/conversations/{}/messages", anna.id());
+    post(&bert, &messages, "kept").await;
+    let deleted = post(&bert, &messages, "deleted").await;
+    let route = format!("DELETE {messages}/{}", id(&deleted));
+    bert.call(&route).await.is(204);
+    let export = Export::of(&anna, &anna.export_url("secret-anna").await).await;
+    let path = format!("messages/{}.json", bert.id());
+    assert_eq!(export.column(&path, "/deleted"), json!([false, true]));
+    assert_eq!(export.column(&path, "/unread"), json!([true, false]));
 }
 
 #[tokio::test]
