@@ -223,3 +223,8 @@ export async function addAuthenticator(person) {
   };
   return { setProperties };
 }
+
+/** Opens the app without autoplay, because playback takes much CPU time. */
+export function arrivePaused(browser, url, options, client) {
+  return Person.arrive(browser, url, { ...options, reducedMotion: "reduce" }, client && loggedIn(client));
+}

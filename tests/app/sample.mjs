@@ -86,3 +86,8 @@ export async function until(get, test, seconds = 90) {
     await sleep(200);
   }
 }
+
+/** Returns a function that gets the items of a list at a node, which may lag the one that was written to. */
+export function listAt(node, client, path) {
+  return async () => (await call(node.url, client.token, "GET", path)).items;
+}

@@ -89,7 +89,7 @@ export async function lookAt(person, name, out) {
   await person.page.setViewportSize(before);
 }
 
-/** Does the same only in the current size and theme, which takes less than half the time. */
+/** Like `lookAt`, but only in the current size and theme, which takes less than half the time. */
 export async function glanceAt(person, name, out) {
   await settled(person.page);
   await person.page.screenshot({ path: `${out}/${name}.jpg`, quality: 85 });

@@ -10,9 +10,10 @@ import { abuseStory } from "./abuse.mjs";
 import { accountStory, upgradeStory } from "./accounts.mjs";
 import { captionsStory } from "./captions.mjs";
 import { communityStory } from "./community.mjs";
+import { conversationsStory } from "./conversations.mjs";
 import { FAKE_CAMERAS, creatorsStory } from "./creators.mjs";
 import { discoveryStory } from "./discovery.mjs";
-import { conversationsStory, homeStory, viewersStory } from "./everyday.mjs";
+import { homeStory } from "./home.mjs";
 import { inboxStory } from "./inbox.mjs";
 import { liveStory } from "./live.mjs";
 import { meetingStory } from "./meeting.mjs";
@@ -21,6 +22,7 @@ import { playbackStory } from "./playback.mjs";
 import { processingStory } from "./processing.mjs";
 import { addSample } from "./sample.mjs";
 import { composeReadmeImages, screensStory } from "./screens.mjs";
+import { viewersStory } from "./viewers.mjs";
 
 const STORIES = {
   abuse: [abuseStory],

@@ -42,17 +42,17 @@ impl Cluster {
         Self::start_in(count, |dir, n| dir.join(format!("n{n}"))).await
     }
 
-    /// Does the same. `place` chooses each node's data directory.
+    /// Like [`Self::start`]. `place` chooses each node's data directory.
     pub async fn start_in(count: usize, place: impl Fn(&Path, usize) -> PathBuf) -> Self {
         Self::start_as(count, "", place, |_, _| {}).await
     }
 
-    /// Does the same, with more lines in the configuration: see [`Cluster::configure`].
+    /// Like [`Self::start`], with more lines in the configuration: see [`Cluster::configure`].
     pub async fn start_configured(count: usize, lines: &str) -> Self {
         Self::start_as(count, lines, |dir, n| dir.join(format!("n{n}")), |_, _| {}).await
     }
 
-    /// Does the same. `equip` may change each node, and gets a directory for its files.
+    /// Like [`Self::start`]. `equip` may change each node, and gets a directory for its files.
     pub async fn start_with(count: usize, equip: impl FnMut(&Path, &mut Node)) -> Self {
         Self::start_as(count, "", |dir, n| dir.join(format!("n{n}")), equip).await
     }
@@ -62,7 +62,7 @@ impl Cluster {
         Self::start_configured(1, "[media]\njobs_max = 0\n").await
     }
 
-    /// Does the same, with all of these options.
+    /// Like [`Self::start`], with configuration `lines`, `place` and `equip`.
     pub async fn start_as(
         count: usize,
         lines: &str,
@@ -113,7 +113,7 @@ impl Cluster {
         self.add_with(&[])
     }
 
-    /// Does the same, with more flags.
+    /// Like [`Self::add`], with more flags.
     pub fn add_with(&mut self, flags: &[&str]) -> usize {
         let data = self.dir.path().join(format!("n{}", self.nodes.len() + 1));
         let mut node = node(data);
@@ -245,7 +245,7 @@ impl Cluster {
         })
         .await;
         for node in self.nodes.iter().filter(|node| node.process.is_some()) {
-            let report = node.admin("verify").expect("verify responses");
+            let report = node.admin("verify").expect("verify responds");
             assert_eq!(report["difference_count"], 0, "{report:#}");
         }
     }

@@ -12,7 +12,7 @@ pub fn flip_bit(path: &Path, offset: u64) {
     try_flip_bit(path, offset).expect("a bit of the file can be flipped");
 }
 
-/// Does the same for a file that its owner may remove at any moment.
+/// Like [`flip_bit`], for a file that its owner may remove at any moment.
 pub fn try_flip_bit(path: &Path, offset: u64) -> io::Result<()> {
     let file: File = OpenOptions::new().read(true).write(true).open(path)?;
     let mut byte = [0];

@@ -13,7 +13,7 @@ pub fn run(arguments: &[String]) -> (ExitStatus, String, String) {
     run_program(&yin(), arguments)
 }
 
-/// Does the same with another build of `yin`.
+/// Like [`run`], with another build of `yin`.
 ///
 /// # Panics
 /// When it cannot be started.

@@ -221,7 +221,7 @@ pub fn run(mut command: Command) -> Result<String> {
     printed(&command, output)
 }
 
-/// Does the same without blocking a thread. A command that takes longer than the `limit` is killed.
+/// Like [`run`], but without blocking a thread. A command that takes longer than the `limit` is killed.
 pub async fn run_within(limit: Duration, command: Command) -> Result<String> {
     let mut command = tokio::process::Command::from(command);
     let running = command.stdin(Stdio::null()).kill_on_drop(true).output();

@@ -21,7 +21,7 @@ impl Rng {
         Self(hasher.finish())
     }
 
-    /// Does the same with another hash (FNV-1a). The seeds of `jepsen` depend on it.
+    /// Like [`Self::for_purpose`], but with another hash (FNV-1a). The seeds of `jepsen` depend on it.
     pub fn named(seed: u64, name: &str) -> Self {
         let hash = name.bytes().fold(seed, |hash, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
@@ -62,7 +62,7 @@ impl Rng {
         self.pick(from)
     }
 
-    /// Does the same, but draws a number for an empty list, too. So the numbers after it do not
+    /// Like [`Self::choose`], but draws a number for an empty list, too. So the numbers after it do not
     /// depend on the list.
     pub fn pick<'a, T>(&mut self, from: &'a [T]) -> Option<&'a T> {
         from.get(self.index(from.len()))

@@ -20,7 +20,7 @@ where
     }
 }
 
-/// Does the same, but returns `None` when the time is up.
+/// Like [`until`], but returns `None` when the time is up.
 pub async fn within<T, F>(limit: Duration, mut condition: impl FnMut() -> F) -> Option<T>
 where
     F: Future<Output = Option<T>>,

@@ -84,7 +84,7 @@ impl Load {
                 } else {
                     (client.message(&login, to, &text).await, false)
                 };
-                let result = result(&outcome);
+                let result = classify(&outcome);
                 if result == WriteResult::NotApplied {
                     // Connection refused: don't spin on a node that is down.
                     tokio::task::yield_now().await;
@@ -183,7 +183,7 @@ fn texts(list: &serde_json::Value) -> Vec<String> {
         .collect()
 }
 
-fn result(outcome: &Outcome) -> WriteResult {
+fn classify(outcome: &Outcome) -> WriteResult {
     match outcome {
         Outcome::Responded(body) if body["status_code"] == 0 => WriteResult::Acknowledged,
         Outcome::Responded(body) => panic!("a good write was rejected: {body}"),

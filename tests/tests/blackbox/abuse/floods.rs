@@ -254,8 +254,8 @@ impl Stage {
             tokio::time::sleep_until((begun + due).into()).await;
             let stage = self.clone();
             requests.spawn(async move {
-                let is_responded = stage.usual(number).await;
-                is_responded.then(|| begun.elapsed().saturating_sub(due))
+                let is_served = stage.usual(number).await;
+                is_served.then(|| begun.elapsed().saturating_sub(due))
             });
         }
         let responses = requests.join_all().await;
@@ -340,9 +340,9 @@ async fn beside_a_flood_the_others_are_at_most_three_times_slower() {
         println!("beside {kind:?}, of which {ended} ended and {served} succeeded:");
         show(&beside, failed);
         assert!(served >= time.as_secs(), "the flood broke off, or starved");
-        let is_responded = failed * 100 <= beside.len() + failed;
+        let is_served = failed * 100 <= beside.len() + failed;
         let is_quick = |percent| of(&beside, percent) <= 3 * of(&alone, percent);
-        if !is_responded || !is_quick(50) || !is_quick(90) {
+        if !is_served || !is_quick(50) || !is_quick(90) {
             slow.push(kind);
         }
     }

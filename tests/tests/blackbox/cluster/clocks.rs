@@ -91,7 +91,7 @@ async fn one_node_accepts_writes_while_its_clock_is_wrong_and_after() {
     node.wait_for_log("yin clock --accept").await;
 }
 
-/// Report R5: the clock of one machine is wrong.
+/// The clock of one machine is wrong.
 #[tokio::test]
 async fn writes_enter_at_a_node_whose_clock_is_wrong() {
     let (cluster, clocks) = with_clocks(3).await;

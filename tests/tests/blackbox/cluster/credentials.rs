@@ -52,7 +52,7 @@ fn impostor(identity: &NodeIdentity) -> Arc<Endpoint> {
     bound.expect("bound")
 }
 
-async fn send_request(thief: &Endpoint, node: &Node, number: u64) -> Result<Bytes, Error> {
+async fn peek(thief: &Endpoint, node: &Node, number: u64) -> Result<Bytes, Error> {
     thief.set_address(PeerId(number), node.cluster);
     let requested = thief.request(PeerId(number), PEEK, Bytes::new(), TIMEOUT);
     requested.await
@@ -73,7 +73,7 @@ async fn a_revoked_node_is_rejected_by_every_other() {
     let others: Vec<usize> = (0..3).filter(|n| *n != gone).collect();
     let thief = impostor(&identity);
     for n in &others {
-        let response = send_request(&thief, &cluster.nodes[*n], *n as u64 + 1).await;
+        let response = peek(&thief, &cluster.nodes[*n], *n as u64 + 1).await;
         assert!(response.is_ok(), "still a member: {response:?}");
     }
     let (requested, number) = (&cluster.nodes[others[0]], (gone + 1).to_string());
@@ -105,7 +105,7 @@ async fn a_revoked_node_is_rejected_by_every_other() {
     for n in &others {
         // The log entry may reach a follower a little later.
         wait::until("the thief to be rejected", TIMEOUT, || async {
-            let response = send_request(&thief, &cluster.nodes[*n], *n as u64 + 1).await;
+            let response = peek(&thief, &cluster.nodes[*n], *n as u64 + 1).await;
             matches!(response, Err(Error::Rejected { reason, .. }) if reason.contains("retired"))
                 .then_some(())
         })
@@ -165,7 +165,7 @@ async fn certificates_renew_themselves_and_old_ones_are_rejected() {
     }
     let thief = impostor(&first);
     wait::until("the first certificate to be rejected", TIMEOUT, || async {
-        let response = send_request(&thief, &cluster.nodes[0], 1).await;
+        let response = peek(&thief, &cluster.nodes[0], 1).await;
         matches!(response, Err(error) if error.to_string().contains("renewed twice")).then_some(())
     })
     .await;

@@ -37,7 +37,7 @@ pub(crate) async fn status_when(
     .await
 }
 
-/// Report R9: each machine in turn loses its disk and joins again at its old address. The operator
+/// Each machine in turn loses its disk and joins again at its old address. The operator
 /// waits only for `/readyz`.
 #[tokio::test]
 async fn three_machines_are_replaced_one_after_the_other() {
@@ -59,7 +59,7 @@ async fn three_machines_are_replaced_one_after_the_other() {
         }
         cluster.run(n);
         cluster.nodes[n].ready().await;
-        let status = cluster.nodes[n].admin("status").expect("status responses");
+        let status = cluster.nodes[n].admin("status").expect("status responds");
         let voters = status["voters"].as_array().expect("a list");
         assert!(
             voters.len() == 3 && voters.contains(&status["node"]),
@@ -91,7 +91,7 @@ async fn three_machines_are_replaced_one_after_the_other() {
     cluster.verify().await;
 }
 
-/// Report R14: all containers come back with new addresses, which are in the configuration.
+/// All containers come back with new addresses, which are in the configuration.
 #[tokio::test]
 async fn a_cluster_whose_machines_all_got_new_addresses_finds_itself_again() {
     let mut cluster = Cluster::start(3).await;
@@ -118,7 +118,7 @@ async fn a_cluster_whose_machines_all_got_new_addresses_finds_itself_again() {
         .await;
     assert!(matches!(sent, Outcome::Responded(_)), "{sent:?}");
     for node in &cluster.nodes {
-        let status = node.admin("status").expect("status responses");
+        let status = node.admin("status").expect("status responds");
         assert_eq!(status["voters"], json!([1, 2, 3]), "{status:#}");
     }
 }
@@ -245,14 +245,14 @@ async fn a_dead_node_is_retired_by_one_command() {
         (is_before && dry.contains("after: voters 1, 2 (2 of 2 alive)")).then_some(())
     })
     .await;
-    let status = node.admin("status").expect("status responses");
+    let status = node.admin("status").expect("status responds");
     assert_eq!(
         status["voters"],
         json!([1, 2, 3]),
         "a dry run changes nothing"
     );
     output_of(node, &["retire", "3"]);
-    let status = node.admin("status").expect("status responses");
+    let status = node.admin("status").expect("status responds");
     assert_eq!(
         (&status["voters"], &status["learners"]),
         (&json!([1, 2]), &json!([]))
@@ -371,9 +371,9 @@ pub(crate) fn is_warned(status: &Value, of: &str) -> bool {
     warnings.any(|it| it.as_str().is_some_and(|it| it.contains(of)))
 }
 
-/// Report R22: the same configuration was copied to all machines.
+/// The same configuration was copied to all machines.
 #[tokio::test]
-async fn an_address_that_leads_to_another_node_or_to_none_is_rejected_as_text() {
+async fn an_address_of_another_node_or_of_none_is_rejected_with_a_reason() {
     let mut cluster = Cluster::start(3).await;
     let taken = cluster.nodes[0].cluster.to_string();
     let nowhere = free_address().expect("a free port").to_string();
@@ -396,7 +396,7 @@ async fn an_address_that_leads_to_another_node_or_to_none_is_rejected_as_text() 
     let (mut right, mut all) = (0, 0);
     while Instant::now() < end {
         for node in &cluster.nodes[..3] {
-            let status = node.admin("status").expect("status responses");
+            let status = node.admin("status").expect("status responds");
             right += u32::from(status["voters_alive"] == 3);
             all += 1;
         }
@@ -428,7 +428,7 @@ async fn a_cluster_continues_from_its_last_survivor() {
     std::fs::write(&note, "[1, 2]").expect("written");
     cluster.run(2);
     cluster.nodes[2].ready().await;
-    let status = cluster.nodes[2].admin("status").expect("status responses");
+    let status = cluster.nodes[2].admin("status").expect("status responds");
     assert_eq!(status["voters"], json!([1, 2, 3]), "{status:#}");
     assert!(!note.exists());
 

@@ -76,7 +76,7 @@ fn copy(from: &Path, to: &Path) {
     assert!(copied.is_ok_and(|status| status.success()), "{from:?}");
 }
 
-/// Report R12: two of three nodes are started first. They are a majority without the acknowledged
+/// Two of three nodes are started first. They are a majority without the acknowledged
 /// messages, but one of them is only an old copy.
 #[tokio::test]
 async fn an_older_copy_of_a_node_loses_no_acknowledged_message() {
@@ -137,7 +137,7 @@ async fn a_machine_that_is_set_back_does_not_end_its_leader() {
     talk.cluster.verify().await;
 }
 
-/// Report R27: two of three nodes are gone, and the last one was restarted.
+/// Two of three nodes are gone, and the last one was restarted.
 #[tokio::test]
 async fn a_node_that_comes_back_alone_shows_what_it_has() {
     let mut talk = ChatFixture::start().await;

@@ -95,7 +95,7 @@ async fn a_million_records_are_backed_up_beside_writes() {
             "u{number}"
         );
     }
-    let [old, new] = [old, &node].map(|node| node.admin("verify").expect("verify responses"));
+    let [old, new] = [old, &node].map(|node| node.admin("verify").expect("verify responds"));
     assert_eq!(old["follows"], FOLLOWERS * FOLLOWERS, "{old:#}");
     for name in ["users", "follows", "messages", "difference_count"] {
         assert_eq!(old[name], new[name], "{name}");

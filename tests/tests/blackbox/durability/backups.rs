@@ -24,7 +24,7 @@ pub(crate) async fn run(words: &[&str]) -> Result<String, String> {
     run_for(TIMEOUT, words).await
 }
 
-/// Does the same for a command that may take longer.
+/// Like [`run`], for a command that may take longer.
 pub(crate) async fn run_for(limit: Duration, words: &[&str]) -> Result<String, String> {
     let mut command = command(yin());
     command.args(words);
@@ -56,7 +56,7 @@ pub(crate) async fn messages(client: &Client, from: &Login, to: &Login) -> Vec<S
 }
 
 fn applied(node: &Node) -> u64 {
-    let status = node.admin("status").expect("status responses");
+    let status = node.admin("status").expect("status responds");
     status["applied_index"].as_u64().expect("an index")
 }
 
@@ -153,7 +153,7 @@ async fn a_backup_under_load_is_restored_at_a_chosen_entry() {
     assert_eq!(texts.last().map(String::as_str), Some("chosen"));
     // Old tokens work, also for writes.
     send_message(&client, &ben, &anna, "hello").await;
-    let report = node.admin("verify").expect("verify responses");
+    let report = node.admin("verify").expect("verify responds");
     assert_eq!(report["difference_count"], 0, "{report:#}");
     let fetch = |client: &Client| {
         let request = client.raw(Method::GET, "/douyin/feed/");

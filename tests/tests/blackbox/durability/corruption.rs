@@ -149,7 +149,7 @@ async fn power_cut_on_all_three_at_once() {
         for client in cluster.clients() {
             load.check(&client).await;
         }
-        let status = cluster.nodes[0].admin("status").expect("status responses");
+        let status = cluster.nodes[0].admin("status").expect("status responds");
         assert_eq!(
             status["voters"],
             serde_json::json!([1, 2, 3]),
@@ -315,7 +315,7 @@ async fn a_file_that_cannot_be_read_ends_the_start_and_costs_nothing() {
     assert!(!data.join("damaged-1").exists(), "nothing was set aside");
     cluster.run(2);
     cluster.nodes[2].ready().await;
-    let status = cluster.nodes[2].admin("status").expect("status responses");
+    let status = cluster.nodes[2].admin("status").expect("status responds");
     assert_eq!(status["node"], 3);
     assert_eq!(status["voters"], serde_json::json!([1, 2, 3]));
     cluster.verify().await;

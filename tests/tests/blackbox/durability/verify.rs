@@ -117,7 +117,7 @@ async fn a_corrupt_counter_is_found() {
     cluster.run(0);
     cluster.nodes[0].ready().await;
 
-    let report = cluster.nodes[0].admin("verify").expect("verify responses");
+    let report = cluster.nodes[0].admin("verify").expect("verify responds");
     assert_eq!(report["difference_count"], 1, "{report:#}");
     let difference = &report["differences"][0];
     assert_eq!(difference["stored"], "2", "{difference}");

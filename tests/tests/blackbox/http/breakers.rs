@@ -123,7 +123,7 @@ async fn a_slow_bucket_is_left_alone_until_it_is_back() {
     let feeds = tokio::spawn(feeds_go_on(node.client(), Arc::clone(&is_over)));
     faults.always(InjectedFault::Hang);
     play_until_more(node, video, "open", changes_to(node, "open").await).await;
-    let status = node.admin("status").expect("status responses");
+    let status = node.admin("status").expect("status responds");
     assert_ne!(status["breakers"]["bucket"], "closed", "{status:#}");
 
     // Now it responds, but too late: one request tries, and the breaker opens again.
@@ -168,7 +168,7 @@ async fn at_once(client: &Client, request: impl Fn() -> RequestBuilder) -> Outco
 }
 
 #[tokio::test]
-async fn without_a_leader_a_node_responds_at_once_what_it_can() {
+async fn without_a_leader_a_node_serves_at_once_what_it_can() {
     let mut cluster = Cluster::start(2).await;
     has_risen(&cluster.nodes[0]).await;
     let leader = cluster.leader().await;

@@ -46,7 +46,7 @@ async fn repeated_errors_are_logged_once() {
 }
 
 /// Sends a request, and reads the response, which has no body.
-async fn send_request(connection: &mut TcpStream) {
+async fn check_health(connection: &mut TcpStream) {
     let request = b"HEAD /healthz HTTP/1.1\r\nHost: x\r\n\r\n";
     connection.write_all(request).await.expect("it is open");
     let mut response = Vec::new();
@@ -65,7 +65,7 @@ async fn after_a_minute_a_connection_is_still_open_and_failures_are_one_count() 
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
     let mut connection = TcpStream::connect(node.http).await.expect("connected");
-    send_request(&mut connection).await;
+    check_health(&mut connection).await;
     let client = node.client();
     let old = [("token", "yin1.1.old"), ("to_user_id", "1")];
     for _ in 0..50 {
@@ -74,7 +74,7 @@ async fn after_a_minute_a_connection_is_still_open_and_failures_are_one_count() 
     let mut byte = [0];
     let closed = tokio::time::timeout(LONGER_THAN_BALANCERS, connection.read(&mut byte)).await;
     assert!(closed.is_err(), "it was closed: {closed:?}");
-    send_request(&mut connection).await;
+    check_health(&mut connection).await;
     node.wait_for_log("repeated within the last minute").await;
     let log = node.log();
     assert!(log.contains("\"times\":49"), "{log}");

@@ -28,8 +28,8 @@ async fn got(request: RequestBuilder) -> (u16, String) {
     (status, response.text().await.expect("a body"))
 }
 
-/// Waits until a node responds to this to `/readyz`.
-async fn responses(client: &Client, status: u16, text: &str) {
+/// Waits until a node responds to `/readyz` with this status and text.
+async fn wait_for_readyz(client: &Client, status: u16, text: &str) {
     wait::until(&format!("{text} from /readyz"), TIMEOUT, || async {
         (got(get(client, "/readyz")).await == (status, text.to_owned())).then_some(())
     })
@@ -47,7 +47,7 @@ async fn outsiders_learn_ready_or_not_and_operators_the_rest() {
     })
     .await;
     let unauthenticated = cluster.nodes[0].client();
-    responses(&unauthenticated, 200, READY).await;
+    wait_for_readyz(&unauthenticated, 200, READY).await;
     let (status, text) = got(get(&unauthenticated, "/metrics")).await;
     assert!(status == 404 && !text.contains("yin_"), "{text}");
 
@@ -78,7 +78,7 @@ async fn outsiders_learn_ready_or_not_and_operators_the_rest() {
         .await;
 
     cluster.kill(1);
-    responses(&unauthenticated, 503, NOT_READY).await;
+    wait_for_readyz(&unauthenticated, 503, NOT_READY).await;
     let (status, reason) = got(get(&admin, "/readyz").bearer_auth(token)).await;
     assert!(status == 503 && reason.contains("no quorum"), "{reason}");
 }
@@ -95,7 +95,7 @@ async fn feed_without_host(node: SocketAddr) -> String {
 }
 
 #[tokio::test]
-async fn the_admin_port_responses_during_a_start_and_beside_silent_connections() {
+async fn the_admin_port_responds_during_a_start_and_beside_silent_connections() {
     let mut cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let login = client.register("anna").await;

@@ -42,7 +42,7 @@ impl Scraper {
     }
 
     /// Returns the response of its API, which must not be an error.
-    async fn send_request(&self, path: &str, query: &[(&str, &str)]) -> Value {
+    async fn get_json(&self, path: &str, query: &[(&str, &str)]) -> Value {
         let requested = self.http.get(format!("{}{path}", self.url)).query(query);
         let response = requested.send().await.expect("it responds");
         let body: Value = response.json().await.expect("JSON");
@@ -57,7 +57,7 @@ impl Scraper {
     /// Returns whether an expression has a value now.
     pub(crate) async fn has_data(&self, expression: &str) -> bool {
         let data = self
-            .send_request("/api/v1/query", &[("query", expression)])
+            .get_json("/api/v1/query", &[("query", expression)])
             .await;
         let mut series = data["result"].as_array().into_iter().flatten();
         series.any(|series| series["value"][1] != "NaN")
@@ -262,7 +262,7 @@ async fn every_expression_of_dashboards_and_alerts_finds_data() {
     })
     .await;
 
-    let rules = prometheus.send_request("/api/v1/rules", &[]).await;
+    let rules = prometheus.get_json("/api/v1/rules", &[]).await;
     let groups = rules["groups"].as_array().expect("groups").iter();
     let alerts = groups.flat_map(|group| group["rules"].as_array()).flatten();
     let alerts: Vec<&str> = alerts.filter_map(|alert| alert["query"].as_str()).collect();

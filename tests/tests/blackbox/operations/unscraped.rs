@@ -15,7 +15,7 @@ const MORE_MAX: u64 = 2 << 20;
 const BENCH_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Sends requests until this many were served.
-async fn send_request(node: &Node, enough: u64) {
+async fn run_reads(node: &Node, enough: u64) {
     let flags = "--users 2 --videos 2 --seconds 60 --connections 8 --scenario read-local";
     let mut done = 0;
     while done < enough {
@@ -48,12 +48,9 @@ async fn a_node_that_is_never_scraped_stays_as_small_as_another() {
     };
     let load = async {
         // Fills caches and pools, which belong to each node.
-        tokio::join!(send_request(read, 1), send_request(&unread, 1));
+        tokio::join!(run_reads(read, 1), run_reads(&unread, 1));
         let (of_read, of_unread) = tokio::join!(memory(read), memory(&unread));
-        tokio::join!(
-            send_request(read, REQUESTS),
-            send_request(&unread, REQUESTS)
-        );
+        tokio::join!(run_reads(read, REQUESTS), run_reads(&unread, REQUESTS));
         let (read_now, unread_now) = tokio::join!(memory(read), memory(&unread));
         [(of_read, read_now), (of_unread, unread_now)]
     };

@@ -76,7 +76,7 @@ async fn metadata_service() -> SocketAddr {
          <SessionToken>session</SessionToken><Expiration>2099-01-01T00:00:00Z</Expiration>\
          </Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>"
     );
-    responding(move |request| {
+    fake_store(move |request| {
         let body = match request.split(' ').nth(1) {
             Some("/latest/api/token") => "of-this-service".to_owned(),
             Some("/latest/meta-data/iam/security-credentials/") => "node".to_owned(),
@@ -92,11 +92,11 @@ async fn metadata_service() -> SocketAddr {
 
 /// A store that gives the same error for each request.
 pub(crate) async fn rejecting_store(status: u16, elements: &'static str) -> SocketAddr {
-    responding(move |_| (status, format!("<Error>{elements}</Error>"))).await
+    fake_store(move |_| (status, format!("<Error>{elements}</Error>"))).await
 }
 
 /// A server for short requests. `response` gets the text of each, and returns status and body.
-async fn responding(respond: impl Fn(&str) -> (u16, String) + Send + 'static) -> SocketAddr {
+async fn fake_store(respond: impl Fn(&str) -> (u16, String) + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("it is bound");
     tokio::spawn(async move {
@@ -216,7 +216,7 @@ async fn keys_in_files_are_read_again() {
     cluster.kill(0);
     let [(_, access_key), (_, secret_key)] = harness::cluster::KEYS;
     let (output, mut tokens) = mpsc::channel(1);
-    let store = responding(move |request| {
+    let store = fake_store(move |request| {
         let mut lines = request.lines();
         let token = lines.find_map(|line| line.strip_prefix("x-amz-security-token: "));
         // One at a time is enough.
@@ -282,7 +282,7 @@ async fn a_web_identity_needs_no_keys() {
 /// Such a store responds later than a node waits by default.
 #[tokio::test]
 #[ignore = "long: delays every S3 response by seconds"]
-async fn a_slow_store_works_with_more_timeout() {
+async fn a_slow_store_works_with_a_longer_timeout() {
     let mut cluster = Cluster::start(1).await;
     cluster.kill(0);
     cluster.configure("[s3]\nresponse_timeout_ms = 15_000\n");
