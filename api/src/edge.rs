@@ -164,7 +164,7 @@ impl Edge {
         estimate::estimates(&self.nodes(), &own, &neighbours)
     }
 
-    /// Returns the node that is clearly nearer to a client than this one, `me`. It is seldom computed again.
+    /// Returns the node that is clearly nearer to a client than this one, `me`. It is rarely recomputed.
     /// `own` returns the address at which the client reached this node. It decides which others the client
     /// can use.
     pub(crate) fn nearer_node(

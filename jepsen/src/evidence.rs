@@ -87,11 +87,11 @@ pub(crate) struct FaultEvent {
 pub(crate) enum FaultStep {
     /// The fault is in effect from now on.
     Installed,
-    /// An effect was seen (a packet dropped, a byte lost, a process gone). `detail` reports which.
+    /// An effect was seen (a packet dropped, a byte lost, a process gone). `detail` says which.
     Bit,
     /// It ended.
     Healed,
-    /// It was not installed. `detail` reports why.
+    /// It was not installed. `detail` says why.
     Skipped,
 }
 

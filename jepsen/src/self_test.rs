@@ -80,13 +80,17 @@ impl SelfTest {
             has_clocks: true,
         };
         crate::runtime()?.block_on(async {
-            let cx = self.cx(environment, options).await?;
+            let cx = self.start_cluster(environment, options).await?;
             Ok(self.each(&cx, &kinds).await)
         })
     }
 
     /// Starts a cluster under some load.
-    async fn cx(&self, environment: Environment, options: world::Options) -> Result<FaultContext> {
+    async fn start_cluster(
+        &self,
+        environment: Environment,
+        options: world::Options,
+    ) -> Result<FaultContext> {
         let begun = RunStart::now();
         let journal = Journal::new(&options.out, begun)?;
         let world = World::start(environment, options, begun).await?;

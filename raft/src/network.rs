@@ -118,7 +118,7 @@ pub(crate) struct Peer {
 type RpcResult<T> = Result<T, RPCError<Types>>;
 
 impl Peer {
-    async fn send_request<T: DeserializeOwned>(
+    async fn call_service<T: DeserializeOwned>(
         &self,
         service: Service,
         body: Bytes,
@@ -144,7 +144,7 @@ impl Peer {
             may_request.map_err(|rejection| RPCError::Unreachable(Unreachable::new(&rejection)))?;
         }
         let body = codec::encode(&WireVoteRequest::from(rpc));
-        let give: WireVoteResponse = self.send_request(service, body, timeout).await?;
+        let give: WireVoteResponse = self.call_service(service, body, timeout).await?;
         Ok(give.into())
     }
 
@@ -214,7 +214,7 @@ impl Peer {
         };
         let body = encode_append(&request);
         drop(request);
-        let appended: Appended = self.send_request(service, body, timeout).await?;
+        let appended: Appended = self.call_service(service, body, timeout).await?;
         if appended == Appended::Conflict && previous.is_none() {
             let reason = format!(
                 "node {} reports a conflict before the first entry",
@@ -273,7 +273,7 @@ impl RaftNetworkV2<Types> for Peer {
     ) -> RpcResult<AppendEntriesResponse<Types>> {
         let timeout = self.append_timeout.max(option.soft_ttl());
         let body = encode_append(&rpc);
-        let appended: Appended = self.send_request(service::APPEND, body, timeout).await?;
+        let appended: Appended = self.call_service(service::APPEND, body, timeout).await?;
         Ok(appended.into())
     }
 
@@ -388,7 +388,7 @@ impl RaftNetworkV2<Types> for Peer {
             last: req.last_log_id().map(|id| (*id).into()),
         });
         let transferred = self
-            .send_request(service::TRANSFER, body, option.soft_ttl())
+            .call_service(service::TRANSFER, body, option.soft_ttl())
             .await?;
         Ok(match transferred {
             Transferred::Done => Ok(()),

@@ -213,7 +213,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_leave_space_for_the_round_trip() {
+    fn times_allow_for_the_round_trip() {
         for longest_ms in [1, LAN_ROUND_TRIP_MS, WAN_ROUND_TRIP_MS, 600] {
             let timing = Timing::for_round_trip(longest_ms);
             assert!(timing.heartbeat_ms >= longest_ms, "{timing:?}");

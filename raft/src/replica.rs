@@ -152,7 +152,7 @@ impl Replica {
     }
 
     /// Applies a change: here if this node leads, otherwise in one hop at the leader. Retries with
-    /// the same request id until the timeout `timeout` expires. Returns once this node has applied
+    /// the same request id until `timeout` expires. Returns once this node has applied
     /// the change, so that a later read here sees it.
     ///
     /// A rejection is a [`Reply`], not an error.
@@ -184,7 +184,7 @@ impl Replica {
     /// Returns a view that is as fresh as `consistency` requests, or an error; never an older view.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] when there is none `timeout` this time, [`Error::FuturePosition`],
+    /// [`Error::Unavailable`] when there is none within `timeout`, [`Error::FuturePosition`],
     /// [`Error::Stopped`].
     pub async fn read(
         &self,

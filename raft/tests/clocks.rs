@@ -48,7 +48,7 @@ async fn a_wrong_clock_rejects_no_write() {
     assert_eq!(cluster.leader().await, leader, "no reason to hand over");
 }
 
-/// Report R3 on one node, which has only its own clock.
+/// A wrong clock on one node, which has only its own clock.
 #[tokio::test(start_paused = true)]
 async fn a_lone_leader_follows_its_clock_by_half_an_hour() {
     let cluster = Cluster::raised(1).await;

@@ -346,7 +346,7 @@ fn appends_come_back() {
 }
 
 #[test]
-fn invalid_bytes_are_rejected_as_text() {
+fn invalid_bytes_are_rejected_with_a_reason() {
     let newer = Bytes::from_static(&[2, 0, 0, 0]);
     let what = codec::decode_entry(&newer).unwrap_err();
     assert!(

@@ -78,7 +78,7 @@ async fn current(durability: &Arc<Durability>) -> Option<LogId> {
 /// The log behind the newer one is gone. With the older one, openraft would not start again, and a
 /// leader would send it forever to a follower that lacks entries after it.
 #[tokio::test]
-async fn a_snapshot_that_was_long_in_progress_does_not_replace_a_newer_one() {
+async fn a_slow_snapshot_does_not_replace_a_newer_one() {
     let state: Arc<dyn StateStore> = Arc::new(MemoryState::new());
     let disk = durability(&state);
     apply(&*state, log_id(5, 98));

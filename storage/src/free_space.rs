@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn the_disk_responds() {
+    fn the_free_space_of_a_real_disk_is_read() {
         let dir = tempfile::tempdir().unwrap();
         assert!(free_bytes(dir.path()).unwrap() > 0);
         assert!(Reserve::new(dir.path(), u64::MAX).check().unwrap().is_low);

@@ -138,7 +138,7 @@ pub trait StateStore: Send + Sync + 'static {
         self.build_snapshot_while(&|| true)
     }
 
-    /// Does the same as [`StateStore::build_snapshot`], but can be cancelled. It calls `is_wanted`
+    /// Like [`StateStore::build_snapshot`], but can be cancelled. It calls `is_wanted`
     /// repeatedly while it writes. When that returns false, it stops and removes what it wrote.
     ///
     /// # Errors

@@ -87,7 +87,7 @@ fn check(log: &SegmentLog) -> u64 {
     entries.len() as u64
 }
 
-/// Does the same, and checks that the log accepts more entries after the cut.
+/// Like [`last_of`], but also checks that the log accepts more entries after the cut.
 fn last_of_and_on(dir: &Path) -> u64 {
     let log = open(dir, SEGMENT);
     let last = check(&log);

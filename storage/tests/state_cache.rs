@@ -69,14 +69,14 @@ fn call() -> impl Strategy<Value = Call> {
 }
 
 /// The same state on disk and in memory.
-struct Both {
+struct StatePair {
     disk: RocksState,
     memory: MemoryState,
     views: Vec<(MarkedView, MarkedView)>,
     snapshots: Option<(String, String)>,
 }
 
-impl Both {
+impl StatePair {
     fn make(&mut self, call: &Call, number: usize) {
         match call {
             Call::Commit(changes) => {
@@ -145,7 +145,7 @@ proptest! {
             value_cache_bytes: if is_small { 64 << 10 } else { 4 << 20 },
             ..options()
         };
-        let mut both = Both {
+        let mut both = StatePair {
             disk: RocksState::create(dir.path(), &owner(1), options).unwrap(),
             memory: MemoryState::new(),
             views: Vec::new(),

@@ -101,7 +101,7 @@ pub(crate) fn flip(path: &Path, at: usize, mask: u8) {
     try_flip(path, at, mask).unwrap();
 }
 
-/// Does the same with a file that its owner may remove at any moment.
+/// Like [`flip`], for a file that its owner may remove at any moment.
 pub(crate) fn try_flip(path: &Path, at: usize, mask: u8) -> io::Result<()> {
     // In place, because RocksDB may read the file at the same time.
     let file = fs::File::options().read(true).write(true).open(path)?;

@@ -40,7 +40,7 @@ build() {
 # Prints how many instructions and allocations this many requests took, with the start of the program.
 count() {
     local program=$1 kind=$2 requests=$3
-    if ! valgrind --tool=callgrind --toggle-collect=ratchet::Served::send_request --separate-threads=yes \
+    if ! valgrind --tool=callgrind --toggle-collect=ratchet::Served::handle --separate-threads=yes \
         --compress-strings=no --callgrind-out-file="$scratch/profile" \
         "$program" --kind "$kind" --requests "$requests" --users 20 --videos 60 --edges 8 \
         >"$scratch/log" 2>&1; then

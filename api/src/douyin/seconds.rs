@@ -1,6 +1,6 @@
 //! Supports clients that truncate times to seconds.
 //!
-//! Such a client requests the messages after the second of its last message, and cannot report which messages of that
+//! Such a client requests the messages after the second of its last message, and cannot tell which messages of that
 //! second it already has. It therefore receives each second as a whole, shortly after that second ends:
 //!
 //! ```text

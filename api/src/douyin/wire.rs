@@ -276,7 +276,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_are_reported_in_the_zone() {
+    fn dates_are_formatted_in_the_time_zone() {
         let shanghai = TimeZone::get("Asia/Shanghai").unwrap();
         let time = Timestamp(1_704_038_399_999); // 2023-12-31T15:59:59.999Z
         assert_eq!(month_and_day(time, &shanghai), "12-31");
@@ -288,17 +288,17 @@ mod tests {
     #[test]
     fn responses_begin_with_their_status() {
         #[derive(Serialize)]
-        struct Nothing {}
+        struct Empty {}
         #[derive(Serialize)]
-        struct Something {
+        struct WithField {
             next_time: u64,
         }
         assert_eq!(
-            success(&Nothing {}).unwrap(),
+            success(&Empty {}).unwrap(),
             r#"{"status_code":0,"status_msg":"success"}"#
         );
         assert_eq!(
-            success(&Something { next_time: 7 }).unwrap(),
+            success(&WithField { next_time: 7 }).unwrap(),
             r#"{"status_code":0,"status_msg":"success","next_time":7}"#
         );
         assert_eq!(

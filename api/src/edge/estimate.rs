@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_in_a_custom_socket_path_do_not_count() {
+    fn neighbours_in_another_location_do_not_count() {
         // They are next to node 1, so their way to node 3 is another one.
         let neighbours: [&[(u64, u64)]; 2] = [&[(1, 2), (3, 81)], &[(1, 85), (3, 4)]];
         let found = estimate(3, &[(1, 85)], &neighbours).unwrap();

@@ -106,7 +106,7 @@ mod tests {
             .collect()
     }
 
-    fn reported(uri: &str, pairs: &[(&'static str, &str)], is_proxied: bool) -> Option<String> {
+    fn base_url_of(uri: &str, pairs: &[(&'static str, &str)], is_proxied: bool) -> Option<String> {
         reached(uri, pairs, is_proxied, false)
     }
 
@@ -152,13 +152,16 @@ mod tests {
     #[test]
     fn the_clients_own_host_is_used() {
         let host = [("host", "10.0.2.2:8080")];
-        assert_eq!(reported("/", &host, false).unwrap(), "http://10.0.2.2:8080");
         assert_eq!(
-            reported("/", &[("host", "[::1]:80")], false).unwrap(),
+            base_url_of("/", &host, false).unwrap(),
+            "http://10.0.2.2:8080"
+        );
+        assert_eq!(
+            base_url_of("/", &[("host", "[::1]:80")], false).unwrap(),
             "http://[::1]:80"
         );
         assert_eq!(
-            reported("http://h2.example/x", &[], false).unwrap(),
+            base_url_of("http://h2.example/x", &[], false).unwrap(),
             "http://h2.example"
         );
     }
@@ -182,9 +185,9 @@ mod tests {
     #[test]
     fn a_host_that_is_none_is_not_repeated() {
         for wrong in ["u@h", "a/b", "a b", "", "a\"b", "a<b>", "a,b", "a%2e"] {
-            assert_eq!(reported("/", &[("host", wrong)], false), None, "{wrong}");
+            assert_eq!(base_url_of("/", &[("host", wrong)], false), None, "{wrong}");
         }
-        assert_eq!(reported("/", &[], false), None);
+        assert_eq!(base_url_of("/", &[], false), None);
     }
 
     #[test]
@@ -194,9 +197,12 @@ mod tests {
             ("x-forwarded-host", "outer.example, inner"),
             ("x-forwarded-proto", "https"),
         ];
-        assert_eq!(reported("/", &pairs, false).unwrap(), "http://inner:8080");
         assert_eq!(
-            reported("/", &pairs, true).unwrap(),
+            base_url_of("/", &pairs, false).unwrap(),
+            "http://inner:8080"
+        );
+        assert_eq!(
+            base_url_of("/", &pairs, true).unwrap(),
             "https://outer.example"
         );
     }
@@ -236,8 +242,16 @@ mod tests {
                 "https://outer.example",
             ),
         ] {
-            assert_eq!(reported("/", &pairs, true).unwrap(), expected, "{pairs:?}");
-            assert!(reported("/", &pairs, false).unwrap().starts_with("http://"));
+            assert_eq!(
+                base_url_of("/", &pairs, true).unwrap(),
+                expected,
+                "{pairs:?}"
+            );
+            assert!(
+                base_url_of("/", &pairs, false)
+                    .unwrap()
+                    .starts_with("http://")
+            );
         }
     }
 }

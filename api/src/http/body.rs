@@ -37,7 +37,7 @@ pub(crate) fn content_type(headers: &HeaderMap) -> &str {
         .unwrap_or_default()
 }
 
-/// Reports what a body is that no parameters are read from.
+/// Describes a body from which no parameters are read.
 pub(crate) fn describe_body(headers: &HeaderMap) -> String {
     let cut = |text: &str| -> String { text.chars().take(REPEATED_CHARACTERS_MAX).collect() };
     match (compression(headers), content_type(headers)) {

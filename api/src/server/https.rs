@@ -71,7 +71,7 @@ impl Https {
     /// Reads the certificate. Returns `None` if the settings name none.
     ///
     /// # Errors
-    /// When a file cannot be read, or the key does not belong to the certificate. The text reports what to do.
+    /// When a file cannot be read, or the key does not belong to the certificate. The message says what to do.
     pub fn open(files: &HttpsFiles) -> Result<Option<Self>, UnusableCertificate> {
         let certificate = UsedCertificate::open(files)?.map(Arc::new);
         Ok(certificate.map(|it| Self::new(it.clone(), Source::Files(it))))
@@ -233,7 +233,7 @@ mod tests {
     use crate::limits::connections::Usage;
 
     /// Asks from `peer` without TLS. Returns the status and where the response leads.
-    async fn send_request(peer: &str, url: &str, host: Option<&str>) -> (u16, String) {
+    async fn plain_get(peer: &str, url: &str, host: Option<&str>) -> (u16, String) {
         let plain = PlainRequests {
             proxies: Networks::parse(&["10.0.0.0/8".to_owned()]).unwrap(),
             ..PlainRequests::default()
@@ -266,7 +266,7 @@ mod tests {
         let url = "/douyin/feed/?latest_time=1";
         let there = "https://yin.example:8080/douyin/feed/?latest_time=1";
         assert_eq!(
-            send_request("192.0.2.1", url, host).await,
+            plain_get("192.0.2.1", url, host).await,
             (307, there.to_owned())
         );
         for (peer, url, host, status) in [
@@ -275,7 +275,7 @@ mod tests {
             ("192.0.2.1", "/healthz", None, 200),
             ("192.0.2.1", "/", None, 400),
         ] {
-            let response = send_request(peer, url, host).await;
+            let response = plain_get(peer, url, host).await;
             assert_eq!(response, (status, String::new()), "{peer} {url}");
         }
     }

@@ -152,7 +152,7 @@ pub(crate) fn registered(app: &App, name: &str, address: IpAddr) {
     app.parts.logins.end(attempt, LoginOutcome::Registered);
 }
 
-/// A try that passed. Dropped before `checker`, it does not count.
+/// A try that passed. If it is dropped before its outcome is set, it does not count.
 pub(crate) struct PendingLogin {
     logins: Arc<dyn Logins>,
     attempt: LoginAttempt,

@@ -163,9 +163,9 @@ impl Reader {
 mod tests {
     use super::*;
 
-    struct Ones;
+    struct ConstantRandom;
 
-    impl Random for Ones {
+    impl Random for ConstantRandom {
         fn fill(&self, bytes: &mut [u8]) {
             bytes.fill(1);
         }
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn a_token_finds_back_to_its_hash() {
-        let token = NewToken::new(&Ones);
+        let token = NewToken::new(&ConstantRandom);
         let text = token.text(Position {
             epoch: 1,
             index: 77,

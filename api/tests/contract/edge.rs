@@ -18,7 +18,7 @@ fn add_nodes(cluster: &Cluster, apart_ms: u64) {
     add_nodes_with(cluster, apart_ms, UrlSource::Listening);
 }
 
-/// Does the same. `third` reports where the address of the third node comes from.
+/// Like [`add_nodes`]. `third` specifies where the address of the third node comes from.
 fn add_nodes_with(cluster: &Cluster, apart_ms: u64, third: UrlSource) {
     let first = cluster.first().url("");
     let nodes = [(1, first.as_str()), (2, SECOND), (3, THIRD)].map(|(id, url)| {
@@ -115,7 +115,7 @@ async fn neighbours_share_what_they_measure() {
 }
 
 #[tokio::test]
-async fn a_wrong_report_reports_what_is_wrong() {
+async fn an_invalid_report_is_rejected_with_a_reason() {
     let cluster = Cluster::one().await;
     add_nodes(&cluster, 1);
     for (times, message) in [

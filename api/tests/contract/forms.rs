@@ -205,7 +205,7 @@ async fn a_body_that_is_not_read_is_named() {
 }
 
 #[tokio::test]
-async fn a_text_in_a_invalid_encoding_is_named() {
+async fn a_parameter_with_an_invalid_encoding_is_named() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let user = client.register("anna").await;

@@ -74,7 +74,7 @@ impl Server {
 }
 
 #[tokio::test]
-async fn one_port_speaks_https_and_responses_plain_health_checks() {
+async fn one_port_serves_https_and_plain_health_checks() {
     let server = Server::start(api::starting(), &options(), 16).await;
     let client = server.client(|client| client);
     for (client, version) in [

@@ -15,7 +15,7 @@ async fn video(cluster: &Cluster) -> String {
         .to_owned()
 }
 
-async fn send_request(method: Method, url: &str, headers: &[(&str, &str)]) -> Response {
+async fn fetch_media(method: Method, url: &str, headers: &[(&str, &str)]) -> Response {
     let mut request = reqwest::Client::new().request(method, url);
     for (name, value) in headers {
         request = request.header(*name, *value);
@@ -34,7 +34,7 @@ fn header<'a>(response: &'a Response, name: &str) -> &'a str {
 async fn a_video_is_sent_whole_or_in_parts() {
     let cluster = Cluster::one().await;
     let url = video(&cluster).await;
-    let whole = send_request(Method::GET, &url, &[("Accept-Encoding", "gzip")]).await;
+    let whole = fetch_media(Method::GET, &url, &[("Accept-Encoding", "gzip")]).await;
     assert_eq!(whole.status(), 200);
     let size = H264.len();
     for (name, value) in [
@@ -58,7 +58,7 @@ async fn a_video_is_sent_whole_or_in_parts() {
         ("bytes=-100", size - 100, size - 1),
         ("bytes=0-999999999", 0, size - 1),
     ] {
-        let part = send_request(Method::GET, &url, &[("Range", range)]).await;
+        let part = fetch_media(Method::GET, &url, &[("Range", range)]).await;
         assert_eq!(part.status(), 206, "{range}");
         assert_eq!(
             header(&part, "content-range"),
@@ -71,14 +71,14 @@ async fn a_video_is_sent_whole_or_in_parts() {
         assert_eq!(part.bytes().await.unwrap(), &H264[first..=last], "{range}");
     }
     for range in ["bytes=999999999-", "bytes=-0"] {
-        let outside = send_request(Method::GET, &url, &[("Range", range)]).await;
+        let outside = fetch_media(Method::GET, &url, &[("Range", range)]).await;
         assert_eq!(outside.status(), 416, "{range}");
         assert_eq!(header(&outside, "content-range"), format!("bytes */{size}"));
         assert!(outside.text().await.unwrap().contains("4006"));
     }
     for odd in ["bytes=5-2", "lines=1-2", "bytes=0-1,4-5"] {
         assert_eq!(
-            send_request(Method::GET, &url, &[("Range", odd)])
+            fetch_media(Method::GET, &url, &[("Range", odd)])
                 .await
                 .status(),
             200,
@@ -91,10 +91,10 @@ async fn a_video_is_sent_whole_or_in_parts() {
 async fn a_cached_file_is_not_sent_again() {
     let cluster = Cluster::one().await;
     let url = video(&cluster).await;
-    let etag = header(&send_request(Method::GET, &url, &[]).await, "etag").to_owned();
+    let etag = header(&fetch_media(Method::GET, &url, &[]).await, "etag").to_owned();
     assert!(etag.starts_with('"') && etag.len() > 20, "{etag}");
     cluster.blobs.set_down(true);
-    let same = send_request(
+    let same = fetch_media(
         Method::GET,
         &url,
         &[("If-None-Match", &etag), ("Range", "bytes=0-1")],
@@ -107,7 +107,7 @@ async fn a_cached_file_is_not_sent_again() {
     assert!(same.bytes().await.unwrap().is_empty());
     cluster.blobs.set_down(false);
     let with = async |value: &str| {
-        send_request(
+        fetch_media(
             Method::GET,
             &url,
             &[("Range", "bytes=0-1"), ("If-Range", value)],
@@ -125,21 +125,21 @@ async fn head_has_all_but_the_body_and_a_player_waits_for_the_bucket() {
     let cluster = Cluster::one().await;
     let url = video(&cluster).await;
     cluster.blobs.set_down(true);
-    let head = send_request(Method::HEAD, &url, &[]).await;
+    let head = fetch_media(Method::HEAD, &url, &[]).await;
     assert_eq!(head.status(), 200);
     assert_eq!(header(&head, "content-length"), H264.len().to_string());
     // Ranges are for GET only.
-    let ranged = send_request(Method::HEAD, &url, &[("Range", "bytes=0-9")]).await;
+    let ranged = fetch_media(Method::HEAD, &url, &[("Range", "bytes=0-9")]).await;
     assert_eq!(ranged.status(), 200);
     assert_eq!(header(&ranged, "content-length"), H264.len().to_string());
     // Browsers take a 503 as final.
-    let waiting = send_request(Method::GET, &url, &[("Range", "bytes=5-")]).await;
+    let waiting = fetch_media(Method::GET, &url, &[("Range", "bytes=5-")]).await;
     assert_eq!(waiting.status(), 206);
     cluster.blobs.set_down(false);
     assert_eq!(waiting.bytes().await.unwrap(), &H264[5..]);
     // This does not pass by itself, so waiting is no use.
     cluster.blobs.set_rejecting(true);
-    let rejected = send_request(Method::GET, &url, &[]).await;
+    let rejected = fetch_media(Method::GET, &url, &[]).await;
     assert_eq!(rejected.status(), 503);
     assert!(!header(&rejected, "retry-after").is_empty());
     assert!(rejected.text().await.unwrap().contains("5005"));
@@ -181,7 +181,7 @@ async fn path_traversal_is_rejected() {
     }
     // Its extension does not matter, its tag does.
     let bare = url.trim_end_matches(".mp4");
-    assert_eq!(send_request(Method::GET, bare, &[]).await.status(), 200);
+    assert_eq!(fetch_media(Method::GET, bare, &[]).await.status(), 200);
 }
 
 /// Sends a path as it is; HTTP clients would normalise it.
@@ -204,7 +204,7 @@ async fn everybody_has_a_picture() {
         ("/static/background/5.jpg", "image/jpeg"),
     ] {
         let url = cluster.first().url(path);
-        let got = send_request(Method::GET, &url, &[]).await;
+        let got = fetch_media(Method::GET, &url, &[]).await;
         assert_eq!(
             (got.status().as_u16(), header(&got, "content-type")),
             (200, content_type)
@@ -212,9 +212,9 @@ async fn everybody_has_a_picture() {
         let etag = header(&got, "etag").to_owned();
         let size = got.bytes().await.unwrap().len();
         assert!(size > 100);
-        let same = send_request(Method::GET, &url, &[("If-None-Match", &etag)]).await;
+        let same = fetch_media(Method::GET, &url, &[("If-None-Match", &etag)]).await;
         assert_eq!(same.status(), 304);
-        let head = send_request(Method::HEAD, &url, &[]).await;
+        let head = fetch_media(Method::HEAD, &url, &[]).await;
         assert_eq!(header(&head, "content-length"), size.to_string());
     }
 }
@@ -228,7 +228,7 @@ async fn urls_begin_with_what_the_client_used_unless_configured() {
         "{own}"
     );
     let seen = async |cluster: &Cluster, headers: &[(&str, &str)]| {
-        let feed = send_request(Method::GET, &cluster.first().url("/douyin/feed/"), headers).await;
+        let feed = fetch_media(Method::GET, &cluster.first().url("/douyin/feed/"), headers).await;
         let feed: serde_json::Value = feed.json().await.unwrap();
         feed["video_list"][0]["cover_url"]
             .as_str()

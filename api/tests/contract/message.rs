@@ -80,7 +80,7 @@ impl Clock for ManualClock {
     }
 }
 
-/// A client that cuts off the milliseconds cannot report which messages of a second it has.
+/// A client that cuts off the milliseconds cannot tell which messages of a second it has.
 #[tokio::test]
 async fn a_poll_in_seconds_brings_each_message_once() {
     const COUNT: usize = 30;

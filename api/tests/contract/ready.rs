@@ -41,7 +41,7 @@ async fn a_draining_node_is_not_ready_and_still_serves() {
 }
 
 #[tokio::test]
-async fn clients_are_described_ready_or_not_and_no_more() {
+async fn clients_learn_only_whether_the_node_is_ready() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     for (is_draining, status, body) in [(false, 200, READY), (true, 503, NOT_READY)] {

@@ -41,7 +41,7 @@ async fn with_position(cluster: &Cluster, position: &str) -> TestResponse {
 }
 
 #[tokio::test]
-async fn positions_that_are_none_are_reported() {
+async fn invalid_positions_are_reported() {
     let cluster = Cluster::one().await;
     let node = cluster.first();
     let good = cluster.client().get("/douyin/feed/").await;

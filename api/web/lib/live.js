@@ -23,7 +23,7 @@ export function onEvents(kinds, listener) {
   return latest.subscribe((event) => kinds.includes(event.kind) && listener(event));
 }
 
-/** Does the same while a component is shown. */
+/** Like `onEvents`, while a component is shown. */
 export function useEvents(kinds, listener) {
   const current = useRef(null);
   current.current = listener;

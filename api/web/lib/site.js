@@ -17,7 +17,7 @@ export function hasFeature(name) {
   return Boolean(site.value?.features.includes(name));
 }
 
-/** Does the same, and draws the component again when the site changes. */
+/** Like `hasFeature`, but draws the component again when the site changes. */
 export function useFeature(name) {
   useStore(site);
   return hasFeature(name);

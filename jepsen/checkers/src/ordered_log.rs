@@ -18,7 +18,7 @@ pub fn check(calls: &[Call]) -> Verdict {
     check_limited(calls, UNLIMITED)
 }
 
-/// Does the same where one response has at most `most` texts. A read of the whole log shows the
+/// Like [`check`], where one response has at most `most` texts. A read of the whole log shows the
 /// latest ones. One with a cursor or a sender shows the first ones.
 pub fn check_limited(calls: &[Call], most: usize) -> Verdict {
     logs(calls)

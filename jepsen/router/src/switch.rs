@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn healing_delivers_what_is_in_progress_in_its_order() {
+    fn healing_delivers_packets_in_transit_in_order() {
         let mut switch = switch(Link {
             delay: ms(60_000),
             jitter: ms(10_000),

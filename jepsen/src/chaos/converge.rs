@@ -62,7 +62,7 @@ async fn blobs(world: &World) -> Verdict {
             reason: "there is no node to query".into(),
         };
     };
-    let report = admin::send_request(&node.data, "verify/blobs", VERIFY).await;
+    let report = admin::get_json(&node.data, "verify/blobs", VERIFY).await;
     match report.map(|report| (report["missing_count"].as_u64(), report)) {
         Ok((Some(0), report)) => {
             println!("blobs      {} referenced, none missing", report["named"]);
@@ -132,7 +132,7 @@ async fn recount(node: &Node) -> Verdict {
 }
 
 async fn differences(node: &Node) -> Result<(u64, String)> {
-    let report = admin::send_request(&node.data, "verify", VERIFY).await?;
+    let report = admin::get_json(&node.data, "verify", VERIFY).await?;
     let count = report["difference_count"].as_u64();
     let reported = report["differences"].as_array().into_iter().flatten();
     let reported: Vec<String> = reported.take(REPORTED).map(ToString::to_string).collect();

@@ -14,7 +14,7 @@ pub(crate) struct Finding {
     pub(crate) promise: String,
     pub(crate) measured: String,
     pub(crate) outcome: Outcome,
-    /// The promise reports how quick something is.
+    /// The promise is about latency.
     #[serde(skip)]
     is_about_time: bool,
 }

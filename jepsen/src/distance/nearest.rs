@@ -48,7 +48,7 @@ async fn query_all(region: &Region, when: &str) -> Result<Finding> {
                 let mut named = Vec::new();
                 for _ in 0..REQUESTS {
                     // A new connection each time, as from a new client.
-                    named.push(send_request(&ZoneClient::new()?, &url).await);
+                    named.push(nearest_url(&ZoneClient::new()?, &url).await);
                 }
                 anyhow::Ok(named)
             };
@@ -69,7 +69,7 @@ async fn query_all(region: &Region, when: &str) -> Result<Finding> {
 }
 
 /// Returns the URL of the node that is named first.
-async fn send_request(phone: &ZoneClient, node: &str) -> Result<String> {
+async fn nearest_url(phone: &ZoneClient, node: &str) -> Result<String> {
     let request = Request::new("/edge/nearest").with("limit", "3");
     let reply = phone.get(node, &request).await?;
     let url = reply.json["nodes"][0]["url"].as_str();

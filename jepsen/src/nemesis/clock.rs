@@ -25,7 +25,7 @@ enum Kind {
 
 struct Clocks(&'static str, Kind, Targets);
 
-struct Off {
+struct SkewedClocks {
     nodes: Vec<Arc<Node>>,
     detail: String,
     /// The offset that the nodes should measure, if it is large enough.
@@ -102,7 +102,7 @@ impl Nemesis for Clocks {
             }
         };
         let seen = is_seen && jump_ms.unsigned_abs() >= SEEN_FROM_MS;
-        Ok(Box::new(Off {
+        Ok(Box::new(SkewedClocks {
             nodes,
             detail,
             seen_ms: seen.then_some(jump_ms),
@@ -143,7 +143,7 @@ async fn strobe_task(nodes: Vec<Arc<Node>>, offset_ns: i64, pause: Duration) {
 }
 
 #[async_trait]
-impl Fault for Off {
+impl Fault for SkewedClocks {
     fn targets(&self) -> Vec<String> {
         names(&self.nodes)
     }
@@ -181,7 +181,7 @@ impl Fault for Off {
     }
 }
 
-impl Off {
+impl SkewedClocks {
     fn are_loaded(&self) -> bool {
         let mut nodes = self.nodes.iter();
         nodes.all(|node| {
@@ -197,7 +197,7 @@ impl Off {
 
 /// Returns how far the node's clock is from that of a node in `right`, by its own measurement.
 async fn offset_ms(node: &Node, right: &[String]) -> Option<i64> {
-    let members = admin::send_request(&node.data, "members", Duration::from_secs(2)).await;
+    let members = admin::get_json(&node.data, "members", Duration::from_secs(2)).await;
     let members = members.ok()?;
     let reported = members.as_array()?.iter().find(|member| {
         let url = member["http_url"].as_str().unwrap_or_default();

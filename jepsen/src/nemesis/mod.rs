@@ -82,7 +82,7 @@ pub(crate) struct FaultContext {
 /// Why a fault was not installed.
 #[derive(Debug)]
 pub(crate) enum InjectionError {
-    /// It makes no sense right now. The text reports why.
+    /// It makes no sense right now. The message says why.
     Skip(String),
     /// The harness failed.
     Failed(anyhow::Error),

@@ -95,8 +95,7 @@ impl Fault for Moved {
         };
         let known = wait::within(KNOWN_TIMEOUT, || async {
             let leader = cx.world.leader().await?;
-            let members =
-                admin::send_request(&leader.data, "members", Duration::from_secs(2)).await;
+            let members = admin::get_json(&leader.data, "members", Duration::from_secs(2)).await;
             let members = members.ok()?;
             let is_all = wanted.iter().all(|address| is_known(&members, address));
             is_all.then_some(())
@@ -262,12 +261,12 @@ impl Fault for RunningSecondCluster {
 
     async fn effect(&mut self, _: &FaultContext) -> Option<String> {
         let leads = wait::within(LEADS_TIMEOUT, || async {
-            let status = admin::send_request(&self.data, "status", Duration::from_secs(2)).await;
+            let status = admin::get_json(&self.data, "status", Duration::from_secs(2)).await;
             (status.ok()?["role"] == "leader").then_some(())
         });
         leads.await?;
         // Lists the bucket, as the cluster's own sweep does.
-        let seen = admin::send_request(&self.data, "verify/blobs", Duration::from_secs(10)).await;
+        let seen = admin::get_json(&self.data, "verify/blobs", Duration::from_secs(10)).await;
         seen.is_ok()
             .then(|| "it has elected a leader, and reads the bucket".into())
     }

@@ -225,7 +225,7 @@ fn picture(shown: &[Shown<'_>], mutate: &TimeAxis, view: &View<'_>) -> String {
 type Mentioned = Vec<(String, String)>;
 
 /// Groups the operations by process, first those that the checker names, then by time. Each also
-/// gets what the others wrote, so that a list can report whether it has it.
+/// gets what the others wrote, so that a list shows whether it has it.
 fn by_process<'s, 'a>(shown: &'s [Shown<'a>]) -> Vec<(u64, Vec<(&'s Shown<'a>, Mentioned)>)> {
     let mentioned: Mentioned = shown
         .iter()

@@ -27,7 +27,7 @@ const DELETES_ONE_IN: u64 = 12;
 
 /// A comment with a known id.
 #[derive(Clone)]
-struct Own {
+struct OwnComment {
     video: String,
     id: String,
     text: String,
@@ -38,7 +38,7 @@ struct Comments {
     stage: WorkloadContext,
     videos: Rotation<String>,
     /// Acknowledged and not deleted yet.
-    own: Mutex<Vec<Own>>,
+    own: Mutex<Vec<OwnComment>>,
 }
 
 pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
@@ -115,7 +115,7 @@ impl Comments {
         };
         if let Some(body) = client.write(&request, action).await {
             let id = id(&body.json["comment"]["id"]);
-            let own = Own {
+            let own = OwnComment {
                 video,
                 id,
                 text,
@@ -138,7 +138,7 @@ impl Comments {
     }
 
     /// Each comment is deleted at most once, so that the outcome stays clear.
-    async fn delete_own(&self, client: &mut Client, own: Own) {
+    async fn delete_own(&self, client: &mut Client, own: OwnComment) {
         let request = Request::new("/douyin/comment/action/")
             .with("token", &own.author.token)
             .with("video_id", &own.video)
@@ -210,7 +210,7 @@ impl Comments {
     }
 
     /// Takes a comment that may be deleted, by its text.
-    fn own_of(&self, text: &str) -> Option<Own> {
+    fn own_of(&self, text: &str) -> Option<OwnComment> {
         let mut own = self.own.lock();
         let which = own.iter().position(|own| own.text == text)?;
         Some(own.swap_remove(which))

@@ -27,7 +27,7 @@ pub(crate) struct Status {
 }
 
 /// Sends a request to the admin socket in `data`.
-pub(crate) async fn send_request(data: &Path, what: &str, timeout: Duration) -> Result<Value> {
+pub(crate) async fn get_json(data: &Path, what: &str, timeout: Duration) -> Result<Value> {
     let (status, body) = admin_request(data, what, timeout).await?;
     if !status.is_success() {
         bail!("{what}: {status}: {body}");

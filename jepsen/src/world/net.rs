@@ -38,7 +38,7 @@ impl Net {
         }
     }
 
-    /// Does the same. Both outputs of the process are appended to `log`.
+    /// Like [`Self::spawn`]. Both outputs of the process are appended to `log`.
     pub(crate) fn start(
         &self,
         member: Member,

@@ -239,7 +239,7 @@ impl Node {
 
     /// Returns what the node reports about itself.
     pub(crate) async fn status(&self) -> Result<Status> {
-        let status = admin::send_request(&self.data, "status", RESPONSE).await?;
+        let status = admin::get_json(&self.data, "status", RESPONSE).await?;
         serde_json::from_value(status).context("reading the status")
     }
 
@@ -263,7 +263,7 @@ impl Node {
     /// Returns the reason, as its admin socket gives it. Older builds give it to all clients, in
     /// the error of [`Node::is_ready`].
     pub(crate) async fn unready_reason(&self) -> String {
-        match admin::send_request(&self.data, "readyz", REASONS).await {
+        match admin::get_json(&self.data, "readyz", REASONS).await {
             Ok(_) => "it is by now".to_owned(),
             Err(reason) => format!("{reason:#}"),
         }

@@ -42,10 +42,10 @@ impl Probe {
     /// Returns the longest stall between two moments, in milliseconds.
     pub(crate) fn worst_ms(&self, from_ns: u64, until_ns: u64) -> u64 {
         let stalls = self.shared.stalls.lock();
-        let timeout = stalls
+        let in_range = stalls
             .iter()
             .filter(|(time, _)| (from_ns..=until_ns).contains(time));
-        timeout.map(|(_, stall)| *stall).max().unwrap_or(0)
+        in_range.map(|(_, stall)| *stall).max().unwrap_or(0)
     }
 }
 

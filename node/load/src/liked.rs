@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn likes_are_new_and_then_revoked() {
+    fn likes_are_new_and_then_undone() {
         let (videos, turn) = (8, 9);
         let liked = Liked {
             from: vec![0, 6, 3],

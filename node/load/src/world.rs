@@ -301,9 +301,9 @@ fn action(is_on: bool) -> u8 {
 /// and so on.
 pub fn pair(number: u64, lefts: usize, rights: usize) -> (usize, usize, bool) {
     let (lefts, rights) = (lefts.max(1) as u64, rights.max(1) as u64);
-    let timeout = number % (lefts * rights);
-    let left = timeout % lefts;
-    let right = (timeout / lefts + left) % rights;
+    let remainder = number % (lefts * rights);
+    let left = remainder % lefts;
+    let right = (remainder / lefts + left) % rights;
     let index = |number| usize::try_from(number).expect("below a usize");
     let is_on = (number / (lefts * rights)).is_multiple_of(2);
     (index(left), index(right), is_on)

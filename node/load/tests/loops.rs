@@ -9,12 +9,12 @@ use load::{LoadError, Moment, Pace, Plan, Until, Work, drive};
 
 /// A server that stalls once per connection, for `length`, and is quick otherwise.
 #[derive(Clone)]
-struct StandsStill {
+struct StallingWork {
     length: Duration,
     operations: Arc<AtomicU64>,
 }
 
-impl StandsStill {
+impl StallingWork {
     fn new(length: Duration) -> Self {
         Self {
             length,
@@ -23,7 +23,7 @@ impl StandsStill {
     }
 }
 
-impl Work for StandsStill {
+impl Work for StallingWork {
     type Client = Cell<bool>;
 
     fn name(&self) -> &str {
@@ -56,7 +56,7 @@ fn plan(pace: Pace, until: Until) -> Plan {
 
 #[test]
 fn an_open_loop_charges_for_everybody_who_came_meanwhile() {
-    let work = StandsStill::new(Duration::from_millis(500));
+    let work = StallingWork::new(Duration::from_millis(500));
     let pace = Pace::Open {
         per_second: 1_000.0,
     };
@@ -75,7 +75,7 @@ fn an_open_loop_charges_for_everybody_who_came_meanwhile() {
 
 #[test]
 fn a_closed_loop_counts_one_slow_operation_once() {
-    let work = StandsStill::new(Duration::from_millis(200));
+    let work = StallingWork::new(Duration::from_millis(200));
     let stats = drive(
         &plan(Pace::Closed, Until::Count(10_000)),
         &work,
@@ -111,7 +111,7 @@ impl Work for FailsFirst {
 }
 
 #[test]
-fn the_caller_is_reported_the_window_and_the_warm_up_is_left_out() {
+fn the_caller_is_notified_of_the_window_which_excludes_the_warm_up() {
     let work = FailsFirst::default();
     let plan = Plan {
         warm_up: Duration::from_secs(2),

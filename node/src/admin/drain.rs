@@ -12,7 +12,7 @@ use model::id::NodeId;
 use raft::replica::Replica;
 use serde::Deserialize;
 
-use crate::admin::checkup::Availability;
+use crate::admin::availability::Availability;
 use crate::admin::context::{self, AdminState, Departure, ReadyNode, failure, unavailable};
 
 const FORCE: &str = "To stop this node anyway, use --force";

@@ -69,7 +69,7 @@ pub(crate) async fn show(
             since: request.since.clone(),
             after: request.after.get(&node).copied().unwrap_or_default(),
         };
-        let (page, problem) = match send_request(admin, member, query).await {
+        let (page, problem) = match fetch_log_page(admin, member, query).await {
             Ok(page) => (page, None),
             Err(reason) => (
                 LogPage::default(),
@@ -107,7 +107,7 @@ pub(crate) async fn set_level(
     Ok(Json(telemetry::filter_in_use()))
 }
 
-async fn send_request(
+async fn fetch_log_page(
     admin: &AdminContext,
     member: &MemberView,
     query: LogQuery,

@@ -4,9 +4,9 @@
 //! peer's user id. If the file system does not support sockets, the node runs without it. The optional admin port
 //! serves the read-only routes to clients with its token. Start reading at `server`.
 pub(crate) mod area;
+pub(crate) mod availability;
 pub(crate) mod backups;
 pub(crate) mod blobs;
-pub(crate) mod checkup;
 pub(crate) mod clocks;
 pub(crate) mod community;
 pub(crate) mod config_changes;

@@ -10,7 +10,7 @@ use model::id::NodeId;
 use raft::plan::{self, Standing, Step};
 use serde::{Deserialize, Serialize};
 
-use crate::admin::checkup::Availability;
+use crate::admin::availability::Availability;
 use crate::admin::context::{AdminState, ReadyNode, failure, unavailable};
 
 /// More steps than the membership plan needs for one node.

@@ -14,7 +14,7 @@ use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
 
-use crate::admin::checkup::Availability;
+use crate::admin::availability::Availability;
 use crate::admin::context::{self, AdminContext, AdminState, ReadyNode, failure, unavailable};
 use crate::admin::{retire, tokens};
 

@@ -18,7 +18,7 @@ use crate::admin::config_changes::Differences;
 use crate::admin::config_changes::RevisionInfo;
 use crate::admin::context::{AdminContext, AdminState, ReadyNode, failure, unavailable};
 use crate::admin::status::if_readable;
-use crate::admin::{backups, checkup};
+use crate::admin::{availability, backups};
 use crate::config::cluster_options::{self, ClusterOptions};
 use crate::config::cluster_settings::{self, SETTINGS};
 use crate::data::cluster_settings::UsedSettings;
@@ -354,7 +354,7 @@ async fn rollout(
     let silent = silent.map(|node| without_response(node, reason.to_owned()));
     let mut nodes: Vec<NodeSettingsInfo> = responses.chain(silent).collect();
     nodes.sort_by_key(|shape| shape.node);
-    let warnings = if_readable(checkup::setting_warnings(state, admin)).await;
+    let warnings = if_readable(availability::setting_warnings(state, admin)).await;
     Ok(Json(RolloutResponse {
         revision,
         nodes,

@@ -11,7 +11,7 @@ use transport::network::PeerId;
 
 use crate::admin::context::{AdminContext, AdminState, ReadyNode};
 use crate::admin::protocol::{MemberInfo, StatusResponse};
-use crate::admin::{blobs, checkup, clocks, community, erasure};
+use crate::admin::{availability, blobs, clocks, community, erasure};
 use crate::data::directory::repair_advice;
 use crate::data::disk_space;
 use crate::membership::observer::role_name;
@@ -113,7 +113,7 @@ pub(crate) async fn show(
     shape.warnings.extend(warnings_of_node(&admin));
     let of_seal_key = if_readable(warning_of_seal_key(&admin)).await;
     shape.warnings.extend(of_seal_key);
-    let of_settings = if_readable(checkup::setting_warnings(&state, &admin)).await;
+    let of_settings = if_readable(availability::setting_warnings(&state, &admin)).await;
     shape.warnings.extend(of_settings);
     Json(shape)
 }

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use model::id::NodeId;
 
-use crate::admin::checkup::Availability;
+use crate::admin::availability::Availability;
 use crate::admin::context::{AdminState, ReadyNode, failure, unavailable};
 use crate::admin::protocol::TransferRequest;
 

@@ -43,7 +43,7 @@ pub(crate) async fn run(flags: &RetireArgs) -> Result<()> {
     until_gone(&flags.admin, flags.node, shape.contacted_node == flags.node).await
 }
 
-/// Waits until the node is no longer a member. `is_queried_node` reports whether it is the node being queried.
+/// Waits until the node is no longer a member. `is_queried_node` is true if it is the node being queried.
 async fn until_gone(args: &AdminArgs, node: u64, mut is_queried_node: bool) -> Result<()> {
     let is_member =
         |status: &StatusResponse| status.voters.contains(&node) || status.learners.contains(&node);

@@ -213,14 +213,14 @@ impl ClusterSettings {
         revision: u64,
     ) -> Vec<(NodeId, Result<UsedSettings>)> {
         let requested = nodes.into_iter().map(|node| async move {
-            let response = self.send_request(node, revision).await;
+            let response = self.used_by_node(node, revision).await;
             (node, response)
         });
         join_all(requested).await
     }
 
-    /// Does the same for one node.
-    pub(crate) async fn send_request(&self, node: NodeId, revision: u64) -> Result<UsedSettings> {
+    /// Like [`Self::used_by`], for one node.
+    pub(crate) async fn used_by_node(&self, node: NodeId, revision: u64) -> Result<UsedSettings> {
         let peer = PeerId(node.0);
         if peer == self.network.me() {
             return Ok(self.reached(revision, REACH_TIMEOUT).await);

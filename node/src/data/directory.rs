@@ -32,7 +32,7 @@ use crate::data::permissions;
 pub(crate) const MODELS: &str = "models";
 /// The file with the starts of this node and the last known starts of others.
 const STARTS: &str = "starts.json";
-/// The file that reports why the rest of the log was not archived at the last stop.
+/// The file that records why the rest of the log was not archived at the last stop.
 pub(crate) const UNARCHIVED: &str = "unarchived";
 
 /// Bytes as base64 text in JSON.

@@ -5,7 +5,7 @@
 //! FA text text         facts about the server
 //! FE number            the database of the following keys
 //! FC time              when the next key expires
-//! type key value       the type reports how the value is written
+//! type key value       the type specifies how the value is written
 //! FF checksum
 //! ```
 //!
@@ -267,7 +267,7 @@ fn listpack_element(rest: &[u8]) -> Option<(Vec<u8>, usize)> {
     }
 }
 
-/// Unpacks LZF: a control byte is followed by new bytes, or reports which earlier ones come again.
+/// Unpacks LZF: a control byte is followed by new bytes, or specifies which earlier ones repeat.
 fn unpack(packed: &[u8], size: u64) -> Result<Vec<u8>> {
     ensure!(
         size <= TEXT_BYTES_MAX,

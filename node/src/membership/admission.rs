@@ -341,16 +341,16 @@ impl HelloHandler {
             Ok(found) => format!("node {found} already uses {address}"),
             Err(reason) => format!("the other nodes cannot reach it at {address} ({reason})"),
         };
-        let words = format!(
+        let reason = format!(
             "node {from} {MISPLACED}, because {reason}: set --cluster-advertise to a unique address that the other \
              machines can reach over UDP"
         );
         let mut logged = self.last_logged.lock();
-        if *logged != words {
-            tracing::warn!("{words}");
-            logged.clone_from(&words);
+        if *logged != reason {
+            tracing::warn!("{reason}");
+            logged.clone_from(&reason);
         }
-        Err(HandlerError(words))
+        Err(HandlerError(reason))
     }
 
     async fn respond(

@@ -26,7 +26,7 @@ use transport::network::{Handler, Network, Service};
 use crate::admin::context::AdminState;
 use crate::admin::context::Departure;
 use crate::admin::page::report;
-use crate::admin::{checkup, drain};
+use crate::admin::{availability, drain};
 use crate::backup::job::Backups;
 use crate::backup::peer;
 use crate::backup::store::BackupAccess;
@@ -75,7 +75,7 @@ pub(crate) async fn run(config: Config) -> Result<ExitReason> {
     let directory = Arc::new(DataDirectory::lock(&config.data)?);
     let run_count = RunCount::begin(&directory);
     let (https, acme) = acme::open(&config, &directory)?;
-    // Take the ports before first or joining a cluster.
+    // Take the ports before bootstrapping or joining a cluster.
     let listener = TcpListener::bind(config.http.listen.address)
         .await
         .map_err(|error| with_remedy(&error, "--http-listen"))
@@ -93,7 +93,7 @@ pub(crate) async fn run(config: Config) -> Result<ExitReason> {
         operator_ports::open(&config, &directory, &startup, metrics, tracker, stop).await;
     tasks.for_admin = vec![
         report::service(&admin_state),
-        checkup::service(&admin_state),
+        availability::service(&admin_state),
     ];
     let (bucket, identity, stores) = prepare::node(&config, files, &directory, &startup).await?;
     tasks.backups.access.moved_to = bucket.bucket.clone();

@@ -232,12 +232,12 @@ pub(crate) async fn query_all(
 ) -> BTreeMap<u64, MemberReport> {
     let others = nodes.filter(|node| *node != core.me());
     let seen = join_all(
-        others.map(|node| async move { Some((node, send_request(core, node, reading).await?)) }),
+        others.map(|node| async move { Some((node, fetch_report(core, node, reading).await?)) }),
     );
     seen.await.into_iter().flatten().collect()
 }
 
-async fn send_request(core: &Core, node: u64, reading: ClockReading) -> Option<MemberReport> {
+async fn fetch_report(core: &Core, node: u64, reading: ClockReading) -> Option<MemberReport> {
     let began = core.clock.since_boot();
     let sent_at = Instant::now();
     let timeout = TIMEOUT.max(Duration::from_millis(core.options.timing.election_min_ms));

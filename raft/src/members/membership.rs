@@ -43,7 +43,7 @@ pub(crate) async fn change(core: &Arc<Core>, admin: Admin) -> Result<(), Error> 
                 let timeout = deadline.saturating_duration_since(Instant::now());
                 change_as_leader(core, admin.clone(), timeout).await
             }
-            Some(leader) => send_request(core, leader, &admin, deadline).await,
+            Some(leader) => forward_to_leader(core, leader, &admin, deadline).await,
             None => {
                 if let Some(reason) = core.stopped() {
                     return Err(Error::Stopped { reason });
@@ -99,7 +99,12 @@ pub(crate) async fn bootstrap(core: &Core, address: SocketAddr) -> Result<(), Er
     Err(core.unavailable("this node did not become leader in time"))
 }
 
-async fn send_request(core: &Core, leader: u64, admin: &Admin, deadline: Instant) -> AdminOutcome {
+async fn forward_to_leader(
+    core: &Core,
+    leader: u64,
+    admin: &Admin,
+    deadline: Instant,
+) -> AdminOutcome {
     let timeout = deadline.saturating_duration_since(Instant::now());
     let body = codec::encode(admin);
     let request = core

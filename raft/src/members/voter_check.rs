@@ -148,7 +148,7 @@ async fn may_lead_by_all(core: &Core, raft: &Raft, node: u64) -> bool {
         }
         let others = newest.sets.iter().flatten().copied();
         let others: BTreeSet<u64> = others.filter(|it| !heard.contains(it)).collect();
-        let responses = join_all(others.into_iter().map(|other| send_request(core, other))).await;
+        let responses = join_all(others.into_iter().map(|other| fetch_voters(core, other))).await;
         let before = newest.since;
         for (other, voters) in responses.into_iter().flatten() {
             heard.insert(other);
@@ -163,7 +163,7 @@ async fn may_lead_by_all(core: &Core, raft: &Raft, node: u64) -> bool {
     newest.contain(node) || !newest.need_one_of(&heard)
 }
 
-async fn send_request(core: &Core, node: u64) -> Option<(u64, Voters)> {
+async fn fetch_voters(core: &Core, node: u64) -> Option<(u64, Voters)> {
     let timeout = core.heartbeat() * 3;
     let requested = core
         .network

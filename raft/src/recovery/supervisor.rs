@@ -25,9 +25,9 @@ use crate::store::reconcile;
 use crate::store::snapshot;
 use crate::store::state_machine::StateMachine;
 
-/// After this many deaths within [`DEATHS_TIMEOUT`], the replica stays stopped.
-const DEATHS_MAX: usize = 3;
-const DEATHS_TIMEOUT: Duration = Duration::from_secs(60);
+/// After this many deaths within [`RESTART_WINDOW`], the replica stays stopped.
+const RESTARTS_MAX: usize = 3;
+const RESTART_WINDOW: Duration = Duration::from_secs(60);
 /// How long a dead replica may take to release its stores.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause between a death and the next start.
@@ -240,11 +240,11 @@ async fn reopen(
             return None;
         }
         if deaths.note(Instant::now()) {
-            let seconds = DEATHS_TIMEOUT.as_secs();
+            let seconds = RESTART_WINDOW.as_secs();
             stop(
                 core,
                 format!(
-                    "it failed {DEATHS_MAX} times in {seconds} s, most recently with: {reason}"
+                    "it failed {RESTARTS_MAX} times in {seconds} s, most recently with: {reason}"
                 ),
             );
             return None;
@@ -278,10 +278,10 @@ impl RecentFailures {
     /// Records a death. Returns true when it is one too many.
     fn note(&mut self, now: Instant) -> bool {
         self.0.push_back(now);
-        while self.0.front().is_some_and(|at| now - *at > DEATHS_TIMEOUT) {
+        while self.0.front().is_some_and(|at| now - *at > RESTART_WINDOW) {
             self.0.pop_front();
         }
-        self.0.len() >= DEATHS_MAX
+        self.0.len() >= RESTARTS_MAX
     }
 }
 

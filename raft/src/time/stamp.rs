@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn when_no_majority_reports_the_time_writes_continue_by_log_time() {
+    async fn without_a_majority_of_clocks_writes_continue_by_log_time() {
         let (stamps, clock) = (Stamps::default(), TestClock::new());
         let friday = clock.now();
         clock.set_ahead(60 * HOUR_MS);

@@ -115,7 +115,7 @@ pub enum JoinError {
     NoResponse(String),
 }
 
-/// Tries the nodes at `addresses` (`host:port`) in turn, until one responds or the timeout `timeout`
+/// Tries the nodes at `addresses` (`host:port`) in turn, until one responds or `timeout`
 /// expires.
 ///
 /// The returned grant was checked: it comes from the token's CA and is for this node's key. A retry
@@ -139,7 +139,7 @@ pub async fn join(
         let mut failures = Vec::new();
         let mut wrong = None;
         for address in addresses {
-            let requested = send_request(address, token, &request, &message);
+            let requested = request_grant(address, token, &request, &message);
             match timeout_at(deadline, requested).await {
                 Ok(Ok(grant)) => return Ok(grant),
                 Ok(Err(AttemptError::Final(error @ JoinError::WrongCluster { .. }))) => {
@@ -172,7 +172,7 @@ enum AttemptError {
     Temporary(String),
 }
 
-async fn send_request(
+async fn request_grant(
     address: &str,
     token: &PlainJoinToken,
     request: &JoinRequest,
@@ -192,13 +192,13 @@ async fn send_request(
         [VERSION, GRANTED, grant @ ..] => {
             postcard::from_bytes(grant).map_err(|error| bad(error.to_string()))?
         }
-        [VERSION, REJECTED, words @ ..] => {
-            let words = String::from_utf8_lossy(words).into_owned();
-            return Err(AttemptError::Final(JoinError::Rejected(words)));
+        [VERSION, REJECTED, reason @ ..] => {
+            let reason = String::from_utf8_lossy(reason).into_owned();
+            return Err(AttemptError::Final(JoinError::Rejected(reason)));
         }
-        [VERSION, LATER, words @ ..] => {
-            let words = String::from_utf8_lossy(words).into_owned();
-            return Err(AttemptError::Temporary(words));
+        [VERSION, LATER, reason @ ..] => {
+            let reason = String::from_utf8_lossy(reason).into_owned();
+            return Err(AttemptError::Temporary(reason));
         }
         _ => return Err(bad("it runs an incompatible release".into())),
     };
@@ -210,7 +210,7 @@ async fn send_request(
     Ok(grant)
 }
 
-/// Dials the addresses of a host name in turn, until one responses.
+/// Dials the addresses of a host name in turn, until one responds.
 async fn dial(address: &str, token: &PlainJoinToken) -> Result<Connection, AttemptError> {
     let resolved = tokio::net::lookup_host(address).await;
     let resolved = resolved.map_err(|error| {

@@ -92,7 +92,7 @@ pub(crate) async fn serve(shared: &EndpointState, connection: Connection) {
     };
     let address = connection.remote_address();
     match timeout(JOIN_TIME, respond(shared, &connection)).await {
-        Ok(Ok(())) => tracing::debug!(%address, "join answered"),
+        Ok(Ok(())) => tracing::debug!(%address, "responded to a join request"),
         Ok(Err(reason)) => tracing::warn!(%address, reason, "join aborted"),
         Err(_elapsed) => tracing::warn!(%address, "join timed out"),
     }
@@ -127,9 +127,9 @@ async fn respond(shared: &EndpointState, connection: &Connection) -> Result<(), 
     };
     let (code, body) = match (request, shared.admission()) {
         (None, _) => {
-            let words =
+            let reason =
                 "could not decode the join request; does the new node run a different release?";
-            (REJECTED, words.into())
+            (REJECTED, reason.into())
         }
         (Some(_), None) => (LATER, b"the node is still starting".to_vec()),
         (Some(request), Some(admission)) => match decide(shared, &*admission, request).await {
@@ -137,9 +137,9 @@ async fn respond(shared: &EndpointState, connection: &Connection) -> Result<(), 
                 let grant = postcard::to_allocvec(&grant).map_err(|error| error.to_string())?;
                 (GRANTED, grant)
             }
-            Err(HandlerError(words)) => {
-                tracing::warn!(address = %connection.remote_address(), words, "join refused");
-                (REJECTED, words.into_bytes())
+            Err(HandlerError(reason)) => {
+                tracing::warn!(address = %connection.remote_address(), reason, "rejected a join request");
+                (REJECTED, reason.into_bytes())
             }
         },
     };

@@ -51,7 +51,7 @@ pub enum Error {
     /// Possibly delivered: the connection failed or the timeout expired after the request was sent.
     #[error("node {peer} did not respond: {reason}")]
     NoResponse { peer: PeerId, reason: String },
-    /// The peer's handler rejected the request, for the reason `reason`.
+    /// The peer's handler rejected the request, for the given `reason`.
     #[error("node {peer} rejected the request: {reason}")]
     Rejected { peer: PeerId, reason: String },
 }

@@ -147,7 +147,7 @@ async fn admit(shared: Arc<EndpointState>, connection: Connection, protocol: &[u
 
 fn reject(shared: &EndpointState, connection: &Connection, reason: &str) {
     shared.counters().connections_rejected.increment(1);
-    tracing::warn!(address = %connection.remote_address(), reason, "connection refused");
+    tracing::warn!(address = %connection.remote_address(), reason, "rejected a connection");
     connection.close(close_codes::BAD_CERTIFICATE, reason.as_bytes());
 }
 
@@ -272,7 +272,7 @@ pub(crate) fn response_frame(number: u64, response: Result<Bytes, HandlerError>)
     };
     let (code, body) = match response {
         Ok(body) => (ResponseCode::Response, body),
-        Err(HandlerError(words)) => (ResponseCode::HandlerError, Bytes::from(words)),
+        Err(HandlerError(reason)) => (ResponseCode::HandlerError, Bytes::from(reason)),
     };
     OutgoingFrame {
         code: code as u8,

@@ -311,8 +311,8 @@ pub(crate) fn read_response_frame(
     match frame.code {
         code if code == ResponseCode::Response as u8 => Ok(Ok(frame.body.clone())),
         code if code == ResponseCode::HandlerError as u8 => {
-            let words = String::from_utf8_lossy(&frame.body).into_owned();
-            Ok(Err(StreamError::Rejected(words)))
+            let reason = String::from_utf8_lossy(&frame.body).into_owned();
+            Ok(Err(StreamError::Rejected(reason)))
         }
         code if code == ResponseCode::Late as u8 => Ok(Err(StreamError::TimedOut)),
         code => Err(FrameError::Malformed(format!(

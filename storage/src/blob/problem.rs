@@ -208,8 +208,8 @@ impl From<object_store::Error> for RequestFailure {
 
 /// TLS errors are of the kind `InvalidData`, possibly inside another error.
 fn is_of_tls(error: &io::Error) -> bool {
-    let timeout = error.get_ref().and_then(|error| error.downcast_ref());
-    error.kind() == io::ErrorKind::InvalidData || timeout.is_some_and(is_of_tls)
+    let inner = error.get_ref().and_then(|error| error.downcast_ref());
+    error.kind() == io::ErrorKind::InvalidData || inner.is_some_and(is_of_tls)
 }
 
 #[cfg(test)]
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_is_no_s3_is_reported_by_its_first_response() {
+    fn a_server_that_is_not_s3_is_recognised_by_its_first_response() {
         let page = "<html><h1>404 Not Found</h1></html>";
         for response in [
             RequestFailure::Missing,

@@ -120,7 +120,7 @@ impl MemoryLog {
         self.reborn(contents)
     }
 
-    /// Does the same as [`MemoryLog::power_cut`], but the first `writes` of the unsynced writes had
+    /// Like [`MemoryLog::power_cut`], but the first `writes` of the unsynced writes had
     /// reached the disk.
     #[must_use]
     pub fn power_cut_leaving(&self, writes: usize) -> MemoryLog {

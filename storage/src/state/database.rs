@@ -149,7 +149,7 @@ impl Database {
         fault(what, error)
     }
 
-    /// Does the same as [`Database::fault`] for a read. For a minute,
+    /// Like [`Database::fault`] for a read. For a minute,
     /// [`Database::recent_read_error`] then reports the error.
     pub(super) fn read_fault(&self, what: &str, error: &rocksdb::Error) -> Fault {
         *self.read_error.lock() = Some((Instant::now(), error.to_string()));

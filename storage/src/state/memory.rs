@@ -69,7 +69,7 @@ impl MemoryState {
         self.reborn(0)
     }
 
-    /// Does the same as [`MemoryState::crash`], but the first `commits` commits after the durable ones
+    /// Like [`MemoryState::crash`], but the first `commits` commits after the durable ones
     /// are left, too.
     #[must_use]
     pub fn crash_leaving(&self, commits: u64) -> MemoryState {

@@ -127,7 +127,7 @@ impl Cluster {
         self.while_stopped(|_| Ok(()))
     }
 
-    /// Does the same as [`Self::restart_for_production`]. While the nodes are stopped, `work` may
+    /// Like [`Self::restart_for_production`]. While the nodes are stopped, `work` may
     /// change the first node's data directory.
     pub(crate) fn while_stopped(
         &mut self,

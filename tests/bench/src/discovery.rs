@@ -55,7 +55,7 @@ impl Discovery {
         })?;
         let (started, address) = (Instant::now(), cluster.first_http());
         let roster = Arc::new(serde_json::from_slice(&std::fs::read(dir.join("roster"))?)?);
-        let page = http::send_request(address, "GET", "/v1/feeds/latest")?;
+        let page = http::raw_response(address, "GET", "/v1/feeds/latest")?;
         let cursor = page.rsplit('"').nth(1).context("no cursor")?;
         let measure = |name, seconds| {
             let plan = Plan {
@@ -82,7 +82,7 @@ impl Discovery {
         println!("While the indexes are built:");
         measure("for-you", 1)?;
         let has =
-            |path, text| http::send_request(address, "GET", path).is_ok_and(|it| it.contains(text));
+            |path, text| http::raw_response(address, "GET", path).is_ok_and(|it| it.contains(text));
         while !(has("/v1/search/tags?q=", "items") && has("/v1/feeds/for-you", "trending")) {
             ensure!(started.elapsed().as_secs() < 300, "no index was built");
             std::thread::sleep(harness::wait::PAUSE);

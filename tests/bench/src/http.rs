@@ -8,11 +8,11 @@ const RESPONSE_MAX: Duration = Duration::from_secs(15);
 
 /// Returns whether `path` returns 200. A starting node gives another response or none.
 pub(crate) fn is_ok(address: SocketAddr, path: &str) -> bool {
-    send_request(address, "GET", path).is_ok_and(|response| response.starts_with("HTTP/1.1 200"))
+    raw_response(address, "GET", path).is_ok_and(|response| response.starts_with("HTTP/1.1 200"))
 }
 
 /// Sends a request and returns the whole response, headers and body.
-pub(crate) fn send_request(
+pub(crate) fn raw_response(
     address: SocketAddr,
     method: &str,
     path: &str,

@@ -291,7 +291,7 @@ fn videos(mut cluster: Cluster) -> Result<()> {
         "Restart: ready after {restart:.1?}, searches {searchable:.1?} later, {memory_mb} MB resident"
     );
     let (join, searchable) = (cluster.add()?, until_searchable(&cluster.members[1])?);
-    let found = http::send_request(
+    let found = http::raw_response(
         cluster.members[1].http,
         "GET",
         "/v1/search/videos?q=%E4%B8%80",

@@ -27,7 +27,7 @@ pub(crate) struct SmallCluster {
 }
 
 impl SmallCluster {
-    /// Does the same. `equip` may change the cluster before the nodes start with production settings.
+    /// Starts the cluster. `equip` may change the cluster before the nodes start with production settings.
     pub(crate) fn start_with(
         yin: &Path,
         dir: &Path,

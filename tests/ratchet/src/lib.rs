@@ -172,7 +172,7 @@ impl Served {
     /// # Panics
     /// When the response is not a success.
     #[inline(never)]
-    pub fn send_request(&self, kind: Kind, round: usize) -> usize {
+    pub fn handle(&self, kind: Kind, round: usize) -> usize {
         let request = self.request(kind, round);
         let is_v1 = request.uri().path().starts_with("/v1/");
         let responded = self.runtime.block_on(respond(&self.router, request));

@@ -41,11 +41,11 @@ fn main() {
             continue;
         }
         let bytes = (0..flags.users)
-            .map(|round| served.send_request(kind, round))
+            .map(|round| served.handle(kind, round))
             .max();
         let begun = thread_nanos();
         for round in 0..flags.requests {
-            served.send_request(kind, round);
+            served.handle(kind, round);
         }
         let micros = (thread_nanos() - begun) / 1_000.0 / flags.requests as f64;
         println!(

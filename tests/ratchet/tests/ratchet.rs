@@ -39,7 +39,7 @@ fn hot_paths_allocate_no_more_than_they_did() {
         .map(|kind| {
             let mut round = 0;
             let send = || {
-                served.send_request(*kind, round);
+                served.handle(*kind, round);
                 round += 1;
             };
             (kind.name().to_owned(), lowest(send))

@@ -53,7 +53,7 @@ fn main() -> ExitCode {
     let seconds = begun.elapsed().as_secs_f64();
     println!("{stats}");
     println!("no violation in {} seeds, {seconds:.1} s", flags.seeds);
-    if stats.is_reporting() {
+    if stats.is_conclusive() {
         return ExitCode::SUCCESS;
     }
     println!("unknown: too little happened");

@@ -91,7 +91,7 @@ impl fmt::Display for Stats {
 impl Stats {
     /// Returns whether everything happened at least once.
     #[must_use]
-    pub fn is_reporting(&self) -> bool {
+    pub fn is_conclusive(&self) -> bool {
         let all = [
             self.rejected,
             self.untouched,

@@ -49,5 +49,5 @@ fn engines_violate_no_invariant() {
         let played = disk_runs::run_seed(seed, scratch.path(), me);
         stats += played.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
     }
-    assert!(stats.is_reporting(), "{stats}");
+    assert!(stats.is_conclusive(), "{stats}");
 }

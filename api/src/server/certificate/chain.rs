@@ -355,7 +355,7 @@ fn issuer_key_id<'a>(certificate: &'a X509Certificate<'_>) -> Option<&'a [u8]> {
     })
 }
 
-/// Returns whether the certificate reports where its issuer's certificate can be downloaded.
+/// Returns whether the certificate specifies where its issuer's certificate can be downloaded.
 fn links_to_issuer(certificate: &X509Certificate<'_>) -> bool {
     let mut extensions = certificate.iter_extensions();
     extensions.any(|extension| match extension.parsed_extension() {

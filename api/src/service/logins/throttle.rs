@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn timeout_brings_a_hundred_tries_a_day() {
+    fn waiting_out_every_pause_allows_a_hundred_attempts_a_day() {
         let mut throttle = LoginThrottle::default();
         let begun = Instant::now();
         let (mut now, mut count) = (begun, 0);
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn right_ones_are_revoked_and_leave_nothing() {
+    fn successful_attempts_leave_no_record() {
         let mut throttle = LoginThrottle::default();
         let now = Instant::now();
         for address in 1..=200 {
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn a_try_that_is_revoked_starts_no_pause() {
+    fn a_withdrawn_attempt_starts_no_pause() {
         let mut throttle = LoginThrottle::default();
         let mut now = Instant::now();
         use_up(&mut throttle, 1, now);

@@ -104,7 +104,7 @@ fn all_corruption_is_found() {
 
 /// Most of these histories have logs that are longer than a response.
 #[test]
-fn all_corruption_to_responds_with_a_limit_is_found() {
+fn every_mutation_of_a_limited_response_is_found() {
     all_is_found(Subject::LongLog, 200);
 }
 

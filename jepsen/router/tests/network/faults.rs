@@ -265,7 +265,7 @@ fn a_black_hole_eats_large_packets_and_passes_small_ones() {
 }
 
 #[test]
-fn healing_delivers_what_is_in_progress() {
+fn healing_delivers_packets_in_transit() {
     in_network(1, 2, |network| {
         let line = Line::new(network, N1, N2);
         let mut took: Vec<Duration> = (0..9).map(|_| time_to_heal(network, &line)).collect();

@@ -429,7 +429,7 @@ async fn an_upload_that_waits_holds_little_in_memory() {
 }
 
 #[tokio::test]
-async fn a_store_that_keeps_failing_is_not_requested_a_while() {
+async fn a_store_that_keeps_failing_gets_no_requests_for_a_while() {
     let running = Running::start().await;
     let config = BucketConfig {
         breaker: BreakerRules::new(3_000, 3),
@@ -462,7 +462,7 @@ async fn a_store_that_keeps_failing_is_not_requested_a_while() {
 }
 
 #[tokio::test]
-async fn a_no_is_a_response_and_opens_nothing() {
+async fn a_rejection_does_not_open_the_breaker() {
     let running = Running::start().await;
     let bucket = S3Bucket::new(BucketConfig {
         breaker: BreakerRules::new(3_000, 2),

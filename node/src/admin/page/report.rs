@@ -66,7 +66,7 @@ pub(crate) async fn of_others(admin: &AdminContext) -> Vec<(u64, Option<PageRepo
     let others = members.values().filter(|it| it.is_alive && it.peer != me);
     let others: Vec<PeerId> = others.map(|it| it.peer).collect();
     let requested = others.into_iter().map(|peer| async move {
-        let part = send_request(admin, peer).await;
+        let part = fetch_report(admin, peer).await;
         if let Err(error) = &part {
             tracing::debug!(%error, "requesting a node's report for the operator page");
         }
@@ -76,7 +76,7 @@ pub(crate) async fn of_others(admin: &AdminContext) -> Vec<(u64, Option<PageRepo
     join_all(requested).await
 }
 
-async fn send_request(admin: &AdminContext, peer: PeerId) -> anyhow::Result<PageReport> {
+async fn fetch_report(admin: &AdminContext, peer: PeerId) -> anyhow::Result<PageReport> {
     let response = admin.network.request(peer, PAGE, Bytes::new(), TIMEOUT);
     Ok(serde_json::from_slice(&response.await?)?)
 }

@@ -99,7 +99,7 @@ impl Transfer<'_> {
                 digests: new.iter().map(|user| user.digest.clone()).collect(),
                 salts: self.salts.to_vec(),
             };
-            let hashes: Vec<String> = self.send_request("/import/digests", &request).await?;
+            let hashes: Vec<String> = self.post_with_retries("/import/digests", &request).await?;
             let new = new.into_iter().zip(hashes).map(|(user, hash)| {
                 let new = OldUser {
                     old: user.old,
@@ -259,7 +259,7 @@ impl Transfer<'_> {
     /// Queries which of these old ids were already imported.
     async fn known(&self, noun: OldNoun, old: Vec<u64>) -> Result<Vec<bool>> {
         let request = KnownRequest { noun, old };
-        self.send_request("/import/known", &request).await
+        self.post_with_retries("/import/known", &request).await
     }
 
     /// Writes records to the log. Sending a record twice has no further effect.
@@ -267,10 +267,10 @@ impl Transfer<'_> {
         if records.is_empty() {
             return Ok(Vec::new());
         }
-        self.send_request("/import", &records).await
+        self.post_with_retries("/import", &records).await
     }
 
-    async fn send_request<A: Serialize, T: DeserializeOwned>(
+    async fn post_with_retries<A: Serialize, T: DeserializeOwned>(
         &self,
         path: &str,
         body: &A,

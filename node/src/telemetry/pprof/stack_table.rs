@@ -33,7 +33,7 @@ pub(crate) struct StackTable {
 
 impl StackTable {
     /// Creates an empty profile. `units` has the name and the unit of each sum, for example `cpu` and
-    /// `nanoseconds`. pprof shows the second one, unless it is requested the other.
+    /// `nanoseconds`. pprof shows the second one, unless the other is requested.
     pub(crate) fn new(units: [[&str; 2]; 2]) -> Self {
         let mut table = Self {
             message: Fields::default(),

@@ -188,12 +188,12 @@ impl ClusterTraces {
         let others: Vec<PeerId> = others.map(|it| it.peer).collect();
         let requested = others
             .into_iter()
-            .map(|peer| self.send_request(peer, body.clone()));
+            .map(|peer| self.query_peer(peer, body.clone()));
         let requested: Vec<_> = requested.collect();
         join_all(requested).await
     }
 
-    async fn send_request<T: DeserializeOwned>(
+    async fn query_peer<T: DeserializeOwned>(
         &self,
         peer: PeerId,
         query: Bytes,

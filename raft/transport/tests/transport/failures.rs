@@ -22,7 +22,7 @@ async fn an_unknown_peer_is_unreachable_at_once() {
 /// Returns how long a node takes to find out that a peer cannot be reached.
 async fn is_unreachable(one: &Endpoint, peer: u64) -> Duration {
     let started = Instant::now();
-    let response = bounded(send_request(one, peer, URGENT, b"")).await;
+    let response = bounded(call_peer(one, peer, URGENT, b"")).await;
     assert!(
         matches!(response, Err(Error::Unreachable { .. })),
         "{response:?}"
@@ -60,7 +60,7 @@ async fn a_peer_that_was_closed_and_started_again_is_found() {
     for round in 0..3 {
         two.serve(echo());
         for service in SERVICES {
-            let response = bounded(send_request(&one, 2, service, b"x")).await;
+            let response = bounded(call_peer(&one, 2, service, b"x")).await;
             assert_eq!(response.unwrap(), "x", "round {round}");
         }
         bounded(two.close()).await;
@@ -96,7 +96,7 @@ async fn found_after_a_crash() -> Duration {
     });
     let address = reported.recv().unwrap();
     one.set_address(PeerId(2), address);
-    bounded(send_request(&one, 2, FORWARD, b"before"))
+    bounded(call_peer(&one, 2, FORWARD, b"before"))
         .await
         .unwrap();
     tokio::task::spawn_blocking(move || doomed.shutdown_timeout(PLENTY))
@@ -107,7 +107,7 @@ async fn found_after_a_crash() -> Duration {
     two.serve(echo());
     let started = Instant::now();
     let response = loop {
-        let response = send_request(&one, 2, FORWARD, b"after").await;
+        let response = call_peer(&one, 2, FORWARD, b"after").await;
         if response.is_ok() || started.elapsed() > PLENTY {
             break response;
         }
@@ -127,7 +127,7 @@ async fn given_up_after_a_cut() -> Duration {
     let (one, two) = cluster.pair(echo());
     let wire = Wire::to(two.local_addr()).await;
     one.set_address(PeerId(2), wire.address);
-    bounded(send_request(&one, 2, FORWARD, b"x")).await.unwrap();
+    bounded(call_peer(&one, 2, FORWARD, b"x")).await.unwrap();
 
     wire.cut(true);
     let started = Instant::now();
@@ -150,7 +150,7 @@ async fn given_up_after_a_cut() -> Duration {
 
     wire.cut(false);
     let started = Instant::now();
-    while send_request(&one, 2, FORWARD, b"x").await.is_err() {
+    while call_peer(&one, 2, FORWARD, b"x").await.is_err() {
         assert!(started.elapsed() < PLENTY, "not found again");
     }
     took
@@ -195,18 +195,18 @@ async fn a_slow_handler_costs_no_connection() {
 async fn a_peer_that_moved_is_found_at_its_new_address() {
     let cluster = Cluster::new();
     let (one, old) = cluster.pair(echo());
-    bounded(send_request(&one, 2, FORWARD, b"x")).await.unwrap();
+    bounded(call_peer(&one, 2, FORWARD, b"x")).await.unwrap();
     let new = cluster.node(2);
     new.serve(handlers(|_, _, _| async { Ok("new".into()) }));
     one.set_address(PeerId(2), new.local_addr());
     assert_eq!(one.address(PeerId(2)), Some(new.local_addr()));
     assert_eq!(
-        bounded(send_request(&one, 2, FORWARD, b"x")).await.unwrap(),
+        bounded(call_peer(&one, 2, FORWARD, b"x")).await.unwrap(),
         "new"
     );
     bounded(old.close()).await;
     assert_eq!(
-        bounded(send_request(&one, 2, FORWARD, b"x")).await.unwrap(),
+        bounded(call_peer(&one, 2, FORWARD, b"x")).await.unwrap(),
         "new"
     );
 }
@@ -218,7 +218,7 @@ async fn many_callers_share_one_dial() {
     let mut requested = tokio::task::JoinSet::new();
     for _ in 0..50 {
         let one = one.clone();
-        requested.spawn(async move { send_request(&one, 2, URGENT, b"x").await.unwrap() });
+        requested.spawn(async move { call_peer(&one, 2, URGENT, b"x").await.unwrap() });
     }
     bounded(requested.join_all()).await;
     assert_eq!(two.connections(), 1);

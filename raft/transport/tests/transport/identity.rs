@@ -184,8 +184,8 @@ fn tokens_come_back_as_they_were_written() {
     ];
     for (text, error) in wrong {
         assert_eq!(text.parse::<PlainJoinToken>(), Err(error.clone()));
-        let words = error.to_string();
-        assert!(words.contains("copy the whole line"), "{words}");
+        let message = error.to_string();
+        assert!(message.contains("copy the whole line"), "{message}");
     }
 }
 

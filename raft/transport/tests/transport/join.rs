@@ -152,7 +152,7 @@ async fn a_new_node_joins_and_is_one_of_them() {
     let two = bind(identity, LOOPBACK).unwrap();
     two.set_address(PeerId(1), server.node.local_addr());
     assert_eq!(
-        bounded(send_request(&two, 1, FORWARD, b"hello"))
+        bounded(call_peer(&two, 1, FORWARD, b"hello"))
             .await
             .unwrap(),
         "hello"
@@ -174,7 +174,7 @@ async fn a_token_of_another_cluster_is_noticed_before_the_secret_is_sent() {
 }
 
 #[tokio::test]
-async fn a_wrong_secret_is_rejected_as_text() {
+async fn a_wrong_secret_is_rejected_with_a_reason() {
     let server = JoinServer::open();
     let mut token = server.token.clone();
     token.secret[0] ^= 1;

@@ -18,7 +18,7 @@ fn pair(handlers: Handlers) -> (Hub, Arc<MemoryNetwork>, Arc<MemoryNetwork>) {
     (hub, one, two)
 }
 
-async fn send_request(from: &MemoryNetwork, to: u64, timeout: Duration) -> Result<Bytes, Error> {
+async fn call_peer(from: &MemoryNetwork, to: u64, timeout: Duration) -> Result<Bytes, Error> {
     from.request(PeerId(to), FORWARD, "x".into(), timeout).await
 }
 
@@ -59,7 +59,7 @@ async fn cuts_and_delays_act_on_one_direction() {
         },
     );
     let started = Instant::now();
-    send_request(&one, 2, PLENTY).await.unwrap();
+    call_peer(&one, 2, PLENTY).await.unwrap();
     assert!(started.elapsed() >= delay, "{:?}", started.elapsed());
     assert_eq!(one.round_trip(PeerId(2)), Some(delay));
 
@@ -69,13 +69,13 @@ async fn cuts_and_delays_act_on_one_direction() {
     };
     hub.set_link(PeerId(1), PeerId(2), far);
     let started = Instant::now();
-    let late = send_request(&one, 2, delay / 2).await;
+    let late = call_peer(&one, 2, delay / 2).await;
     assert!(matches!(late, Err(Error::NoResponse { .. })), "{late:?}");
     assert!(started.elapsed() >= delay / 2, "{:?}", started.elapsed());
 
     hub.cut(PeerId(1), PeerId(2));
     for (from, to) in [(&one, 2), (&two, 1)] {
-        let cut = send_request(from, to, delay).await;
+        let cut = call_peer(from, to, delay).await;
         assert!(matches!(cut, Err(Error::NoResponse { .. })), "{cut:?}");
     }
     let gone = Link {
@@ -84,12 +84,12 @@ async fn cuts_and_delays_act_on_one_direction() {
     };
     hub.set_link(PeerId(1), PeerId(2), gone);
     assert!(matches!(
-        send_request(&one, 2, PLENTY).await,
+        call_peer(&one, 2, PLENTY).await,
         Err(Error::Unreachable { .. })
     ));
     hub.heal();
-    send_request(&one, 2, PLENTY).await.unwrap();
-    send_request(&two, 1, PLENTY).await.unwrap();
+    call_peer(&one, 2, PLENTY).await.unwrap();
+    call_peer(&two, 1, PLENTY).await.unwrap();
 }
 
 #[tokio::test]
@@ -97,18 +97,18 @@ async fn a_crashed_node_comes_back_with_new_handlers() {
     let (hub, one, two) = pair(echo());
     hub.leave(PeerId(2));
     assert!(matches!(
-        send_request(&one, 2, PLENTY).await,
+        call_peer(&one, 2, PLENTY).await,
         Err(Error::Unreachable { .. })
     ));
     assert!(matches!(
-        send_request(&two, 1, PLENTY).await,
+        call_peer(&two, 1, PLENTY).await,
         Err(Error::Unreachable { .. })
     ));
     let again = hub.join(PeerId(2));
     again.serve(handlers(|_, _, _| async { Ok("again".into()) }));
-    assert_eq!(send_request(&one, 2, PLENTY).await.unwrap(), "again");
+    assert_eq!(call_peer(&one, 2, PLENTY).await.unwrap(), "again");
     assert!(matches!(
-        send_request(&two, 1, PLENTY).await,
+        call_peer(&two, 1, PLENTY).await,
         Err(Error::Unreachable { .. })
     ));
 }

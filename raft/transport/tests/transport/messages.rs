@@ -38,7 +38,7 @@ async fn a_connection_by_address_continues_when_the_node_becomes_known() {
     bounded(inbox.recv()).await.unwrap();
     one.set_address(PeerId(2), two.local_addr());
     assert!(one.round_trip(PeerId(2)).is_some());
-    bounded(send_request(&one, 2, FORWARD, b"x")).await.unwrap();
+    bounded(call_peer(&one, 2, FORWARD, b"x")).await.unwrap();
     one.message(two.local_addr(), "again".into());
     bounded(inbox.recv()).await.unwrap();
     assert_eq!(two.connections(), 1);
@@ -56,7 +56,7 @@ async fn a_node_that_claims_an_address_does_not_get_its_messages() {
             one.set_address(peer, two.local_addr());
         }
         if is_connected {
-            bounded(send_request(&one, 2, FORWARD, b"x")).await.unwrap();
+            bounded(call_peer(&one, 2, FORWARD, b"x")).await.unwrap();
         }
         one.message(two.local_addr(), "hello".into());
         assert_eq!(bounded(inbox.recv()).await.unwrap().body, "hello");
@@ -93,7 +93,7 @@ async fn a_flood_to_a_dead_address_blocks_no_other_peer() {
         started.elapsed()
     })
     .await;
-    bounded(send_request(&one, 2, FORWARD, b"x")).await.unwrap();
+    bounded(call_peer(&one, 2, FORWARD, b"x")).await.unwrap();
     // After the flood there is space again.
     bounded(async {
         loop {
@@ -117,10 +117,10 @@ async fn a_node_that_reads_no_messages_keeps_a_bounded_number() {
             Bytes::copy_from_slice(&number.to_be_bytes()),
         );
         if number % 50 == 0 {
-            bounded(send_request(&one, 2, URGENT, b"x")).await.unwrap();
+            bounded(call_peer(&one, 2, URGENT, b"x")).await.unwrap();
         }
     }
-    bounded(send_request(&one, 2, FORWARD, b"x")).await.unwrap();
+    bounded(call_peer(&one, 2, FORWARD, b"x")).await.unwrap();
     let mut inbox = two.messages().unwrap();
     let mut kept = 0;
     while let Ok(Some(_)) = timeout(Duration::from_millis(200), inbox.recv()).await {
@@ -142,6 +142,6 @@ async fn a_quiet_connection_carries_messages_and_is_replaced_without_a_failed_re
     for _ in 0..3 {
         one.message(two.local_addr(), "hello".into());
         bounded(inbox.recv()).await.unwrap();
-        bounded(send_request(&one, 2, FORWARD, b"x")).await.unwrap();
+        bounded(call_peer(&one, 2, FORWARD, b"x")).await.unwrap();
     }
 }

@@ -20,7 +20,7 @@ async fn every_traffic_class_responds_and_identifies_the_caller() {
         Ok([format!("{from}:").as_bytes(), &body].concat().into())
     }));
     for service in SERVICES {
-        let response = bounded(send_request(&one, 2, service, b"hello")).await;
+        let response = bounded(call_peer(&one, 2, service, b"hello")).await;
         assert_eq!(response.unwrap(), "1:hello", "{service:?}");
     }
     assert!(one.round_trip(PeerId(2)).is_some());
@@ -36,11 +36,11 @@ async fn both_peers_call_each_other() {
     let (one, two) = Cluster::new().pair(echo());
     one.serve(echo());
     assert_eq!(
-        bounded(send_request(&one, 2, FORWARD, b"a")).await.unwrap(),
+        bounded(call_peer(&one, 2, FORWARD, b"a")).await.unwrap(),
         "a"
     );
     assert_eq!(
-        bounded(send_request(&two, 1, FORWARD, b"b")).await.unwrap(),
+        bounded(call_peer(&two, 1, FORWARD, b"b")).await.unwrap(),
         "b"
     );
 }
@@ -55,21 +55,21 @@ async fn a_rejection_carries_the_handlers_words() {
             reason: "not the leader".into(),
         };
         assert_eq!(
-            bounded(send_request(&one, 2, service, b"")).await,
+            bounded(call_peer(&one, 2, service, b"")).await,
             Err(rejected)
         );
     }
 }
 
 #[tokio::test]
-async fn an_unknown_service_is_rejected_as_text() {
+async fn an_unknown_service_is_rejected_with_a_reason() {
     let (one, _two) = Cluster::new().pair(echo());
     for class in [
         TrafficClass::Urgent,
         TrafficClass::Log,
         TrafficClass::Forward,
     ] {
-        let response = bounded(send_request(&one, 2, service(99, class, "newer"), b"")).await;
+        let response = bounded(call_peer(&one, 2, service(99, class, "newer"), b"")).await;
         match response {
             Err(Error::Rejected { reason, .. }) => {
                 assert!(reason.contains("service 99"), "{reason}");
@@ -84,7 +84,7 @@ async fn requests_wait_until_the_peer_serves() {
     let cluster = Cluster::new();
     let (one, two) = (cluster.node(1), cluster.node(2));
     meet(&[&one, &two]);
-    let requested = tokio::spawn(async move { send_request(&one, 2, FORWARD, b"early").await });
+    let requested = tokio::spawn(async move { call_peer(&one, 2, FORWARD, b"early").await });
     sleep(Duration::from_millis(100)).await;
     assert!(!requested.is_finished());
     two.serve(echo());
@@ -111,12 +111,12 @@ async fn log_requests_begin_in_order_and_none_waits_for_the_one_before_it() {
         }
     }));
     // Connect first: callers that wait for a dial may continue in any order.
-    bounded(send_request(&one, 2, LOG, &[0])).await.unwrap();
+    bounded(call_peer(&one, 2, LOG, &[0])).await.unwrap();
     let mut requested = JoinSet::new();
     for number in 1..=4 * AT_ONCE {
         let one = one.clone();
         requested.spawn(async move {
-            let response = send_request(&one, 2, LOG, &[number]).await.unwrap();
+            let response = call_peer(&one, 2, LOG, &[number]).await.unwrap();
             assert_eq!(response[..], [number]);
         });
     }
@@ -140,10 +140,7 @@ async fn a_thousand_forwarded_requests_are_handled_at_once() {
         let one = one.clone();
         requested.spawn(async move {
             let body = number.to_be_bytes();
-            assert_eq!(
-                send_request(&one, 2, FORWARD, &body).await.unwrap()[..],
-                body
-            );
+            assert_eq!(call_peer(&one, 2, FORWARD, &body).await.unwrap()[..], body);
         });
     }
     bounded(requested.join_all()).await;
@@ -167,7 +164,7 @@ async fn more_forwarded_requests_than_fit_wait_their_turn() {
     let mut requested = JoinSet::new();
     for _ in 0..5000 {
         let one = one.clone();
-        requested.spawn(async move { send_request(&one, 2, FORWARD, b"x").await.unwrap() });
+        requested.spawn(async move { call_peer(&one, 2, FORWARD, b"x").await.unwrap() });
     }
     assert_eq!(bounded(requested.join_all()).await.len(), 5000);
     let peak = peak.load(Ordering::SeqCst);
@@ -184,11 +181,11 @@ async fn a_slow_forwarded_request_holds_up_no_other() {
     }));
     let slow = tokio::spawn({
         let one = one.clone();
-        async move { send_request(&one, 2, FORWARD, b"slow").await }
+        async move { call_peer(&one, 2, FORWARD, b"slow").await }
     });
     for _ in 0..10 {
         assert_eq!(
-            bounded(send_request(&one, 2, FORWARD, b"quick"))
+            bounded(call_peer(&one, 2, FORWARD, b"quick"))
                 .await
                 .unwrap(),
             "quick"
@@ -244,7 +241,7 @@ async fn the_deadline_goes_along_and_ends_the_handler() {
 }
 
 #[tokio::test]
-async fn large_bodies_pass_and_too_large_ones_are_rejected_as_text() {
+async fn large_bodies_pass_and_oversized_ones_are_rejected_with_a_reason() {
     let (one, _two) = Cluster::new().pair(handlers(|_, body, _| async move {
         if body == "too much" {
             return Ok(vec![0; (64 << 20) + 1].into());
@@ -261,12 +258,12 @@ async fn large_bodies_pass_and_too_large_ones_are_rejected_as_text() {
     assert!(
         matches!(&response, Err(Error::Rejected { reason, .. }) if reason.contains("67108865 bytes"))
     );
-    let response = bounded(send_request(&one, 2, FORWARD, b"too much")).await;
+    let response = bounded(call_peer(&one, 2, FORWARD, b"too much")).await;
     assert!(
         matches!(&response, Err(Error::Rejected { reason, .. }) if reason.contains("67108865 bytes"))
     );
     assert_eq!(
-        bounded(send_request(&one, 2, FORWARD, b"still there"))
+        bounded(call_peer(&one, 2, FORWARD, b"still there"))
             .await
             .unwrap(),
         "still there"
@@ -281,13 +278,13 @@ async fn closing_ends_requests_and_releases_handlers() {
         let _held = hold.clone();
         async move { Ok(body) }
     }));
-    bounded(send_request(&one, 2, FORWARD, b"x")).await.unwrap();
+    bounded(call_peer(&one, 2, FORWARD, b"x")).await.unwrap();
     bounded(two.close()).await;
     until("handlers dropped", || Arc::strong_count(&held) == 1).await;
-    let response = bounded(send_request(&one, 2, FORWARD, b"")).await;
+    let response = bounded(call_peer(&one, 2, FORWARD, b"")).await;
     assert!(matches!(response, Err(Error::Unreachable { .. })));
     bounded(one.close()).await;
-    let response = bounded(send_request(&one, 2, FORWARD, b"x")).await;
+    let response = bounded(call_peer(&one, 2, FORWARD, b"x")).await;
     assert!(
         matches!(response, Err(Error::Unreachable { .. })),
         "{response:?}"

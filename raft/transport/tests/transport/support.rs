@@ -67,7 +67,7 @@ impl Cluster {
         bind(self.identity(peer), LOOPBACK).unwrap()
     }
 
-    /// Makes two nodes that know each other. The second one responses.
+    /// Makes two nodes that know each other. The second one responds.
     pub(crate) fn pair(&self, handlers: Handlers) -> (Arc<Endpoint>, Arc<Endpoint>) {
         let (one, two) = (self.node(1), self.node(2));
         meet(&[&one, &two]);
@@ -105,7 +105,7 @@ pub(crate) fn meet(nodes: &[&Arc<Endpoint>]) {
     }
 }
 
-pub(crate) async fn send_request(
+pub(crate) async fn call_peer(
     from: &Endpoint,
     to: u64,
     service: Service,

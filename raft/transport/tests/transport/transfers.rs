@@ -75,9 +75,7 @@ async fn a_hundred_megabytes_arrive_whole_while_requests_pass() {
         }
     });
     while !transfer.is_finished() {
-        bounded(send_request(&one, 2, URGENT, b"beat"))
-            .await
-            .unwrap();
+        bounded(call_peer(&one, 2, URGENT, b"beat")).await.unwrap();
     }
     let response = transfer.await.unwrap().unwrap();
     assert_eq!(response, hash.await.unwrap().to_vec());
@@ -178,7 +176,7 @@ async fn a_receiver_that_does_not_read_stalls_the_sender_until_it_gives_up() {
     // Meanwhile other requests are served.
     while !transfer.is_finished() {
         for service in [URGENT, LOG, FORWARD] {
-            bounded(send_request(&one, 2, service, b"x")).await.unwrap();
+            bounded(call_peer(&one, 2, service, b"x")).await.unwrap();
         }
     }
     let response = transfer.await.unwrap();

@@ -84,7 +84,7 @@ async fn a_node_of_another_authority_gets_nowhere() {
     foreign.serve(echo());
     meet(&[&foreign, &two]);
     for (from, to) in [(&foreign, 2), (&two, 3)] {
-        let response = bounded(send_request(from, to, FORWARD, b"x")).await;
+        let response = bounded(call_peer(from, to, FORWARD, b"x")).await;
         assert!(
             matches!(response, Err(Error::Unreachable { .. })),
             "{response:?}"
@@ -107,14 +107,14 @@ async fn a_node_at_anothers_address_is_not_taken_for_it() {
     let (one, three) = (cluster.node(1), cluster.node(3));
     three.serve(handlers);
     one.set_address(PeerId(2), three.local_addr());
-    let response = bounded(send_request(&one, 2, FORWARD, b"for two only")).await;
+    let response = bounded(call_peer(&one, 2, FORWARD, b"for two only")).await;
     assert!(
         matches!(response, Err(Error::Unreachable { .. })),
         "{response:?}"
     );
     assert_eq!(calls.load(Ordering::SeqCst), 0);
     one.set_address(PeerId(3), three.local_addr());
-    bounded(send_request(&one, 3, FORWARD, b"for three"))
+    bounded(call_peer(&one, 3, FORWARD, b"for three"))
         .await
         .unwrap();
 }
@@ -137,7 +137,7 @@ async fn a_nodes_own_id_from_elsewhere_is_rejected() {
 async fn malformed_frames_cost_their_sender_the_connection_and_nobody_else() {
     let cluster = Cluster::new();
     let (one, two) = cluster.pair(echo());
-    bounded(send_request(&one, 2, FORWARD, b"x")).await.unwrap();
+    bounded(call_peer(&one, 2, FORWARD, b"x")).await.unwrap();
     let mut wrong_version = request();
     wrong_version[5] = 9;
     let malformed: [(&[u8], &str); 6] = [
@@ -169,7 +169,7 @@ async fn malformed_frames_cost_their_sender_the_connection_and_nobody_else() {
     assert!(response.is_some());
     for service in SERVICES {
         assert_eq!(
-            bounded(send_request(&one, 2, service, b"x")).await.unwrap(),
+            bounded(call_peer(&one, 2, service, b"x")).await.unwrap(),
             "x"
         );
     }

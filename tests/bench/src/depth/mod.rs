@@ -87,7 +87,7 @@ impl Depth {
         for round in 0..=run.rounds {
             for case in CASES {
                 for side in [&few, &many] {
-                    let samples = side.send_request(case, run.seconds, round as u64)?;
+                    let samples = side.measure_round(case, run.seconds, round as u64)?;
                     let measured = Round::of(&samples);
                     report(run, round, case, side.objects, measured);
                     if round > 0 {

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::Run;
 use crate::case::USUAL;
 use crate::cluster::Cluster;
-use crate::http::send_request;
+use crate::http::raw_response;
 use crate::meter::{Disk, Usage};
 use crate::sample::{Sample, measure};
 
@@ -115,7 +115,7 @@ impl Side {
     fn check(&self) -> Result<()> {
         let node = self.cluster.addresses()[0];
         for user in &self.probes {
-            let response = send_request(node, "GET", &profile(user))?;
+            let response = raw_response(node, "GET", &profile(user))?;
             ensure!(
                 is_right(&response, &self.expected),
                 "{}, expected {:?}: {response}",
@@ -127,7 +127,7 @@ impl Side {
     }
 
     /// Measures one round of `case`, in one part or several.
-    pub(super) fn send_request(
+    pub(super) fn measure_round(
         &self,
         case: Scenario,
         seconds: f64,
@@ -190,7 +190,7 @@ impl Side {
         let user = &self.probes[time % self.probes.len()];
         let (path, expected) = (profile(user), &self.expected);
         let took = self.cluster.kill_and_start(0, |node| {
-            send_request(node, "GET", &path).is_ok_and(|response| is_right(&response, expected))
+            raw_response(node, "GET", &path).is_ok_and(|response| is_right(&response, expected))
         })?;
         Ok(took.as_secs_f64())
     }

@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_harness_that_failed_found_nothing_and_is_no_response() {
+    fn a_failed_harness_is_inconclusive() {
         assert!(output_of(3, "error: the harness failed\n").is_failure());
         assert!(!output_of(2, "").is_failure());
         assert!(!output_of(3, "VIOLATION FOUND\n").is_failure());

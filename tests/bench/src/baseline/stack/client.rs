@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn likes_continue_where_loading_ended_and_are_then_revoked() {
+    fn likes_continue_where_loading_ended_and_are_then_undone() {
         let rows = Rows::of(Sizes {
             users: 2,
             videos: 2,

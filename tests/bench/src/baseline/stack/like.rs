@@ -50,7 +50,7 @@ impl Service {
         Ok(true)
     }
 
-    /// Does the same in one round trip.
+    /// Like [`Self::like`], but in one round trip.
     pub(super) async fn like_by_procedure(&self, like: Like) -> Result<bool> {
         let mut connection = self.mariadb.get_conn().await?;
         let called = connection.exec_drop(CALL, (like.user, like.video, like.step));

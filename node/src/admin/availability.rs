@@ -25,7 +25,7 @@ use crate::membership::observer::DRAINING;
 /// How long `yin status` waits for a node's report. An unresponsive node is soon reported as down.
 const WARNINGS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Queries a node for its [`Checkup`]. The request is a JSON boolean: whether to include the settings.
+/// Queries a node for its [`NodeCondition`]. The request is a JSON boolean: whether to include the settings.
 const CHECKUP: Service = Service {
     number: 76,
     class: TrafficClass::Forward,
@@ -37,7 +37,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// What a node reports about itself. It is encoded as JSON, so builds may add fields.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Checkup {
+pub(crate) struct NodeCondition {
     /// It is draining, or is checking whether it may.
     is_leaving: bool,
     is_disk_low: bool,
@@ -68,20 +68,20 @@ impl Availability {
             ..Self::default()
         };
         let members: Vec<NodeId> = found.standing.addresses.keys().copied().collect();
-        let checkups = query_all(state, admin, &members, false, TIMEOUT).await;
-        found.standing.alive = checkups.keys().copied().collect();
+        let conditions = query_all(state, admin, &members, false, TIMEOUT).await;
+        found.standing.alive = conditions.keys().copied().collect();
         for node in members {
-            let Some(checkup) = checkups.get(&node) else {
+            let Some(condition) = conditions.get(&node) else {
                 found.unavailable.insert(node, "does not respond");
                 continue;
             };
-            let lag = committed.saturating_sub(checkup.last_log_index.unwrap_or(committed));
-            if checkup.is_leaving || found.standing.retired.contains(&node) {
+            let lag = committed.saturating_sub(condition.last_log_index.unwrap_or(committed));
+            if condition.is_leaving || found.standing.retired.contains(&node) {
                 found.unavailable.insert(node, "is leaving");
             } else if lag > PROMOTION_LAG_MAX {
                 found.unavailable.insert(node, "is still catching up");
             }
-            if checkup.is_disk_low {
+            if condition.is_disk_low {
                 found.low_on_disk.insert(node);
             }
         }
@@ -107,11 +107,11 @@ impl Availability {
     }
 }
 
-struct CheckupHandler(AdminState);
+struct ConditionHandler(AdminState);
 
 /// Returns the service that other nodes query.
 pub(crate) fn service(state: &AdminState) -> (Service, Arc<dyn Handler>) {
-    (CHECKUP, Arc::new(CheckupHandler(state.clone())))
+    (CHECKUP, Arc::new(ConditionHandler(state.clone())))
 }
 
 /// Queries all live members, and returns one warning for each setting that lacks its full effect.
@@ -135,8 +135,8 @@ pub(crate) async fn setting_warnings(
     let mut alive: Vec<NodeId> = members.iter().copied().collect();
     alive.retain(|node| *node != admin.me && admin.is_alive(*node, &gossip));
     alive.push(admin.me);
-    let checkups = query_all(state, admin, &alive, true, WARNINGS_TIMEOUT).await;
-    let reports = checkups.into_iter().map(|(node, it)| (node, it.settings));
+    let conditions = query_all(state, admin, &alive, true, WARNINGS_TIMEOUT).await;
+    let reports = conditions.into_iter().map(|(node, it)| (node, it.settings));
     let mut warnings = setting_warnings::merge(reports);
     warnings.extend(setting_warnings::of_membership(
         &stored,
@@ -146,21 +146,21 @@ pub(crate) async fn setting_warnings(
     Ok(warnings)
 }
 
-/// Queries `nodes` concurrently. Returns the responses that arrived `timeout` the timeout.
+/// Queries `nodes` concurrently. Returns the responses that arrived within `time_limit`.
 pub(crate) async fn query_all(
     state: &AdminState,
     admin: &AdminContext,
     nodes: &[NodeId],
     with_settings: bool,
     time_limit: Duration,
-) -> BTreeMap<NodeId, Checkup> {
+) -> BTreeMap<NodeId, NodeCondition> {
     let requested = nodes.iter().map(|&node| async move {
         let pending = timeout(
             time_limit,
-            send_request(state, admin, node, with_settings, time_limit),
+            fetch_condition(state, admin, node, with_settings, time_limit),
         );
         match pending.await.context("timed out").and_then(|it| it) {
-            Ok(checkup) => Some((node, checkup)),
+            Ok(condition) => Some((node, condition)),
             Err(error) => {
                 tracing::debug!(%error, peer = node.0, "a member did not report its state");
                 None
@@ -171,13 +171,13 @@ pub(crate) async fn query_all(
     join_all(requested).await.into_iter().flatten().collect()
 }
 
-async fn send_request(
+async fn fetch_condition(
     state: &AdminState,
     admin: &AdminContext,
     node: NodeId,
     with_settings: bool,
     timeout: Duration,
-) -> Result<Checkup> {
+) -> Result<NodeCondition> {
     if node == admin.me {
         return own(state, admin, with_settings).await;
     }
@@ -186,20 +186,24 @@ async fn send_request(
     match response.await {
         // An older build lacks this service, but reports the settings that it cannot use.
         Err(NetworkError::Rejected { .. }) => {
-            let used = admin.settings.send_request(node, 0).await?;
+            let used = admin.settings.used_by_node(node, 0).await?;
             let members = admin.members.borrow().clone();
             let role = members.get(&peer).map(|it| it.report.role.as_str());
-            Ok(Checkup {
+            Ok(NodeCondition {
                 is_leaving: role == Some(DRAINING),
                 settings: SettingsReport::of_problems(&used.problems),
-                ..Checkup::default()
+                ..NodeCondition::default()
             })
         }
         response => Ok(serde_json::from_slice(&response?)?),
     }
 }
 
-async fn own(state: &AdminState, admin: &AdminContext, with_settings: bool) -> Result<Checkup> {
+async fn own(
+    state: &AdminState,
+    admin: &AdminContext,
+    with_settings: bool,
+) -> Result<NodeCondition> {
     let status = admin.replica.status();
     // In this order: a drain sets `leave` before it releases the lock.
     let is_leaving = state.drain_check.try_read().is_err()
@@ -211,7 +215,7 @@ async fn own(state: &AdminState, admin: &AdminContext, with_settings: bool) -> R
     } else {
         SettingsReport::default()
     };
-    Ok(Checkup {
+    Ok(NodeCondition {
         is_leaving,
         is_disk_low: status.is_disk_low,
         last_log_index: Some(status.last_log_index),
@@ -219,12 +223,12 @@ async fn own(state: &AdminState, admin: &AdminContext, with_settings: bool) -> R
     })
 }
 
-impl Handler for CheckupHandler {
+impl Handler for ConditionHandler {
     fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
         let response = async move {
             let admin = self.0.running().context("this node is starting")?;
-            let checkup = own(&self.0, admin, serde_json::from_slice(&body)?).await?;
-            anyhow::Ok(Bytes::from(serde_json::to_vec(&checkup)?))
+            let condition = own(&self.0, admin, serde_json::from_slice(&body)?).await?;
+            anyhow::Ok(Bytes::from(serde_json::to_vec(&condition)?))
         };
         Box::pin(async move { response.await.map_err(|it| HandlerError(format!("{it:#}"))) })
     }
