@@ -263,7 +263,7 @@ async fn every_list_is_covered() {
     });
     let lists: BTreeSet<_> = lists.map(|(path, _)| &path["/v1".len()..]).collect();
     let covered = LISTS.map(|(route, _)| route.split('?').next().unwrap());
-    // `everyday.rs`, `search.rs` and `admin.rs` page through these.
+    // `muted_words.rs`, `search.rs` and `admin.rs` page through these.
     let covered = covered.into_iter().chain([
         "/me/bookmarks",
         "/me/reposts",

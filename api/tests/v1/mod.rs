@@ -2,18 +2,21 @@
 mod accounts;
 mod admin;
 mod captions;
+mod comments;
 mod conventions;
 mod cursors;
 mod deletion;
 mod discovery;
-mod everyday;
 mod export;
 mod live;
 mod login;
+mod message_requests;
 mod moderation;
+mod muted_words;
 mod push;
 mod reach;
 mod renditions;
+mod saved;
 mod search;
 mod site;
 mod stories;
@@ -45,6 +48,18 @@ async fn start(nodes: u64) -> (Cluster, Api) {
 }
 
 impl Api {
+    async fn run(&self, route: String) {
+        self.call(&route).await.is(204);
+    }
+
+    async fn douyin(&self, path: &str) -> String {
+        let path = format!("/douyin/{path}&token={}", self.user.as_ref().unwrap().token);
+        self.client
+            .send(self.client.request(Method::GET, &path))
+            .await
+            .text
+    }
+
     fn new(client: Client) -> Self {
         Self { client, user: None }
     }

@@ -1,0 +1,72 @@
+//! Liking, pinning and editing comments.
+use model::privacy::visibility::Role;
+use serde_json::json;
+
+use super::{Api, id, start};
+
+#[tokio::test]
+async fn a_comment_can_be_liked_pinned_and_edited() {
+    let (_cluster, guest) = start(1).await;
+    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
+    let (comments, mut paths) = (anna.publish("t").await + "/comments", Vec::new());
+    for text in ["a", "b", "c"] {
+        let comment = bert
+            .send(&format!("POST {comments}"), json!({"text": text}))
+            .await
+            .is(201);
+        paths.push(format!("{comments}/{}", id(&comment)));
+    }
+    bert.run(format!("PUT {}/like", paths[0])).await;
+    anna.run(format!("PUT {}/pin", paths[0])).await;
+    assert_eq!(guest.list(&comments, "/text").await, ["a", "c", "b"]);
+    let first = bert.get(&format!("{comments}?limit=1")).await;
+    let shown = ["pinned", "liked", "like_count"].map(|it| first["items"][0][it].clone());
+    assert_eq!(shown, [json!(true), json!(true), json!(1)]);
+    let next = bert
+        .get(&format!(
+            "{comments}?cursor={}",
+            first["next_cursor"].as_str().unwrap()
+        ))
+        .await;
+    assert_eq!(next["items"][0]["text"], "c");
+    let edit = async |user: &Api| {
+        user.send(&format!("PATCH {}", paths[0]), json!({"text": " new "}))
+            .await
+    };
+    edit(&anna).await.problem(403, "not_the_author", "");
+    assert!(edit(&bert).await.is(200)["edited_at"].is_string());
+    assert_eq!(guest.list(&comments, "/text").await, ["c", "b", "new"]);
+    // A block by the thread's author ends edits, as it ends replies.
+    let (carl, parent) = (guest.register("carl").await, paths[0].rsplit('/').next());
+    let reply = json!({"text": "r", "reply_to": parent});
+    let reply = carl.send(&format!("POST {comments}"), reply).await.is(201);
+    bert.run(format!("PUT /users/{}/block", carl.id())).await;
+    let route = format!("PATCH {comments}/{}", id(&reply));
+    carl.send(&route, json!({"text": "x"})).await.is(404);
+}
+
+#[tokio::test]
+async fn a_moderator_sees_the_edit_of_a_reported_comment_unless_its_video_is_hidden() {
+    let (cluster, guest) = start(1).await;
+    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
+    let mia = guest.register_as(&cluster, "mia", Role::Moderator).await;
+    let video = anna.publish("t").await;
+    let route = format!("POST {video}/comments");
+    let comment = bert.send(&route, json!({"text": "rude"})).await.is(201);
+    let comment = id(&comment);
+    let report =
+        json!({"video_id": video.rsplit('/').next(), "comment_id": comment, "category": "spam"});
+    anna.send("POST /reports", report).await.is(201);
+    let route = format!("PATCH {video}/comments/{comment}");
+    bert.send(&route, json!({"text": "worse"})).await.is(200);
+    bert.run(format!("PUT /users/{}/block", mia.id())).await;
+    let case = &mia.queue("reports").await[0];
+    assert!(
+        case["copied_text"] == "rude" && case["current_text"] == "worse",
+        "{case}"
+    );
+    anna.send(&format!("PATCH {video}"), json!({"audience": "private"}))
+        .await
+        .is(200);
+    assert!(!mia.queue("reports").await.to_string().contains("worse"));
+}
