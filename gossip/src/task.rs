@@ -27,7 +27,7 @@ const ROUNDS_MISSED: u32 = 6;
 const DEAD_AFTER_MIN: Duration = Duration::from_secs(2);
 /// chitchat's own detector only chooses the nodes to gossip with, so it may be slow.
 const PHI: f64 = 24.0;
-/// chitchat 0.11 cannot respond once its digest fills a datagram, and neither can any node that receives that digest.
+/// Bounds the list of known nodes, which every exchange carries.
 const DIGEST_BYTES_MAX: usize = 65_000;
 /// Every node sets this key at its start. A state without it has not arrived yet.
 const FORMAT_KEY: &str = "format";

@@ -4,16 +4,16 @@
     clippy::unwrap_used,
     reason = "helpers outside of test functions may fail the test too"
 )]
-mod impostor;
+mod faulty_network;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::impostor::Impostor;
+use crate::faulty_network::FaultyNetwork;
 use bytes::Bytes;
-use chitchat::{ChitchatId, Serializable as _};
 use gossip::members::{MemberList, MemberView, NodeReport};
 use gossip::{Error, Gossip, Options};
 use tokio::time::{Instant, timeout};
@@ -328,7 +328,11 @@ async fn nobody_passes_for_another() {
     let liar = |peer, claims| {
         let endpoint = cluster.endpoint(peer);
         let claims = PeerId(claims);
-        Arc::new(Impostor { endpoint, claims })
+        Arc::new(FaultyNetwork {
+            endpoint,
+            claims,
+            fails_once: false.into(),
+        })
     };
     // One impostor claims the id of a living node with a newer generation, one the id of an unknown
     // node.
@@ -409,38 +413,31 @@ async fn junk_messages_are_ignored() {
     }
 }
 
-/// Creates a digest with its sender and `count` nodes that do not exist.
-fn crowd(sender: &Endpoint, first: u64, count: u64) -> Bytes {
-    let mut body = vec![0x53, 0xb0, 0, 0];
-    let ids = std::iter::once((sender.me().0, sender.local_addr()))
-        .chain((first..first + count).map(|peer| (peer, "127.0.0.1:9".parse().unwrap())));
-    u16::try_from(count + 1).unwrap().serialize(&mut body);
-    for (peer, address) in ids {
-        ChitchatId::new(peer.to_string(), 1, address).serialize(&mut body);
-        for number in [1_u64, 0, 0] {
-            number.serialize(&mut body);
-        }
-    }
-    CLUSTER.to_owned().serialize(&mut body);
-    body.into()
-}
-
 #[tokio::test]
-async fn a_broken_chitchat_is_started_again() {
+async fn gossip_restarts_after_a_failure_and_keeps_its_report() {
     let cluster = Cluster::new();
-    let one = cluster.node(1, &[]).await;
+    let endpoint = cluster.endpoint(1);
+    let network = Arc::new(FaultyNetwork {
+        endpoint: endpoint.clone(),
+        claims: PeerId(1),
+        fails_once: true.into(),
+    });
+    let gossip = start(network.clone(), Vec::new(), 1).await;
+    let one = Node { endpoint, gossip };
     one.gossip.report(report(5));
-    let rowdy = cluster.endpoint(9);
-    // chitchat's digests have no limit. With 1,500 nodes a subtraction goes below zero.
-    // They arrive in one message, so that the second node cannot learn a part of them before the first one fails.
-    rowdy.message(one.endpoint.local_addr(), crowd(&rowdy, 1000, 1500));
+    until(&one.gossip, "its own report", |members| {
+        living(members) == [1] && member(members, 1).report == report(5)
+    })
+    .await;
+    // The first response fails, so node 2 can learn of node 1 only after the restart.
     let two = cluster.node(2, &[&one]).await;
     for node in [&one, &two] {
-        until(&node.gossip, "business as usual", |members| {
+        until(&node.gossip, "both nodes and the report", |members| {
             living(members) == [1, 2] && member(members, 1).report == report(5)
         })
         .await;
     }
+    assert!(!network.fails_once.load(Ordering::SeqCst));
 }
 
 #[tokio::test]

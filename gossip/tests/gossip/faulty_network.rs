@@ -1,6 +1,7 @@
-//! A network whose claimed node id differs from the one in its certificate.
+//! A network that can claim a false node id, or make its caller panic.
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -9,14 +10,16 @@ use tokio::sync::mpsc;
 use transport::endpoint::Endpoint;
 use transport::network::{Error, Handlers, Network, PeerId, PeerMessage, SentCounts, Service};
 
-/// An endpoint that gossips under the id `claims` instead of its own.
-pub(crate) struct Impostor {
+pub(crate) struct FaultyNetwork {
     pub(crate) endpoint: Arc<Endpoint>,
+    /// The id under which it gossips, regardless of its certificate.
     pub(crate) claims: PeerId,
+    /// If set, the next message clears it and panics in the sending task.
+    pub(crate) fails_once: AtomicBool,
 }
 
 #[async_trait]
-impl Network for Impostor {
+impl Network for FaultyNetwork {
     fn me(&self) -> PeerId {
         self.claims
     }
@@ -51,6 +54,8 @@ impl Network for Impostor {
             .await
     }
     fn message(&self, address: SocketAddr, body: Bytes) {
+        let fails = self.fails_once.swap(false, Ordering::SeqCst);
+        assert!(!fails, "injected failure");
         self.endpoint.message(address, body);
     }
     fn messages(&self) -> Option<mpsc::Receiver<PeerMessage>> {
