@@ -425,7 +425,7 @@ impl<S: Stream<Item = (Option<LogId>, AppendResult)> + Unpin> Session<S> {
             && self.acked == Some(Some(*previous))
         {
             // The follower has acknowledged the entry that it now misses, so this append overtook the one
-            // before it. openraft would conclude that the follower lost its log, and panic.
+            // before it. It must not count as a loss of the follower's log.
             let error = NetworkError::from_string("append requests arrived out of order");
             response = Err(RPCError::Network(error));
         }

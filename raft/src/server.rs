@@ -257,8 +257,8 @@ impl ServiceHandler {
                 core.leader_contact.note();
             }
             // This node lacks an entry, as one that was away does. But if the leader knows that it had the
-            // entry, the whole machine was set back without a new start, and openraft would panic at the
-            // leader. Its response to the starts shows that.
+            // entry, the whole machine was set back without a new start. The leader's
+            // response to the starts shows that.
             AppendEntriesResponse::Conflict => {
                 stale_copy::announce(core, from)
                     .await

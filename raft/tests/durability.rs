@@ -149,8 +149,7 @@ async fn a_state_ahead_of_its_log(other: Option<u64>) {
     assert_eq!(cluster.settled().await.len(), 41);
 }
 
-/// Found by `jepsen chaos --profile all --seed 11`: openraft's state was invalid, and it panicked
-/// at every start.
+/// Found by `jepsen chaos --profile all --seed 11`: the node did not start again.
 #[tokio::test(start_paused = true)]
 async fn a_state_ahead_of_its_log_starts() {
     a_state_ahead_of_its_log(None).await;

@@ -31,7 +31,7 @@ build() {
         source "$1/deploy/env.sh"
         cd "$1"
         deploy/rocksdb.sh static
-        # Without this feature, rustix 1.1 crashes under valgrind when it first reads a clock.
+        # valgrind needs this feature of rustix.
         cargo build --release --locked -p ratchet -p raft --features rustix/use-libc-auxv --bin reads
     ) >&2
     mv "$CARGO_TARGET_DIR/release/reads" "$2"

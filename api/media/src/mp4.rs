@@ -1,8 +1,6 @@
 //! Parses MP4 and QuickTime files: a clip's metadata and the samples for its cover.
 //!
-//! No existing crate handled both real and malicious files. re_mp4 0.5 panics on a duration that is shorter than
-//! its samples, which occurs in real files, and allocates memory by a count in the header. The tests compare this
-//! parser with it.
+//! No existing crate handled both real and malicious files. The tests compare this parser with re_mp4.
 //!
 //! `boxes` is the syntax, and `outline` the top level of a file. `track` and `sample_table` read the index of a
 //! plain file, and `fragment` that of a fragmented one. `presentation` covers rotation and edit lists, `opening`

@@ -1,7 +1,6 @@
 //! A streaming multipart parser with bounded memory.
 //!
-//! Existing parsers buffer all available data, and headers and preambles without a limit. A malicious upload could
-//! exhaust memory before any limit is checked.
+//! It is our own, so that our limits apply to every byte of an untrusted upload.
 use bytes::{Bytes, BytesMut};
 use futures_util::{Stream, StreamExt};
 use http::HeaderMap;

@@ -1,9 +1,8 @@
 //! Makes calls to openraft safe to cancel while openraft's core is failing.
 //!
-//! After the core has failed, every pending caller awaits the core's task to learn the cause. If the first of
-//! them is cancelled, openraft panics in all the others and in every later caller. Cancellation is common: a
-//! deadline passes, a connection closes, or the leader changes. So a call that is dropped while the core is
-//! failing is driven to completion by a background task. At any other time it is dropped normally.
+//! Cancellation is common: a deadline passes, a connection closes, or the leader changes. A call that is dropped
+//! while the core is failing is driven to completion by a background task, so that every caller learns the cause.
+//! At any other time it is dropped normally.
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};

@@ -1,7 +1,7 @@
 //! Detects a leader that lacks entries which this node has applied. In Raft, this happens only if a majority of
 //! the voters that stored these entries has lost them.
 //!
-//! openraft would panic on such a leader. Instead, this node rejoins as a new learner, and its old data,
+//! This node cannot follow such a leader. Instead, it rejoins as a new learner, and its old data,
 //! including those entries, is preserved.
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};

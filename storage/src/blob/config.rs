@@ -112,8 +112,7 @@ impl BucketConfig {
         })
     }
 
-    /// The client panics on an invalid address, such as `http://yin.10.0.0.5:9000`. So it is checked
-    /// here.
+    /// Checks that the address is a valid URL, which the client requires.
     fn check_address(&self) -> Result<(), BucketConfigError> {
         let endpoint = self.endpoint.clone();
         match self.address() {
