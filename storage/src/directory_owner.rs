@@ -14,10 +14,11 @@ pub struct DirectoryOwner {
 
 impl fmt::Display for DirectoryOwner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "node {} of cluster {} (", self.node, self.cluster_id)?;
-        for byte in self.incarnation {
-            write!(f, "{byte:02x}")?;
-        }
-        write!(f, ")")
+        let incarnation = hex::encode(self.incarnation);
+        write!(
+            f,
+            "node {} of cluster {} ({incarnation})",
+            self.node, self.cluster_id
+        )
     }
 }

@@ -14,11 +14,9 @@ use crate::http::base_url::BaseUrl;
 
 /// Returns the part of a blob's hash that its URL contains, as hexadecimal digits.
 pub(crate) fn tag(blob: &BlobRef) -> [u8; 2 * TAG_BYTES] {
-    std::array::from_fn(|index| {
-        let byte = blob.sha256[index / 2];
-        let nibble = if index % 2 == 0 { byte >> 4 } else { byte & 15 };
-        b"0123456789abcdef"[usize::from(nibble)]
-    })
+    let mut digits = [0; 2 * TAG_BYTES];
+    hex::encode_to_slice(&blob.sha256[..TAG_BYTES], &mut digits).expect("two digits per byte");
+    digits
 }
 
 /// Appends the URL of a blob; `kind` is `video` or `cover`. The URL is UTF-8, and needs no escaping in JSON.

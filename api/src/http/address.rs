@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::{Extensions, HeaderMap};
+use ipnet::IpNet;
 
 use crate::http::forwarded;
 use crate::http::sendfile::FileSlot;
@@ -11,7 +12,7 @@ use crate::limits::connections::Usage;
 
 /// The trusted proxies: only their `X-Forwarded-*` headers are used.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Networks(Vec<(IpAddr, u32)>);
+pub(crate) struct Networks(Vec<IpNet>);
 
 impl Networks {
     /// Reads addresses (`10.1.2.3`, `::1`) and networks (`10.0.0.0/8`).
@@ -25,23 +26,11 @@ impl Networks {
 
     pub(crate) fn contains(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();
-        self.0
-            .iter()
-            .any(|(network, bits)| match (network, address) {
-                (IpAddr::V4(network), IpAddr::V4(address)) => {
-                    let shift = 32 - bits;
-                    u64::from(network.to_bits()) >> shift == u64::from(address.to_bits()) >> shift
-                }
-                (IpAddr::V6(network), IpAddr::V6(address)) => {
-                    let shift = 128 - bits;
-                    network.to_bits().checked_shr(shift) == address.to_bits().checked_shr(shift)
-                }
-                _ => false,
-            })
+        self.0.iter().any(|network| network.contains(&address))
     }
 }
 
-fn network(text: &str) -> Result<(IpAddr, u32), String> {
+fn network(text: &str) -> Result<IpNet, String> {
     let (address, bits) = match text.split_once('/') {
         Some((address, bits)) => (address, Some(bits)),
         None => (text, None),
@@ -49,16 +38,13 @@ fn network(text: &str) -> Result<(IpAddr, u32), String> {
     let address: IpAddr = address
         .parse()
         .map_err(|_| format!("{text} is neither an address nor a network such as 10.0.0.0/8"))?;
-    let most = if address.is_ipv4() { 32 } else { 128 };
-    let bits = match bits {
-        None => most,
-        Some(bits) => bits
-            .parse()
-            .ok()
-            .filter(|bits| *bits <= most)
-            .ok_or_else(|| format!("{text}: the prefix length must be 0..={most}"))?,
-    };
-    Ok((address, bits))
+    let host = IpNet::from(address);
+    let Some(bits) = bits else { return Ok(host) };
+    let most = host.max_prefix_len();
+    bits.parse()
+        .ok()
+        .and_then(|bits| IpNet::new(address, bits).ok())
+        .ok_or_else(|| format!("{text}: the prefix length must be 0..={most}"))
 }
 
 /// The connection that a request came on.
@@ -191,6 +177,10 @@ mod tests {
         }
         for outside in ["11.0.0.1", "::2", "fe80::1", "192.168.1.8"] {
             assert!(!some.contains(outside.parse().unwrap()), "{outside}");
+        }
+        assert!(networks(&["10.1.2.3/8"]).contains("10.0.0.1".parse().unwrap()));
+        for invalid in ["10.0.0.0/33", "::/129", "10.0.0.0/", "010.0.0.0/8"] {
+            assert!(network(invalid).is_err(), "{invalid}");
         }
         let all = networks(&["0.0.0.0/0", "::/0"]);
         assert!(

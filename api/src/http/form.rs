@@ -1,6 +1,7 @@
 //! Decodes `application/x-www-form-urlencoded` to bytes. A value is checked for UTF-8 only when it
 //! is used.
 use bytes::Bytes;
+use percent_encoding::percent_decode;
 
 /// A name and a value, decoded.
 pub(crate) type Field = (Vec<u8>, Bytes);
@@ -21,28 +22,13 @@ pub(crate) fn decode(text: &[u8]) -> Vec<Field> {
 
 fn unescape(text: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(text.len());
-    let mut rest = text;
-    while let Some((byte, after)) = rest.split_first() {
-        rest = after;
-        match (byte, after) {
-            (b'+', _) => out.push(b' '),
-            (b'%', [high, low, after @ ..]) => match (nibble(*high), nibble(*low)) {
-                (Some(high), Some(low)) => {
-                    out.push(high << 4 | low);
-                    rest = after;
-                }
-                _ => out.push(b'%'),
-            },
-            (byte, _) => out.push(*byte),
+    for (index, part) in text.split(|byte| *byte == b'+').enumerate() {
+        if index > 0 {
+            out.push(b' ');
         }
+        out.extend(percent_decode(part));
     }
     out
-}
-
-fn nibble(digit: u8) -> Option<u8> {
-    char::from(digit)
-        .to_digit(16)
-        .and_then(|value| u8::try_from(value).ok())
 }
 
 #[cfg(test)]
@@ -91,6 +77,7 @@ mod tests {
                 pair("d", "100%"),
             ]
         );
+        assert_eq!(pairs("a=+%2B%+1+"), [pair("a", " +% 1 ")]);
         assert_eq!(&decode(b"a=%ff")[0].1[..], b"\xff");
     }
 }

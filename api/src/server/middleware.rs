@@ -361,9 +361,9 @@ fn request_id(app: &App, headers: &HeaderMap) -> HeaderValue {
     });
     own.cloned().unwrap_or_else(|| {
         let own: [u8; 8] = runtime::id(&*app.parts.random);
-        let digit = |half: u8| b"0123456789abcdef"[usize::from(half)];
-        let digits = own.map(|byte| [digit(byte >> 4), digit(byte & 0xf)]);
-        HeaderValue::from_bytes(digits.as_flattened()).expect("hexadecimal digits are a header")
+        let mut digits = [0; 16];
+        hex::encode_to_slice(own, &mut digits).expect("two digits per byte");
+        HeaderValue::from_bytes(&digits).expect("hexadecimal digits are a header")
     })
 }
 

@@ -259,6 +259,5 @@ pub(super) fn titles(author: &User, page: Option<&Value>) -> Action {
 /// Returns half of the SHA-256 in hex. That is enough to tell the videos apart.
 pub(super) fn digest(bytes: &[u8]) -> String {
     let digest = Sha256::digest(bytes);
-    let half = digest.iter().take(16);
-    half.map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&digest[..16])
 }

@@ -47,8 +47,7 @@ pub(crate) struct JoinTokenInfo {
 
 /// Returns the id of a token. It reveals nothing about the secret.
 pub(crate) fn id(token: &TokenHash) -> String {
-    let start = token.0.iter().take(6);
-    start.map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&token.0[..6])
 }
 
 pub(crate) async fn make(

@@ -31,7 +31,7 @@ impl StoredFile {
         Self {
             path: blob.key.clone(),
             bytes: blob.bytes,
-            sha256: hex(&blob.sha256),
+            sha256: hex::encode(blob.sha256),
         }
     }
 
@@ -93,7 +93,7 @@ impl Default for Checksum {
 impl Checksum {
     /// Returns the checksum of `bytes`: 64 digits.
     pub(crate) fn of(bytes: &[u8]) -> String {
-        hex(digest::digest(&digest::SHA256, bytes).as_ref())
+        hex::encode(digest::digest(&digest::SHA256, bytes).as_ref())
     }
 
     pub(crate) fn update(&mut self, chunk: &[u8]) {
@@ -105,11 +105,7 @@ impl Checksum {
         StoredFile {
             path: path.to_owned(),
             bytes: self.bytes,
-            sha256: hex(self.hash.finish().as_ref()),
+            sha256: hex::encode(self.hash.finish().as_ref()),
         }
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -68,5 +68,5 @@ pub(crate) fn create_cluster(
 /// Returns a random id: 32 hexadecimal digits.
 pub(crate) fn new_cluster_id() -> String {
     let bytes = random::bytes::<16>();
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(bytes)
 }

@@ -147,8 +147,7 @@ async fn set_up(
     let secret = directory.seal_key()?.context("seal.json is missing")?;
     let key = hmac::Key::new(hmac::HMAC_SHA256, &secret.0);
     let tag = hmac::sign(&key, registration::FIRST_ADMIN.as_bytes());
-    let bytes = tag.as_ref().iter().take(12);
-    let code: String = bytes.map(|byte| format!("{byte:02X}")).collect();
+    let code = hex::encode_upper(&tag.as_ref()[..12]);
     let invitation = CreateInvitation {
         code: codes::hash(&code),
         uses: 1,

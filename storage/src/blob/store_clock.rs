@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use jiff::Timestamp;
 use object_store::aws::AwsCredential;
 use object_store::client::{HttpRequest, HttpResponse};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use ring::{digest, hmac};
 
 /// Up to this difference object_store's own signature is used. Stores allow 15 minutes.
@@ -93,7 +94,10 @@ fn signature(
     let payload = header(request, "x-amz-content-sha256")?;
     canonical.push_str(&format!("\n{signed}\n{payload}"));
     let hash = digest::digest(&digest::SHA256, canonical.as_bytes());
-    let to_sign = format!("{ALGORITHM}\n{time}\n{scope}\n{}", hex(hash.as_ref()));
+    let to_sign = format!(
+        "{ALGORITHM}\n{time}\n{scope}\n{}",
+        hex::encode(hash.as_ref())
+    );
     let mut key = format!("AWS4{}", keys.secret_key).into_bytes();
     for part in scope.split('/').chain([&*to_sign]) {
         let secret = hmac::Key::new(hmac::HMAC_SHA256, &key);
@@ -102,7 +106,7 @@ fn signature(
     let words = format!(
         "{ALGORITHM} Credential={}/{scope}, SignedHeaders={signed}, Signature={}",
         keys.key_id,
-        hex(&key)
+        hex::encode(key)
     );
     words.parse().ok()
 }
@@ -127,7 +131,7 @@ fn canonical_query(query: &str) -> String {
         .filter(|parameter| !parameter.is_empty())
         .map(|parameter| {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-            (encoded(&decoded(name)), encoded(&decoded(value)))
+            (canonical_part(name), canonical_part(value))
         })
         .collect();
     parameters.sort_unstable();
@@ -136,35 +140,14 @@ fn canonical_query(query: &str) -> String {
     parameters.collect::<Vec<_>>().join("&")
 }
 
-fn decoded(text: &str) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((first, tail)) = rest.split_first() {
-        let digits = tail.get(..2).and_then(|two| std::str::from_utf8(two).ok());
-        let byte = digits.and_then(|two| u8::from_str_radix(two, 16).ok());
-        (rest, _) = match (first, byte) {
-            (b'%', Some(byte)) => (&tail[2..], bytes.push(byte)),
-            (b'+', _) => (tail, bytes.push(b' ')),
-            (other, _) => (tail, bytes.push(*other)),
-        };
-    }
-    bytes
-}
-
-fn encoded(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len());
-    for byte in bytes {
-        if byte.is_ascii_alphanumeric() || b"-_.~".contains(byte) {
-            text.push(char::from(*byte));
-        } else {
-            text.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    text
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+fn canonical_part(text: &str) -> String {
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'-')
+        .remove(b'_')
+        .remove(b'.')
+        .remove(b'~');
+    let bytes: Vec<u8> = percent_decode_str(&text.replace('+', " ")).collect();
+    percent_encode(&bytes, ESCAPED).to_string()
 }
 
 #[cfg(test)]

@@ -37,11 +37,3 @@ fn successor(prefix: &[u8]) -> Option<Vec<u8>> {
     end[keep] += 1;
     Some(end)
 }
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write as _;
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("writing to a string cannot fail");
-        text
-    })
-}

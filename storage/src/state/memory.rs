@@ -265,7 +265,7 @@ fn decode(stream: &[u8]) -> Result<(Snapshot, Vec<Pair>), Fault> {
         postcard::from_bytes(body).map_err(|_| corrupted())?;
     let snapshot = Snapshot {
         info: SnapshotInfo {
-            id: key::hex(&hash[..16]),
+            id: hex::encode(&hash[..16]),
             marker: marker.into(),
             bytes: stream.len() as u64,
         },

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use model::error::Fault;
 use serde::{Deserialize, Serialize};
 
+use super::SnapshotInfo;
 use super::durable_file::Lineage;
-use super::{SnapshotInfo, key};
 
 pub(super) const MANIFEST: &str = "manifest";
 const MAGIC: &[u8; 8] = b"yinsnap1";
@@ -65,7 +65,7 @@ impl Manifest {
     }
 
     pub(super) fn id(&self) -> String {
-        key::hex(&self.lineage)
+        hex::encode(self.lineage)
     }
 
     /// Encodes the start of the stream: header and manifest.

@@ -35,7 +35,7 @@ pub(super) fn candidates<'a>(password: &str, stored: &'a str) -> Option<(Vec<Str
 /// Returns the MD5 of both in lower-case hex, as GoYin stored it.
 pub(crate) fn digest(password: &str, salt: &[u8]) -> String {
     let digest = Md5::new_with_prefix(password).chain_update(salt).finalize();
-    digest.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(digest)
 }
 
 #[cfg(test)]
