@@ -316,7 +316,7 @@ impl RunningFetch {
             let start = position();
             let result = self.request(start..span.end).await;
             if position() == start {
-                return result.and(Err(unavailable("the bucket returned no data")));
+                return result.and(Err(unavailable("the video store returned no data")));
             }
             if let Err(error) = result {
                 tracing::debug!(%error, "reading a blob was interrupted: requesting the rest");
@@ -335,7 +335,7 @@ impl RunningFetch {
             return Err(Error::NotFound { key });
         }
         if found.range != range {
-            return Err(unavailable("the bucket returned the wrong range"));
+            return Err(unavailable("the video store returned the wrong range"));
         }
         while let Some(chunk) = found.stream.try_next().await? {
             metrics::counter!("yin_media_fetched_bytes_total").increment(chunk.len() as u64);
@@ -350,7 +350,7 @@ impl RunningFetch {
                 true
             });
             if !fits {
-                return Err(unavailable("the bucket returned too many bytes"));
+                return Err(unavailable("the video store returned too many bytes"));
             }
         }
         Ok(())

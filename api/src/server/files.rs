@@ -300,11 +300,7 @@ fn log_if_missing(error: &blob::Error, bytes: u64) {
     if let blob::Error::NotFound { key } = error
         && is_new_cause("missing in the bucket")
     {
-        tracing::error!(
-            key,
-            bytes,
-            "a video's blob is missing from the bucket or truncated"
-        );
+        tracing::error!(key, bytes, "a video's blob is missing or truncated");
     }
 }
 

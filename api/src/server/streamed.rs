@@ -85,7 +85,7 @@ impl Drop for StreamedBody {
         let (route, is_media) = (self.request.route.path, self.request.route.is(Tag::Media));
         // A chat poll waits deliberately.
         let has_starved = is_media && self.waiting_since.is_some_and(|it| it.elapsed() >= STARVED);
-        let starved = has_starved.then_some("the client gave up waiting for the bucket");
+        let starved = has_starved.then_some("the client gave up waiting for the video store");
         let failure = self.failure.as_deref().or(starved);
         let counted = failure.map_or(*status, |_| StatusCode::SERVICE_UNAVAILABLE.as_u16());
         app.meters.of(route, method, counted).requests.increment(1);

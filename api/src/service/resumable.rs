@@ -238,10 +238,7 @@ impl<'a> Resumable<'a> {
         if !current.state.pieces.contains(&piece) {
             return Err(Code::UploadInterrupted.into());
         }
-        tracing::error!(
-            self.id,
-            "the bucket has lost or corrupted a piece of an upload"
-        );
+        tracing::error!(self.id, "a piece of an upload is missing or corrupt");
         self.end().await?;
         Err(Code::UploadNotFound.into())
     }

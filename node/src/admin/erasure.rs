@@ -67,14 +67,14 @@ fn obstacles(view: &impl View, backup_to: Option<&str>) -> Result<Vec<String>, F
     for ((location, _), oldest) in replaced::holds(view)?.0 {
         if age_ms(oldest) >= late_ms && late_location != Some(&location) {
             obstacles.push(format!(
-                "old backups in {location} may contain it, and keep deleted files in the bucket: delete those \
+                "old backups in {location} may contain it, and prevent the removal of deleted files: delete those \
                  backups, then run `yin backup forget --to {location}`"
             ));
         }
     }
     if is_late(Place::Bucket)? {
         obstacles.push(
-            "deleted files remain in the bucket: `yin jobs` on the leader shows whether backups keep them or \
+            "deleted files are still stored: `yin jobs` on the leader shows whether backups keep them or \
              sweep-blobs fails. After a restore, files under the old cluster's id must be deleted manually"
                 .to_owned(),
         );

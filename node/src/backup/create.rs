@@ -58,8 +58,11 @@ pub(crate) struct BackupProgress {
     pub(crate) all_bytes: u64,
     /// The part of `done_bytes` that no earlier backup had.
     pub(crate) copied_bytes: u64,
-    /// Videos and covers that the bucket does not have, and so the backup neither.
+    /// Videos and covers that the backup lacks.
     pub(crate) missing_blobs: u64,
+    /// Videos and covers that it has, but whose originals are corrupt or missing.
+    #[serde(default)]
+    pub(crate) corrupt_blobs: u64,
     /// The name of the complete backup.
     pub(crate) name: Option<String>,
     /// Why it is incomplete.
@@ -67,6 +70,19 @@ pub(crate) struct BackupProgress {
     /// What failed after the backup was complete.
     #[serde(default)]
     pub(crate) warnings: Vec<String>,
+}
+
+impl BackupProgress {
+    /// Returns a warning if videos or covers are missing or corrupt.
+    pub(crate) fn blob_warning(&self) -> Option<String> {
+        let (missing, corrupt) = (self.missing_blobs, self.corrupt_blobs);
+        (missing + corrupt > 0).then(|| {
+            format!(
+                "files of videos or images are missing or corrupt: the backup lacks {missing}, and may have no \
+                 intact copy of {corrupt} more. `yin verify --blobs --hashes` lists them"
+            )
+        })
+    }
 }
 
 /// One backup that is being made.
@@ -306,10 +322,7 @@ impl BackupWriter<'_> {
                 let left = Catalog::load(store).await?;
                 retention::hold_blobs(source, &order.to, &left, false).await
             };
-            self.warn(
-                "replaced files stay in the bucket for now",
-                released.await.err(),
-            );
+            self.warn("replaced files are kept for now", released.await.err());
         }
         Ok(())
     }
@@ -382,11 +395,21 @@ impl BackupWriter<'_> {
             let mut stored = Vec::new();
             for blob in blobs {
                 let (copied, originals) = (self.copy_blob(blob).await?, &*self.source.blobs);
-                if copied.as_ref() != Some(blob)
+                let is_lost = self
+                    .source
+                    .integrity
+                    .record
+                    .lock()
+                    .lost
+                    .contains(&blob.path);
+                if is_lost
+                    || copied.as_ref() != Some(blob)
                     || (originals.on_disk().is_some()
                         && !videos::is_intact(blob, originals, None).await?)
                 {
                     self.source.integrity.suspect(&blob.path);
+                    self.progress
+                        .send_modify(|it| it.corrupt_blobs += u64::from(copied.is_some()));
                 }
                 stored.extend(copied);
                 self.progress.send_modify(|it| it.done_bytes += blob.bytes);
@@ -400,13 +423,8 @@ impl BackupWriter<'_> {
             self.store.write_whole(&file.name(), list).await?;
             lists.push(file);
         }
-        let missing = self.progress.borrow().missing_blobs;
-        if missing > 0 {
-            tracing::warn!(
-                missing,
-                "videos or covers are missing from the bucket, and therefore from the backup: `yin verify \
-                 --blobs` lists them"
-            );
+        if let Some(warning) = self.progress.borrow().blob_warning() {
+            tracing::warn!("{warning}");
         }
         Ok(lists)
     }

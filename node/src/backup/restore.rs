@@ -248,9 +248,9 @@ async fn copy_videos(
     };
     Ok(missing.first().map(|first| {
         format!(
-            "{} videos and covers are neither in the bucket nor intact in a backup, so they will not play. After \
-             the start, `yin verify --blobs` lists them. If they replaced files after the backup, restore to the \
-             backup's own --index to get the earlier files. The first one is {first:#}",
+            "{} videos and covers are missing or corrupt, also in the backups, so they may not play. After \
+             the start, `yin verify --blobs --hashes` lists them. If they replaced files after the backup, restore \
+             to the backup's own --index to get the earlier files. The first one is {first:#}",
             missing.len()
         )
     }))

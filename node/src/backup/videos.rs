@@ -1,7 +1,7 @@
 //! Lists the videos and covers of a state, and copies them from a backup to a bucket.
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, anyhow};
 use futures_util::TryStreamExt as _;
 use model::cluster::bucket;
 use model::engine::key;
@@ -77,7 +77,7 @@ pub(crate) async fn sample(view: &SharedView, bucket: &dyn Blobs) -> Result<(usi
 /// Copies the `named` videos and covers into the bucket, unless it has them. `listed` are those of the restored
 /// backup. Later ones, which only the log names, are looked for among the files of later backups.
 ///
-/// Returns for each one that stays missing why it does.
+/// Returns for each one that stays missing or corrupt why it does.
 ///
 /// # Errors
 /// When the bucket does not respond, or the store fails during a copy.
@@ -90,16 +90,21 @@ pub(crate) async fn restore(
     // A blob that differs from its record was copied as it was, under another checksum.
     let listed: BTreeMap<_, _> = listed.iter().map(|file| (&file.path, file)).collect();
     let mut missing = Vec::new();
-    for file in named {
-        let file = match listed.get(&file.path) {
-            Some(&other) if other != file && store.check_size(file).await.is_err() => other,
-            _ => file,
+    for recorded in named {
+        let file = match listed.get(&recorded.path) {
+            Some(&other) if other != recorded && store.check_size(recorded).await.is_err() => other,
+            _ => recorded,
         };
         if size(bucket, &file.path).await? == Some(file.bytes) {
             continue;
         }
         match store.check(file, &Throttle::unlimited()).await {
-            Ok(()) => copy(file, store, bucket).await?,
+            Ok(()) => {
+                copy(file, store, bucket).await?;
+                if file != recorded {
+                    missing.push(anyhow!("{}: it was corrupt before the backup", file.path));
+                }
+            }
             Err(reason) => missing.push(reason.context(file.path.clone())),
         }
     }
@@ -110,7 +115,7 @@ async fn size(bucket: &dyn Blobs, key: &str) -> Result<Option<u64>> {
     match bucket.size(key).await {
         Ok(bytes) => Ok(Some(bytes)),
         Err(blob::Error::NotFound { .. }) => Ok(None),
-        Err(error) => Err(error).context("looking for a video in the bucket"),
+        Err(error) => Err(error).context("looking for a video's file"),
     }
 }
 

@@ -175,16 +175,7 @@ pub(crate) async fn run(flags: &BackupArgs) -> Result<()> {
         progress.done_bytes >> 20,
         progress.copied_bytes >> 20
     );
-    if progress.missing_blobs > 0 {
-        let warning = format!(
-            "\n\
-             warning: {} videos or covers are missing from the bucket, and therefore from the backup: `yin verify \
-             --blobs` lists them",
-            progress.missing_blobs
-        );
-        text.push_str(&warning);
-    }
-    for warning in &progress.warnings {
+    for warning in progress.blob_warning().iter().chain(&progress.warnings) {
         text.push_str("\nwarning: ");
         text.push_str(warning);
     }

@@ -67,7 +67,10 @@ fn backlog_text(backlog: &Backlog) -> String {
                 backlog.uncleaned_ids
             ),
         },
-        format!("replaced files in the bucket: {}", backlog.replaced_blobs),
+        format!(
+            "replaced files that are still stored: {}",
+            backlog.replaced_blobs
+        ),
     ];
     lines.extend(backlog.holds.iter().map(|hold| match hold.oldest_ms {
         0 => format!(

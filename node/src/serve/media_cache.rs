@@ -43,7 +43,7 @@ pub(crate) async fn open(
     };
     let opened = async { tokio::task::spawn_blocking(|| MediaCache::open(options)).await? };
     let report = |error: &std::io::Error| {
-        tracing::error!(%error, "cannot open the media cache: all videos are read from the bucket");
+        tracing::error!(%error, "cannot open the media cache: videos are served without it");
     };
     opened.await.inspect_err(report).ok()
 }

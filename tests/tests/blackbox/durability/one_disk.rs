@@ -328,6 +328,35 @@ async fn each_copy_of_a_video_repairs_the_other() {
 }
 
 #[tokio::test]
+async fn backup_and_restore_report_corrupt_and_missing_files() {
+    let mut site = Site::new(false).await;
+    let video = site.upload(1_000).await.unwrap();
+    let (file, backups) = (site.node.data.join(&video.file), site.backups());
+    let backup = async |name| {
+        let command = format!("backup --with-blobs --to {}-{name}", path(&backups));
+        site.run(&command).await.unwrap()
+    };
+    let output = backup("intact").await;
+    assert!(!output.contains("corrupt"), "{output}");
+    // Otherwise the node could repair the file from that backup.
+    fs::remove_dir_all(format!("{}-intact", path(&backups))).unwrap();
+    flip_bit(&file, 500);
+    let output = backup("corrupt").await;
+    assert!(output.contains("no intact copy of 1"), "{output}");
+    fs::remove_file(&file).unwrap();
+    let output = backup("missing").await + &site.run("jobs").await.unwrap();
+    assert!(output.contains("the backup lacks 1"), "{output}");
+    assert!(!output.contains("the bucket"), "{output}");
+
+    site.kill();
+    fs::remove_dir_all(&site.node.data).unwrap();
+    let restore = format!("restore --with-blobs --from {}-corrupt", path(&backups));
+    let output = site.run(&restore).await.unwrap_err();
+    assert!(output.contains("corrupt before the backup"), "{output}");
+    assert!(!output.contains("the bucket"), "{output}");
+}
+
+#[tokio::test]
 async fn a_taken_port_names_the_flag_for_a_proxy() {
     let mut site = Site::new(false).await;
     site.stop().await;

@@ -181,7 +181,7 @@ async fn a_part_that_is_called_the_whole_is_played_and_a_cut_video_is_reported()
     }
     let response = reqwest::get(&url).await.expect("a response");
     assert_eq!(response.status(), StatusCode::NOT_FOUND);
-    let reason = "blob is missing from the bucket";
+    let reason = "blob is missing or truncated";
     cluster.nodes[0].wait_for_log(reason).await;
 }
 
