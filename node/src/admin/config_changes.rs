@@ -1,8 +1,11 @@
 //! Changes of cluster settings: their differences, their consequences, and the target of a rollback.
 use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::SignedDuration;
 use model::cluster::setting;
 use serde::{Deserialize, Serialize};
+
+use crate::config::backups::BackupOptions;
 
 /// The prefix of a rollback's stored reason, followed by the revision. Later rollbacks parse it, so it must not
 /// change.
@@ -49,16 +52,7 @@ pub(crate) fn consequence(stored_name: &str, new: Option<&str>) -> Option<&'stat
         ("erasure.deadline_s", Some(seconds))
             if seconds.parse().is_ok_and(|it: u64| it <= 86_400) =>
         {
-            "this deadline conflicts with backups: those older than three quarters of it are deleted within seconds, and \
-             so is the evidence in open cases once it passes. Keep it above one day (86400)"
-        }
-        (
-            "erasure.deadline_s" | "backup.to" | "backup.keep" | "backup.every_h"
-            | "backup.log_every_s",
-            Some(_),
-        ) => {
-            "backups are kept for at most three quarters of erasure.deadline_s, regardless of backup.keep. Keep that \
-             deadline above one day, and well above eight times backup.log_every_s"
+            "the evidence in open cases is deleted once this deadline passes. Keep it above one day (86400)"
         }
         ("api.cdn_url", _) => {
             "clients keep the URLs that they already received: keep the previous address working for a while"
@@ -72,6 +66,44 @@ pub(crate) fn consequence(stored_name: &str, new: Option<&str>) -> Option<&'stat
         }
         _ => return None,
     })
+}
+
+/// Describes how the scheduled backups conflict with the erasure deadline, if `changes` affect either.
+pub(crate) fn backup_conflicts(
+    changes: &Differences,
+    backup: &BackupOptions,
+    deadline_ms: u64,
+) -> Vec<String> {
+    let is_affected = changes.keys().any(|name| {
+        matches!(
+            setting::split_node(name).0,
+            "erasure.deadline_s"
+                | "backup.to"
+                | "backup.keep"
+                | "backup.every_h"
+                | "backup.log_every_s"
+        )
+    });
+    let mut conflicts = Vec::new();
+    if !is_affected || backup.to.is_none() {
+        return conflicts;
+    }
+    let [allowed, wanted] = [deadline_ms / 4 * 3, backup.keep as u64 * backup.every_ms()]
+        .map(|ms| SignedDuration::from_millis(ms.cast_signed()));
+    if allowed < wanted {
+        conflicts.push(format!(
+            "backups are kept for at most {allowed:#}, which is three quarters of erasure.deadline_s, instead of \
+             the {wanted:#} of backup.keep and backup.every_h. Older ones are deleted within seconds"
+        ));
+    }
+    let step_s = deadline_ms / 8_000;
+    if backup.log_every_s >= step_s {
+        conflicts.push(format!(
+            "the log cannot be erased until it is archived: keep backup.log_every_s well below an eighth of \
+             erasure.deadline_s, which is {step_s} s"
+        ));
+    }
+    conflicts
 }
 
 pub(crate) fn differences(

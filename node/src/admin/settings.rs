@@ -10,12 +10,12 @@ use model::cluster::setting::{self, ChangeSettings, SettingEdit, SettingSpec};
 use model::engine::command::Operation;
 use model::engine::record::Setting;
 use model::id::NodeId;
+use model::privacy::erasure;
 use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
 
-use crate::admin::config_changes::Differences;
-use crate::admin::config_changes::RevisionInfo;
+use crate::admin::config_changes::{Differences, RevisionInfo, backup_conflicts};
 use crate::admin::context::{AdminContext, AdminState, ReadyNode, failure, unavailable};
 use crate::admin::status::if_readable;
 use crate::admin::{availability, backups};
@@ -101,6 +101,9 @@ pub(crate) struct RolloutResponse {
     /// What the request changed. `None` if it was no change, or the node runs an older build.
     #[serde(default)]
     pub(crate) changes: Option<Differences>,
+    /// How the changed values conflict with other settings.
+    #[serde(default)]
+    pub(crate) conflicts: Vec<String>,
     /// The values that have no effect on some node, as in `yin status`.
     #[serde(default)]
     pub(crate) warnings: Vec<String>,
@@ -355,10 +358,15 @@ async fn rollout(
     let mut nodes: Vec<NodeSettingsInfo> = responses.chain(silent).collect();
     nodes.sort_by_key(|shape| shape.node);
     let warnings = if_readable(availability::setting_warnings(state, admin)).await;
+    let deadline_ms = erasure::deadline_ms(&view).map_err(unavailable)?;
+    let conflicts = changes.as_ref().map_or_else(Vec::new, |changes| {
+        backup_conflicts(changes, &admin.settings.used().backup, deadline_ms)
+    });
     Ok(Json(RolloutResponse {
         revision,
         nodes,
         changes,
+        conflicts,
         warnings,
     }))
 }

@@ -440,6 +440,7 @@ fn nodes(rollout: &RolloutResponse) -> String {
     if let Some(changes) = &rollout.changes {
         lines.insert(0, changed(changes));
     }
+    lines.extend(rollout.conflicts.iter().map(|it| format!("note: {it}")));
     lines.extend(late.map(|node| format!("node {}: {}", node.node, delay_reason(node))));
     lines.extend(problems(rollout));
     lines.join("\n")
@@ -495,6 +496,7 @@ mod tests {
                 node(3, None, Some("gone")),
             ],
             changes: None,
+            conflicts: Vec::new(),
             warnings: Vec::new(),
         };
         assert_eq!(

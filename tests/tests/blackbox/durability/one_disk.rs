@@ -357,6 +357,28 @@ async fn backup_and_restore_report_corrupt_and_missing_files() {
 }
 
 #[tokio::test]
+async fn advice_about_the_erasure_deadline_needs_a_conflict() {
+    let site = Site::new(false).await;
+    let enable = format!("backup.to {}", path(&site.backups()));
+    for (change, note) in [
+        ("erasure.deadline_s 345600", None),
+        ("erasure.deadline_s --default", None),
+        (&enable, None),
+        ("backup.keep 22", None),
+        ("backup.keep 23", Some("at most 540h")),
+        ("backup.mib_per_s 32", None),
+        ("backup.keep 3", None),
+        ("erasure.deadline_s 345600", None),
+        ("backup.log_every_s 43200", Some("which is 43200 s")),
+        ("backup.keep --default", Some("at most 72h")),
+    ] {
+        let output = site.run(&format!("config set {change}")).await.unwrap();
+        assert_eq!(output.contains("note:"), note.is_some(), "{output}");
+        assert!(note.is_none_or(|it| output.contains(it)), "{output}");
+    }
+}
+
+#[tokio::test]
 async fn a_taken_port_names_the_flag_for_a_proxy() {
     let mut site = Site::new(false).await;
     site.stop().await;
