@@ -63,7 +63,8 @@ fn describe(node: u64, done: &RevokeResponse) -> String {
         "- {has_ca_key} its disk has the key of the cluster's CA, which can sign certificates for any node. \
          Allow only your own machines to reach the cluster port\n\
          - Replace the other secrets on its machine, which still work: the keys of the bucket and of the \
-         backups, the admin and pprof tokens, the HTTPS key\n\
+         backups, the admin and pprof tokens, the HTTPS key, the mail, OpenID and webhook secrets\n\
+         - Have users change their passwords, and add their authenticator apps again\n\
          - Check `yin members` for nodes that you do not know. SECURITY.md has the details"
     ));
     lines.join("\n")
