@@ -54,7 +54,7 @@ fetch_shared() {
     fi
     log_step "fetching the library that the RocksDB team publishes ($version, 32 MB, about 15 s)"
     # In a separate folder, because the plugin leaves a marker file in the current one.
-    if ! cd "$work" || ! timeout 180 mvn --batch-mode --quiet -Dmaven.repo.local="$work/maven" \
+    if ! cd "$work" || ! timeout 180 mvn --batch-mode --strict-checksums --quiet -Dmaven.repo.local="$work/maven" \
         org.apache.maven.plugins:maven-dependency-plugin:3.8.1:unpack \
         -Dartifact="org.rocksdb:rocksdbjni:$version:jar:linux64" \
         -Dmdep.unpack.includes="$name" -DoutputDirectory="$work/fetched"; then

@@ -20,7 +20,7 @@ jobs:
     env:
       ARCH: ${{ matrix.arch }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@34e114876b0b11c390a56381ad16ebd13914f8d5 # v4.3.1
       - name: Check that the tag matches the version
         run: |
           version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)
@@ -39,7 +39,7 @@ jobs:
           cp LICENSE README.md CHANGELOG.md "$name"
           cp deploy/{server.sh,smoke-test.sh,yin.service,yin.sysusers,yin.toml} "$name/deploy"
           tar --create --gzip --owner=0 --group=0 --file "$name.tar.gz" "$name"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: yin-${{ matrix.arch }}
           path: yin-*.tar.gz
@@ -62,7 +62,7 @@ jobs:
     env:
       GH_TOKEN: ${{ github.token }}
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
         with:
           pattern: yin-*
           merge-multiple: true

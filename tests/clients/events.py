@@ -53,7 +53,7 @@ def install(site):
     pathlib.Path("main.py").write_text(source["python"])
     run(sys.executable, "-m", "venv", "venv")
     run("venv/bin/pip", "install", "--quiet", "--disable-pip-version-check", "httpx==0.29.0", "httpx-sse==0.4.3")
-    run("mvn", "--batch-mode", "--quiet", "-f", ROOT / "tests/clients/events/pom.xml", "dependency:copy-dependencies",
+    run("mvn", "--batch-mode", "--strict-checksums", "--quiet", "-f", ROOT / "tests/clients/events/pom.xml", "dependency:copy-dependencies",
         f"-DoutputDirectory={os.getcwd()}/java")
     run("javac", "-cp", "java/*", "Main.java")
     return {

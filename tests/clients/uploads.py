@@ -62,7 +62,7 @@ def install(folder):
         for library in NODE:
             commands[library] = ["node", UPLOADS / "upload.mjs", library.partition("@")[0]]
     if are_there(["mvn", "javac"], JAVA):
-        run(["mvn", "--batch-mode", "--quiet", "-f", UPLOADS / "pom.xml", "dependency:copy-dependencies",
+        run(["mvn", "--batch-mode", "--strict-checksums", "--quiet", "-f", UPLOADS / "pom.xml", "dependency:copy-dependencies",
              f"-DoutputDirectory={folder}/java"], folder)
         for library in JAVA:
             commands[library] = ["java", "-cp", "java/*", UPLOADS / f"{library}Upload.java"]

@@ -62,7 +62,7 @@ def python(url):
 
 
 def kotlin(url):
-    run("mvn", "--batch-mode", "--quiet", "compile", "dependency:copy-dependencies")
+    run("mvn", "--batch-mode", "--strict-checksums", "--quiet", "compile", "dependency:copy-dependencies")
     run("java", "-cp", "target/classes:target/dependency/*", "ClientKt", url, CLIP, IMAGE)
 
 

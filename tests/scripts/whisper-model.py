@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""Converts an OpenAI Whisper model on the Hugging Face hub to whisper.cpp's format.
+"""Converts OpenAI's Whisper model `tiny` on the Hugging Face hub to whisper.cpp's format.
 
-Usage: whisper-model.py NAME OUTPUT, for example `tiny ggml-tiny.bin`. It is for tests on machines whose mirror of the
+Usage: whisper-model.py OUTPUT. It is for tests on machines whose mirror of the
 hub lacks the converted models. Needs huggingface_hub, numpy and safetensors.
 """
+import hashlib
 import json
 import re
 import struct
@@ -24,13 +25,18 @@ RENAMED = [
 SIZES = """vocab_size max_source_positions d_model encoder_attention_heads encoder_layers max_target_positions d_model
     decoder_attention_heads decoder_layers num_mel_bins""".split()
 
-folder = Path(snapshot_download(f"openai/whisper-{sys.argv[1]}", allow_patterns=["*.json", "model.safetensors"]))
+REVISION = "169d4a4341b33bc18d8881c4b69c2e104e1cc0af"
+WEIGHTS_SHA256 = "7ebd0e69e78190ffe1438491fa05cc1f5c1aa3a4c4db3bc1723adbb551ea2395"
+
+folder = Path(snapshot_download("openai/whisper-tiny", revision=REVISION, allow_patterns=["*.json", "model.safetensors"]))
+if hashlib.sha256((folder / "model.safetensors").read_bytes()).hexdigest() != WEIGHTS_SHA256:
+    sys.exit(f"{folder}/model.safetensors has the wrong checksum: delete it and try again")
 config, audio, tokens = (json.loads((folder / f"{it}.json").read_text()) for it in ("config", "preprocessor_config", "vocab"))
 # The vocabulary spells printable bytes as themselves, and the others with code points from 256 on.
 printable = [*range(33, 127), *range(161, 173), *range(174, 256)]
 byte_of = {chr(it): it for it in printable} | {chr(256 + n): it for n, it in enumerate(sorted({*range(256)} - {*printable}))}
 
-with open(sys.argv[2], "wb") as out:
+with open(sys.argv[1], "wb") as out:
     def integers(*values):
         out.write(struct.pack(f"<{len(values)}i", *values))
 

@@ -49,7 +49,7 @@ install_s3proxy() {
   </dependencies>
 </project>
 XML
-    mvn --batch-mode --quiet --file "$1/pom.xml" \
+    mvn --batch-mode --strict-checksums --quiet --file "$1/pom.xml" \
         org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies -DoutputDirectory="$1/jars"
 }
 start_s3proxy() {
@@ -67,7 +67,7 @@ PROPERTIES
 
 # Adobe S3Mock 5.2.0, Maven
 install_s3mock() {
-    mvn --batch-mode --quiet org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy \
+    mvn --batch-mode --strict-checksums --quiet org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy \
         -Dartifact=com.adobe.testing:s3mock:5.2.0:jar:exec -DoutputDirectory="$1"
 }
 start_s3mock() {
