@@ -1,92 +1,110 @@
 #!/usr/bin/env bash
-# Installs missing system packages and prints their names.
+# Installs missing system packages with apt-get, as root or with sudo.
 #
-#   deploy/install-deps.sh          to build and run: C and C++ compilers, libclang (for bindgen), make and curl
+#   deploy/install-deps.sh          to build and run
 #   deploy/install-deps.sh --maven  also Maven, which downloads RocksDB (deploy/rocksdb.sh)
-#   deploy/install-deps.sh --demo   also ffmpeg, which transcodes uploads
-#   deploy/install-deps.sh --check  also for `make check`: ffmpeg, git, Node.js and python3
-#   deploy/install-deps.sh --tests  also for the tests: mount, e2fsprogs, strace and python3 (disk faults), ffmpeg
-#                                   and exiftool (test videos), Chromium and Node.js (web app), aiosmtpd (mail), oathtool
-#   deploy/install-deps.sh --long   also for the long tests: mpv, Firefox, WebKitGTK, MariaDB and Redis (`yin import`), tini,
-#                                   Podman
-#   deploy/install-deps.sh --ci     for the tests, and the linters of .ci/run
+#   deploy/install-deps.sh --demo   also for `make demo`; likewise --check, --tests, --long and --ci
 #
-# Only for Debian and its derivatives (apt-get, as root or with sudo). This does not install Rust:
-# get it from https://rustup.rs. rust-toolchain.toml has the version.
+# Fails if a required package cannot be installed. For an optional one, it prints what is skipped without it. This
+# does not install Rust: get it from https://rustup.rs. rust-toolchain.toml has the version.
 set -euo pipefail
 
-packages=(ca-certificates curl g++ libclang-dev make)
-case ${1:-} in
-    "") ;;
-    --maven) packages+=(maven) ;;
-    --demo) command -v ffmpeg >/dev/null || packages+=(ffmpeg) ;;
-    --check) packages+=(ffmpeg git python3) ;;
-    --tests) packages+=(e2fsprogs ffmpeg git libimage-exiftool-perl mount python3 strace) ;;
-    --long)
-        packages+=(e2fsprogs ffmpeg git libimage-exiftool-perl mount mpv openssl python3 python3-venv strace)
-        packages+=(iproute2 mariadb-server redis-server tini)
-        packages+=(aardvark-dns buildah debootstrap iptables netavark podman runc)
-        command -v firefox >/dev/null || packages+=(firefox-esr)
-        command -v WebKitWebDriver >/dev/null || packages+=(webkit2gtk-driver gstreamer1.0-libav gstreamer1.0-plugins-bad xvfb)
-        command -v mvn >/dev/null || packages+=(maven)
-        command -v javac >/dev/null || packages+=(default-jdk-headless)
-        ;;
-    --ci)
-        packages+=(e2fsprogs ffmpeg git libimage-exiftool-perl mount python3 python3-venv shellcheck strace systemd)
-        ;;
-    *)
-        echo "usage: deploy/install-deps.sh [--maven | --demo | --check | --tests | --long | --ci]" >&2
-        exit 2
-        ;;
-esac
-
-if [[ ${1:-} =~ ^--(tests|long|ci)$ ]]; then
-    packages+=(oathtool python3-aiosmtpd)
-    command -v chromium >/dev/null || packages+=(chromium)
+tier=${1:---build}
+if [[ ! $tier =~ ^--(build|maven|demo|check|tests|long|ci)$ ]]; then
+    echo "usage: deploy/install-deps.sh [--maven | --demo | --check | --tests | --long | --ci]" >&2
+    exit 2
 fi
-if [[ ${1:-} =~ ^--(check|tests|long|ci)$ ]]; then
-    # For the web app's checks. Some systems have them in packages with other names.
-    for program in node npm; do
-        command -v "$program" >/dev/null || packages+=("${program/%node/nodejs}")
-    done
-fi
+log() { echo "install-deps: $*" >&2; }
+has() { command -v "$1" >/dev/null; }
 
-if ! command -v cargo >/dev/null; then
-    echo "install-deps: cargo is missing: install Rust from https://rustup.rs and try again" >&2
+if ! has cargo; then
+    log "cargo is missing: install Rust from https://rustup.rs and try again"
     exit 1
 fi
 
-if ! command -v apt-get >/dev/null || ! command -v dpkg-query >/dev/null; then
-    # Not Debian: continue if the tools exist, whatever their packages are called.
-    for tool in cc c++ make; do
-        if ! command -v "$tool" >/dev/null; then
-            echo "install-deps: '$tool' is missing and this system has no apt-get." >&2
-            echo "install-deps: install a C++ compiler, libclang (development files) and make by hand." >&2
-            exit 1
-        fi
-    done
-    echo "install-deps: apt-get is not available; found the compilers, and assuming that libclang is installed"
-    exit 0
-fi
+# is_present PACKAGE[:PROGRAM]: a program counts wherever it came from. Without dpkg, only programs can be checked.
+is_present() {
+    if [[ $1 == *:* ]]; then
+        has "${1#*:}"
+    elif has dpkg-query; then
+        [ "$(dpkg-query -W -f='${db:Status-Status}' "$1" 2>/dev/null)" = installed ]
+    fi
+}
 
-missing=()
-for package in "${packages[@]}"; do
-    status=$(dpkg-query -W -f='${db:Status-Status}' "$package" 2>/dev/null || true)
-    [ "$status" = installed ] || missing+=("$package")
-done
-[ ${#missing[@]} -gt 0 ] || exit 0
+required=()
+# For each missing optional package, the consequence.
+declare -A optional=()
+need() {
+    local package
+    for package; do is_present "$package" || required+=("${package%:*}"); done
+}
+# want CONSEQUENCE PACKAGE...: CI may skip nothing, so it requires them.
+want() {
+    local package
+    if [ "$tier" = --ci ]; then
+        need "${@:2}"
+    else
+        for package in "${@:2}"; do is_present "$package" || optional[${package%:*}]=$1; done
+    fi
+}
+
+need ca-certificates curl:curl g++:c++ make:make
+# bindgen accepts any version of libclang.
+[ -n "${LIBCLANG_PATH:-}" ] || compgen -G '/usr/lib/llvm-*/lib/libclang.so' >/dev/null || need libclang-dev
+case $tier in
+    --maven) need maven:mvn ;;
+    --demo) want "uploads are not transcoded, so HEVC videos do not play in every browser" ffmpeg:ffmpeg ;;
+    --check) need nodejs:node npm:npm ;;
+    --ci) need python3-venv shellcheck:shellcheck systemd:systemd-analyze ;;
+    --long)
+        need openssl python3-venv iproute2 mariadb-server redis-server tini maven:mvn default-jdk-headless:javac
+        need aardvark-dns buildah debian-archive-keyring debootstrap iptables mmdebstrap netavark podman runc
+        want "the playback test with mpv is skipped" mpv:mpv
+        want "the browser tests in Firefox are skipped" firefox-esr:firefox
+        want "the browser test in WebKit is skipped" \
+            webkit2gtk-driver:WebKitWebDriver gstreamer1.0-libav gstreamer1.0-plugins-bad xvfb:Xvfb
+        ;;
+esac
+if [[ $tier =~ ^--(check|tests|long|ci)$ ]]; then
+    need git:git python3:python3
+    want "the transcoding and browser tests are skipped" ffmpeg:ffmpeg
+fi
+if [[ $tier =~ ^--(tests|long|ci)$ ]]; then
+    want "the tests of disk faults are skipped" e2fsprogs mount:mount strace:strace
+    want "the tests of phones' metadata are skipped" libimage-exiftool-perl:exiftool
+    want "the browser test of login methods is skipped" oathtool:oathtool
+    want "the tests that send mail are skipped" python3-aiosmtpd
+    want "the browser tests are skipped" nodejs:node npm:npm
+    [ -n "${YIN_CHROMIUM:-}" ] || has google-chrome ||
+        want "the browser tests are skipped, unless you install Chrome or set YIN_CHROMIUM" chromium:chromium
+fi
+[ $((${#required[@]} + ${#optional[@]})) -gt 0 ] || exit 0
 
 as_root=()
-if [ "$(id -u)" -ne 0 ]; then
-    if ! command -v sudo >/dev/null; then
-        echo "install-deps: missing: ${missing[*]}. sudo is not available; run this as root:" >&2
-        echo "    apt-get install -y --no-install-recommends ${missing[*]}" >&2
-        exit 1
-    fi
-    as_root=(sudo)
+[ "$(id -u)" -eq 0 ] || as_root=(sudo)
+apt() { "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 -q "$@"; }
+apt_install() {
+    log "installing $* with apt-get"
+    apt install -y --no-install-recommends --no-remove "$@"
+}
+
+if has apt-get && "${as_root[@]}" true 2>/dev/null; then
+    # One unreachable source fails the update, but the others may have all the packages.
+    apt update || log "warning: some package lists could not be updated"
+    if [ ${#required[@]} -gt 0 ] && apt_install "${required[@]}"; then required=(); fi
+    for package in "${!optional[@]}"; do
+        # On Ubuntu, `chromium` has no candidate: it only stands for a snap, which the tests cannot use.
+        if [[ $(LC_ALL=C apt-cache policy "$package") =~ Candidate:\ [0-9] ]] && apt_install "$package"; then
+            unset "optional[$package]"
+        fi
+    done
 fi
 
-echo "install-deps: installing ${missing[*]} with apt-get"
-apt=(env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 -q)
-"${as_root[@]}" "${apt[@]}" update
-"${as_root[@]}" "${apt[@]}" install -y --no-install-recommends "${missing[@]}"
+for package in "${!optional[@]}"; do
+    log "warning: $package could not be installed: ${optional[$package]}"
+done
+if [ ${#required[@]} -gt 0 ]; then
+    log "required packages could not be installed. Run this as root, or install your system's equivalents:"
+    echo "    apt-get install --no-install-recommends ${required[*]}" >&2
+    exit 1
+fi
