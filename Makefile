@@ -116,8 +116,9 @@ release: release-rocksdb ## builds an optimized `yin` for servers, with RocksDB 
 build: rocksdb ## builds all programs with the development profile
 	@$(ENV); $(HUGE_PAGES) cargo build --workspace --locked --bins --test tidy
 
-# The unit tests of all libraries, the model's suite, the HTTP API on in-process nodes, and the repository rules.
-CHECK_TESTS := --lib --test suite --test contract --test tidy
+# The unit tests of all libraries, the model's suite and 20 histories, the HTTP API on in-process nodes, and the
+# repository rules.
+CHECK_TESTS := --lib --test suite --test model_runs --test contract --test tidy
 check-web: check-packages ## type-checks the web app, and checks its translations
 	@tests/scripts/check-web.sh
 

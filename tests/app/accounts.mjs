@@ -11,12 +11,12 @@ import { lookAt } from "./screens.mjs";
 const NAME = "fay & zoë";
 const [SECOND, THIRD, FOURTH] = ["battery staple", "another long one", "the last of them"];
 
-export async function accountStory({ browser, home, third, out, sample, step }) {
+export async function accountStory({ browser, home, out, sample, step }) {
   const { items: videos } = await sample.lin.call("GET", "feeds/latest");
   const video = videos.at(-1);
   const fay = await Person.arrive(browser, video.share_url, PHONE, asOverPlainHttp);
   const look = (name) => lookAt(fay, name, out);
-  const hasEnded = (token) => assert.rejects(call(third.url, token, "GET", "me"), { status: 401 });
+  const hasEnded = (token) => assert.rejects(call(home.url, token, "GET", "me"), { status: 401 });
   let codes;
 
   await step("fay opens shared links without a login", async () => {
@@ -83,7 +83,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
   });
 
   await step("she logs out another device, changes her password, and replaces her codes", async () => {
-    const other = await logIn(third.url, NAME);
+    const other = await logIn(home.url, NAME);
     await fay.link("Settings").click();
     await fay.link("Devices").click();
     await fay.sees("This device");
@@ -135,7 +135,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
   });
 
   await step("a reset by mail in another browser ends her session here", async () => {
-    const away = await Person.arrive(browser, `${third.url}/#/reset-password`, PHONE);
+    const away = await Person.arrive(browser, `${home.url}/#/reset-password`, PHONE);
     await away.button("Email me a code").click();
     await away.field("User name").fill(NAME);
     await lookAt(away, "mail-code", out);
@@ -159,7 +159,7 @@ export async function accountStory({ browser, home, third, out, sample, step }) 
   });
 }
 
-/** The browser alters the responses, since all three nodes run the same build. */
+/** The browser alters the responses, since the node runs the current build. */
 export function upgradeStory({ browser, home, out, step }) {
   const headers = { "Access-Control-Allow-Origin": "*" };
   const pretend = async (context) => {

@@ -10,7 +10,7 @@ import { lookAt } from "./screens.mjs";
 const CLIP = new URL("clips/lanterns.mp4", import.meta.url).pathname;
 const SRT = "1\n00:00:00,000 --> 00:00:02,000\nI <3 this song\n\n2\n00:00:03,000 --> 00:00:05,900\nEvery lentern carries a wish\n";
 
-export async function captionsStory({ browser, home, second, out, sample, step }) {
+export async function captionsStory({ browser, home, out, sample, step }) {
   const ada = await Person.arrive(browser, `${home.url}/#/upload`, PHONE, loggedIn(await register(home.url, "ada")));
   const file = (text) => ({ name: "captions.txt", mimeType: "text/plain", buffer: Buffer.from(text) });
 
@@ -47,7 +47,7 @@ export async function captionsStory({ browser, home, second, out, sample, step }
     await until(() => sample.lin.call("GET", "search/videos?q=carries"), (page) => page.items.length === 1);
     // A frozen video stays where the app has put it.
     const freeze = (context) => context.addInitScript(() => addEventListener("play", ({ target }) => { target.playbackRate = 0; }, true));
-    const guest = await Person.arrive(browser, `${second.url}/#/search?q=carries`, PHONE, freeze);
+    const guest = await Person.arrive(browser, `${home.url}/#/search?q=carries`, PHONE, freeze);
     await guest.reads("0:03");
     await lookAt(guest, "search-spoken", out);
     await guest.link("Festival night").click();

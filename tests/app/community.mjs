@@ -1,4 +1,4 @@
-// The story about moderation, privacy and leaving. Three people use three nodes. At the end, the feed and
+// The story about moderation, privacy and leaving. At the end, the feed and
 // the site's limits are as before.
 import { strict as assert } from "node:assert";
 import { execFile } from "node:child_process";
@@ -14,16 +14,16 @@ const RULES = "Be kind. Post only what you filmed yourself.";
 const REASON = "Spam and scams aren’t allowed here.";
 const APPEAL = "It’s a real raffle, run by our school.";
 
-export async function communityStory({ browser, home, second, third, out, step }) {
-  const moderator = await register(third.url, "mira");
+export async function communityStory({ browser, home, out, step }) {
+  const moderator = await register(home.url, "mira");
   await Promise.all([
     operate("user", "role", "mira", "admin"),
     configure({ "site.name": "Lakeside", "site.rules": RULES, "site.contact": "hello@example.org" }),
     configure({ registration: "invite", "quota.uploads_per_day": "1" }),
   ]);
   const [mira, guest, theo] = await Promise.all([
-    Person.arrive(browser, `${third.url}/#/moderation/invites`, { ...PHONE, colorScheme: "dark" }, loggedIn(moderator)),
-    Person.arrive(browser, `${second.url}/#/settings`, PHONE),
+    Person.arrive(browser, `${home.url}/#/moderation/invites`, { ...PHONE, colorScheme: "dark" }, loggedIn(moderator)),
+    Person.arrive(browser, `${home.url}/#/settings`, PHONE),
     Person.arrive(browser, `${home.url}/#/about`, DESKTOP),
   ]);
   const look = (person, name) => glanceAt(person, name, out);

@@ -5,9 +5,9 @@ import { DESKTOP, PHONE, arrivePaused } from "./people.mjs";
 import { call, listAt, until } from "./sample.mjs";
 import { glanceAt, lookAt } from "./screens.mjs";
 
-export async function conversationsStory({ browser, home, second, third, out, sample, step }) {
+export async function conversationsStory({ browser, home, out, sample, step }) {
   const lin = await arrivePaused(browser, `${home.url}/#/latest`, PHONE, sample.lin);
-  const emil = await arrivePaused(browser, `${second.url}/#/latest`, DESKTOP, sample.emil);
+  const emil = await arrivePaused(browser, `${home.url}/#/latest`, DESKTOP, sample.emil);
   const firstComment = (person) => person.page.locator(".comment").first();
 
   await step("emil edits his comment, and lin likes and pins it", async () => {
@@ -18,7 +18,7 @@ export async function conversationsStory({ browser, home, second, third, out, sa
     await glanceAt(emil, "edit-comment", out);
     await emil.press("Save");
     await emil.sees("edited");
-    const [{ id }] = await listAt(third, sample.lin, "feeds/latest")();
+    const [{ id }] = await listAt(home, sample.lin, "feeds/latest")();
     await until(listAt(home, sample.lin, `videos/${id}/comments`), (comments) => comments.some((it) => it.edited_at));
     await lin.button("Comments").click();
     await lin.button("Like the comment by emil").click();
@@ -26,7 +26,7 @@ export async function conversationsStory({ browser, home, second, third, out, sa
     await lin.press("Pin comment");
     await firstComment(lin).getByText("Pinned").waitFor();
     await glanceAt(lin, "pinned-comment", out);
-    await until(listAt(second, sample.emil, `videos/${id}/comments`), ([first]) => first.pinned && first.like_count === 1);
+    await until(listAt(home, sample.emil, `videos/${id}/comments`), ([first]) => first.pinned && first.like_count === 1);
     await emil.button("Close").click();
     await emil.button("Comments").click();
     await firstComment(emil).filter({ hasText: "Pinned" }).getByText("I could watch this all night.").waitFor();

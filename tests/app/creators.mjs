@@ -7,7 +7,7 @@ import { glanceAt, lookAt } from "./screens.mjs";
 
 export const FAKE_CAMERAS = ["--use-fake-device-for-media-stream=device-count=2", "--use-fake-ui-for-media-stream"];
 
-export async function creatorsStory({ browser, home, second, out, sample, step }) {
+export async function creatorsStory({ browser, home, out, sample, step }) {
   const maya = await Person.arrive(browser, `${home.url}/#/upload`, PHONE, async (context) => {
     await loggedIn(sample.maya)(context);
     await context.addInitScript(watchDevices);
@@ -77,7 +77,7 @@ export async function creatorsStory({ browser, home, second, out, sample, step }
     await maya.choose("Statistics");
     await maya.sees("No plays measured yet");
     await glanceAt(maya, "no-statistics", out);
-    const guest = await Person.arrive(browser, `${second.url}/#/video/${video.id}`, PHONE);
+    const guest = await Person.arrive(browser, `${home.url}/#/video/${video.id}`, PHONE);
     await guest.watches();
     await guest.video.locator("video").evaluate((video) => new Promise((resolve) => {
       let [played, last] = [0, video.currentTime];

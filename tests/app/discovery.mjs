@@ -5,8 +5,8 @@ import { PHONE, Person, loggedIn } from "./people.mjs";
 import { register, until } from "./sample.mjs";
 import { glanceAt, lookAt } from "./screens.mjs";
 
-export async function discoveryStory({ browser, home, third, out, step }) {
-  const client = await register(third.url, "gil");
+export async function discoveryStory({ browser, home, out, step }) {
+  const client = await register(home.url, "gil");
   const gil = await Person.arrive(browser, home.url, PHONE, loggedIn(client));
   const items = async (path) => (await client.call("GET", path)).items;
   const shows = (label) => gil.video.and(gil.page.getByLabel(label, { exact: true }));

@@ -13,10 +13,10 @@ async function leaveVideo(person, position) {
   await article.waitFor({ state: "detached" });
 }
 
-export async function homeStory({ browser, home, second, third, out, sample, step }) {
+export async function homeStory({ browser, home, out, sample, step }) {
   await step("hana is told when only seen videos are left, and starts again at the end", async () => {
-    const client = await register(third.url, "hana");
-    const [first, next] = await listAt(third, client, "feeds/latest")();
+    const client = await register(home.url, "hana");
+    const [first, next] = await listAt(home, client, "feeds/latest")();
     await client.call("POST", "views", { views: [first, next].map(({ id }) => ({ video_id: id, watched_ms: 6_000 })) });
     await until(listAt(home, client, "feeds/for-you"), (videos) => videos.filter(({ reason }) => reason.kind === "seen").length === 2);
     const hana = await arrivePaused(browser, home.url, PHONE, client);
@@ -36,7 +36,7 @@ export async function homeStory({ browser, home, second, third, out, sample, ste
   });
 
   await step("noa is not offered her own video", async () => {
-    const noa = await arrivePaused(browser, second.url, DESKTOP, sample.noa);
+    const noa = await arrivePaused(browser, home.url, DESKTOP, sample.noa);
     for (const position of [1, 2, 3]) await leaveVideo(noa, position);
     await noa.button("Start again").waitFor();
     assert.equal(await noa.page.getByRole("article", { name: "Video by noa" }).count(), 0);
@@ -45,7 +45,7 @@ export async function homeStory({ browser, home, second, third, out, sample, ste
   });
 
   await step("a guest reaches the end, too", async () => {
-    const guest = await arrivePaused(browser, third.url, PHONE);
+    const guest = await arrivePaused(browser, home.url, PHONE);
     for (const position of [1, 2, 3, 4]) await leaveVideo(guest, position);
     await guest.sees("You’re all caught up");
     await guest.button("Start again").click();

@@ -1,7 +1,7 @@
-// Runs one story in Chromium or Firefox against three new nodes. Stories do not depend on each other.
+// Runs one story in Chromium or Firefox against a new cluster. Stories do not depend on each other.
 //
 //   YIN_APP_STORY=NAME YIN_APP_MAILDIR=DIR YIN_APP_PROGRAM=YIN YIN_APP_DATA=DATA \
-//     node story.mjs BROWSER OUT URL=PID URL=PID URL=PID
+//     node story.mjs BROWSER OUT URL=PID [URL=PID URL=PID]
 //
 // BROWSER is the path of the program. OUT gets the screenshots, and after a failure a Playwright trace for each user.
 // The nodes' mail arrives in DIR. YIN is the server's program, and DATA the data directory of the first node.
@@ -51,7 +51,7 @@ const [home, second, third] = given.map((text) => {
 });
 
 traceFailures(out);
-const [sample, browser] = await Promise.all([addSample(third.url), openBrowser(program, ...FAKE_CAMERAS)]);
+const [sample, browser] = await Promise.all([addSample((third ?? home).url), openBrowser(program, ...FAKE_CAMERAS)]);
 for (const part of STORIES[process.env.YIN_APP_STORY]) await part({ browser, home, second, third, out, sample, step });
 await browser.close();
 

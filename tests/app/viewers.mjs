@@ -5,9 +5,9 @@ import { PHONE, arrivePaused } from "./people.mjs";
 import { call, listAt, register, until } from "./sample.mjs";
 import { glanceAt } from "./screens.mjs";
 
-export async function viewersStory({ browser, home, second, third, out, sample, step }) {
-  const client = await register(third.url, "ivo");
-  const stranger = await register(second.url, "jo");
+export async function viewersStory({ browser, home, out, sample, step }) {
+  const client = await register(home.url, "ivo");
+  const stranger = await register(home.url, "jo");
   await client.call("PUT", `users/${sample.emil.id}/follow`);
   const emil = await arrivePaused(browser, `${home.url}/#/latest`, PHONE, sample.emil);
 
@@ -34,8 +34,8 @@ export async function viewersStory({ browser, home, second, third, out, sample, 
     await emil.context.close();
   });
 
-  await until(listAt(second, client, "feeds/following"), (videos) => videos.length === 1);
-  const ivo = await arrivePaused(browser, `${second.url}/#/following`, PHONE, client);
+  await until(listAt(home, client, "feeds/following"), (videos) => videos.length === 1);
+  const ivo = await arrivePaused(browser, `${home.url}/#/following`, PHONE, client);
 
   await step("his follower ivo sees the repost at another node, but not his bookmarks", async () => {
     await ivo.link("emil reposted").waitFor();

@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Runs the simulator, the model's histories, the property tests and the fuzzer with new seeds, until one fails or
-# MINUTES have passed. A seed takes a few minutes, and the last one runs to its end. Failures are appended to
-# tests/seeds.txt.
+# MINUTES have passed. A seed takes a few minutes, and the last one runs to its end.
 #
 #   tests/scripts/explore.sh MINUTES [PART_OF_A_TEST_NAME...]
 set -euo pipefail
@@ -22,9 +21,9 @@ while [ "$SECONDS" -lt $((60 * $1)) ]; do
     if ! YIN_SEED=$seed tests/scripts/test.sh --tests -- "${tests[@]}"; then
         awk '/^ +(FAIL|FL|TIMEOUT|SIG|ABORT)[^[]* \[/ { print $NF } /^test [^ ]+ \.\.\. FAILED/ { print $2 }' \
             "$CARGO_TARGET_DIR/test-log.txt" | sort -u | while read -r name; do
-            echo "$seed $name" >>tests/seeds.txt
-            echo "explore: added to tests/seeds.txt; repeat it with: YIN_SEED=$seed tests/scripts/test.sh $name" >&2
+            echo "explore: repeat it with: YIN_SEED=$seed tests/scripts/test.sh $name -- --include-ignored" >&2
         done
+        echo "explore: a seed changes its meaning with the generator, so keep the case as a script or a test" >&2
         exit 1
     fi
 done

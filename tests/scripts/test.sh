@@ -3,7 +3,7 @@
 # number of skipped tests and "N passed, N failed".
 #
 #   tests/scripts/test.sh [ARGUMENTS]                all tests, or those that arguments of `cargo test` select
-#   tests/scripts/test.sh --quick [ARGUMENTS]        without the tests in tests/slow.txt
+#   tests/scripts/test.sh --quick [ARGUMENTS]        without tests named `slow_…`, and packages with `slow-tests`
 #   tests/scripts/test.sh --in-process [ARGUMENTS]   like --quick, for tests that start no node: builds no programs
 #
 #   YIN_LONG=1       also runs the ignored tests (use `make test-long`, which provides their prerequisites)
@@ -32,12 +32,11 @@ mode=all
 if [[ ${1:-} =~ ^--(quick|in-process)$ ]]; then
     mode=${BASH_REMATCH[1]}
     shift
-    while read -r kind name; do
-        case $kind in
-            package) cargo_flags+=(--exclude "$name") ;;
-            test) test_flags+=(--skip "$name") ;;
-        esac
-    done <tests/slow.txt
+    while read -r name; do
+        cargo_flags+=(--exclude "$name")
+    done < <(cargo metadata --no-deps --format-version 1 | python3 -c 'import json, sys
+for package in json.load(sys.stdin)["packages"]:
+    if (package["metadata"] or {}).get("slow-tests"): print(package["name"])')
 fi
 [[ " $* " == *" -- "* ]] || set -- "$@" --
 
@@ -86,26 +85,25 @@ fi
 cargo test "${cargo_flags[@]}" --no-run "$@"
 [ "$mode" = in-process ] || build_programs
 
-# run ARGUMENTS: runs tests, and sets `status` if one fails. With --foreground, Ctrl-C reaches the runner.
-run() {
-    YIN_PREBUILT=1 YIN_SKIP_LOG=$log timeout --foreground --kill-after=30 "$limit" \
-        "${runner[@]}" "${cargo_flags[@]}" --color never "$@" "${test_flags[@]}" 2>&1 </dev/null |
-        tee --append --ignore-interrupts "$log" || status=$?
-}
-
 began=$SECONDS
-status=0
-run "$@"
-if [ "$mode $*" = "all --" ]; then
-    while read -r seed name; do
-        echo "test: YIN_SEED=$seed $name (tests/seeds.txt)"
-        YIN_SEED=$seed PROPTEST_RNG_SEED=$seed run -- --exact "$name"
-    done < <(grep '^[0-9]' tests/seeds.txt)
+slow='(^|::)slow_[^:]*$'
+if [ "$mode" != all ] && [ -n "$nextest" ]; then
+    runner+=(--filterset "not test(/$slow/)")
+elif [ "$mode" != all ]; then
+    while read -r name; do
+        test_flags+=(--skip "$name")
+    done < <(cargo test --quiet "${cargo_flags[@]}" "$@" --list | sed -n 's/: test$//p' | grep -E "$slow")
 fi
+
+status=0
+# With --foreground, Ctrl-C reaches the runner.
+YIN_PREBUILT=1 YIN_SKIP_LOG=$log timeout --foreground --kill-after=30 "$limit" \
+    "${runner[@]}" "${cargo_flags[@]}" --color never "$@" "${test_flags[@]}" 2>&1 </dev/null |
+    tee --append --ignore-interrupts "$log" || status=$?
 if [ "$status" -eq 124 ] || [ "$status" -eq 137 ]; then
     echo "test: timed out after $limit s (TEST_TIMEOUT); the preceding lines show which tests were running"
 fi
 [ "$status" -eq 0 ] || describe_machine
 echo "test: $((SECONDS - began)) s, YIN_SEED=$YIN_SEED"
-[ "$mode" != quick ] || echo "test: \`make test ALL=1\` also runs the tests in tests/slow.txt"
+[ "$mode" != quick ] || echo "test: \`make test ALL=1\` also runs the slow tests"
 exit "$status"

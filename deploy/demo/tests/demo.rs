@@ -239,7 +239,7 @@ fn code_block(file: &str, needle: &str) -> String {
 }
 
 #[test]
-fn the_documented_examples_work() {
+fn slow_the_documented_examples_work() {
     if harness::tier::lacks(&["curl", "python3"]) {
         return;
     }

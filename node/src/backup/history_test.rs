@@ -471,7 +471,7 @@ async fn start(data: &Path, clock: Arc<ShiftedClock>) -> BackupSource {
 }
 
 #[test]
-fn every_restore_has_exactly_the_saved_writes_of_one_timeline() {
+fn slow_every_restore_has_exactly_the_saved_writes_of_one_timeline() {
     let seeds = if std::env::var_os("YIN_LONG").is_some() {
         500
     } else {

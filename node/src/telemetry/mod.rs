@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn samples_that_are_never_scraped_do_not_pile_up() {
+    async fn slow_samples_that_are_never_scraped_do_not_pile_up() {
         let metrics = metrics().unwrap();
         let histogram = metrics::histogram!("yin_test_seconds");
         let before = resident();

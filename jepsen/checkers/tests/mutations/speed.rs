@@ -12,7 +12,7 @@ use crate::{SUBJECTS, evaluate};
 const TIME_MAX: Duration = Duration::from_secs(10);
 
 #[test]
-fn a_hundred_thousand_operations_are_evaluated_in_time() {
+fn slow_a_hundred_thousand_operations_are_evaluated_in_time() {
     for subject in SUBJECTS {
         let mut events: Vec<Event> = Vec::new();
         let mut part = 0;

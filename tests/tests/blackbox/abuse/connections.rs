@@ -79,7 +79,7 @@ async fn a_burst_of_connections_waits_for_a_node_that_stalls() {
 }
 
 #[tokio::test]
-async fn ten_thousand_connections_of_one_client_block_nobody() {
+async fn slow_ten_thousand_connections_of_one_client_block_nobody() {
     allow_open_files();
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];

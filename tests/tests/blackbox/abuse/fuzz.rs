@@ -46,7 +46,7 @@ fn rounds() -> u64 {
 }
 
 #[tokio::test]
-async fn mutated_input_harms_only_its_sender() {
+async fn slow_mutated_input_harms_only_its_sender() {
     let (seed, rounds) = (tier::seed(), rounds());
     println!("YIN_SEED={seed} YIN_FUZZ_ROUNDS={rounds}");
     let cluster = Cluster::start_configured(3, CONFIG).await;

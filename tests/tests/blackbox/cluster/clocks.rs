@@ -75,7 +75,7 @@ async fn writes_pass(node: &Node, old: &Login, name: &str) {
 
 /// Reports R3 (8 hours fast for a while, then right) and R7 (2 hours fast for good).
 #[tokio::test]
-async fn one_node_accepts_writes_while_its_clock_is_wrong_and_after() {
+async fn slow_one_node_accepts_writes_while_its_clock_is_wrong_and_after() {
     let (cluster, clocks) = with_clocks(1).await;
     let (node, clock) = (&cluster.nodes[0], &clocks[0]);
     let login = node.client().register("anna").await;
@@ -93,7 +93,7 @@ async fn one_node_accepts_writes_while_its_clock_is_wrong_and_after() {
 
 /// The clock of one machine is wrong.
 #[tokio::test]
-async fn writes_enter_at_a_node_whose_clock_is_wrong() {
+async fn slow_writes_enter_at_a_node_whose_clock_is_wrong() {
     let (cluster, clocks) = with_clocks(3).await;
     let login = cluster.nodes[0].client().register("anna").await;
     let leader = cluster.leader().await;
@@ -137,7 +137,7 @@ async fn writes_enter_at_a_node_whose_clock_is_wrong() {
 
 /// All nodes were off for a weekend, then for a month.
 #[tokio::test]
-async fn a_cluster_that_was_off_accepts_writes_within_ten_seconds() {
+async fn slow_a_cluster_that_was_off_accepts_writes_within_ten_seconds() {
     let (mut cluster, clocks) = with_clocks(3).await;
     let login = cluster.nodes[0].client().register("anna").await;
     let friend = cluster.nodes[0].client().register("ben").await;

@@ -133,7 +133,7 @@ pub(crate) async fn renewed(node: &Node, times: u64) {
 }
 
 #[tokio::test]
-async fn certificates_renew_themselves_and_old_ones_are_rejected() {
+async fn slow_certificates_renew_themselves_and_old_ones_are_rejected() {
     let mut clocks = Vec::new();
     let mut cluster = Cluster::start_with(3, |dir, node| {
         let dir = dir.join(format!("clock{}", clocks.len()));

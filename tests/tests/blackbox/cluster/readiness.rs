@@ -29,7 +29,7 @@ async fn respond(node: &Node, request: &str) -> Option<u16> {
 }
 
 #[tokio::test]
-async fn the_exit_code_of_status_reports_whether_all_is_well() {
+async fn slow_the_exit_code_of_status_reports_whether_all_is_well() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.nodes[0].client();
     let author = client.register("author").await;

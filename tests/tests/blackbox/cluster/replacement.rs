@@ -93,7 +93,7 @@ async fn three_machines_are_replaced_one_after_the_other() {
 
 /// All containers come back with new addresses, which are in the configuration.
 #[tokio::test]
-async fn a_cluster_whose_machines_all_got_new_addresses_finds_itself_again() {
+async fn slow_a_cluster_whose_machines_all_got_new_addresses_finds_itself_again() {
     let mut cluster = Cluster::start(3).await;
     let old = cluster.nodes[0].client().register("anna").await;
     for n in 0..3 {
@@ -125,7 +125,7 @@ async fn a_cluster_whose_machines_all_got_new_addresses_finds_itself_again() {
 
 /// Kubernetes and Docker give the addresses of ended containers to the next ones, in any order.
 #[tokio::test]
-async fn nodes_that_got_the_addresses_of_each_other_find_each_other() {
+async fn slow_nodes_that_got_the_addresses_of_each_other_find_each_other() {
     let mut cluster = Cluster::start(3).await;
     // First all three move on by one. Then two swap.
     for from in [[1, 2, 0], [1, 0, 2]] {
@@ -164,7 +164,7 @@ async fn with_a_name(hosts: &Path) -> Cluster {
 
 /// A pod of Kubernetes lost its disk. It comes back with an empty one and another address, but under its name.
 #[tokio::test]
-async fn a_node_with_an_empty_disk_takes_the_vote_of_the_one_with_its_name() {
+async fn slow_a_node_with_an_empty_disk_takes_the_vote_of_the_one_with_its_name() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let hosts = dir.path().join("hosts");
     let Some(_mounts) = lock_mounts() else { return };
@@ -193,7 +193,7 @@ async fn a_node_with_an_empty_disk_takes_the_vote_of_the_one_with_its_name() {
 
 /// A container keeps its name but gets a new address, even while a node runs.
 #[tokio::test]
-async fn a_node_follows_its_name_to_another_address() {
+async fn slow_a_node_follows_its_name_to_another_address() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let hosts = dir.path().join("hosts");
     let Some(_mounts) = lock_mounts() else { return };
@@ -273,7 +273,7 @@ async fn a_dead_node_is_retired_by_one_command() {
 
 /// Two operators retire the same node at the same time, through two other nodes.
 #[tokio::test]
-async fn a_node_that_is_retired_twice_leaves_once() {
+async fn slow_a_node_that_is_retired_twice_leaves_once() {
     let cluster = Cluster::start(3).await;
     let rest = &cluster.nodes[..2];
     for node in rest {
@@ -301,7 +301,7 @@ async fn a_node_that_is_retired_twice_leaves_once() {
 
 /// A voter is silent for a long time, and there is a learner.
 #[tokio::test]
-async fn a_learner_replaces_a_voter_that_is_silent_for_long() {
+async fn slow_a_learner_replaces_a_voter_that_is_silent_for_long() {
     let mut cluster = Cluster::start(3).await;
     cluster.configure("[cluster]\nreplace_after_s = 3\n");
     for n in 0..3 {
@@ -373,7 +373,7 @@ pub(crate) fn is_warned(status: &Value, of: &str) -> bool {
 
 /// The same configuration was copied to all machines.
 #[tokio::test]
-async fn an_address_of_another_node_or_of_none_is_rejected_with_a_reason() {
+async fn slow_an_address_of_another_node_or_of_none_is_rejected_with_a_reason() {
     let mut cluster = Cluster::start(3).await;
     let taken = cluster.nodes[0].cluster.to_string();
     let nowhere = free_address().expect("a free port").to_string();
@@ -413,7 +413,7 @@ async fn an_address_of_another_node_or_of_none_is_rejected_with_a_reason() {
 
 /// Two of three machines are gone for good.
 #[tokio::test]
-async fn a_cluster_continues_from_its_last_survivor() {
+async fn slow_a_cluster_continues_from_its_last_survivor() {
     let mut cluster = Cluster::start(3).await;
     let anna = cluster.nodes[0].client().register("anna").await;
     let recover = words(&["recover", "--data", path(&cluster.nodes[2].data)]);
@@ -482,7 +482,7 @@ async fn a_cluster_continues_from_its_last_survivor() {
 
 /// An autoscaler removes a node, and its disk with it.
 #[tokio::test]
-async fn a_node_without_a_vote_can_retire_itself_after_its_drain() {
+async fn slow_a_node_without_a_vote_can_retire_itself_after_its_drain() {
     let mut cluster = Cluster::start(1).await;
     let n = cluster.add_with(&["--may-vote", "false"]);
     cluster.nodes[n].ready().await;

@@ -111,7 +111,7 @@ async fn an_older_copy_of_a_node_loses_no_acknowledged_message() {
 /// A virtual machine's disk is set back to a snapshot. The node has not restarted since that
 /// snapshot.
 #[tokio::test]
-async fn a_machine_that_is_set_back_does_not_end_its_leader() {
+async fn slow_a_machine_that_is_set_back_does_not_end_its_leader() {
     let mut talk = ChatFixture::start().await;
     let back = (talk.cluster.leader().await + 1) % 3;
     let kept = talk.cluster.dir.path().join("copy");
@@ -139,7 +139,7 @@ async fn a_machine_that_is_set_back_does_not_end_its_leader() {
 
 /// Two of three nodes are gone, and the last one was restarted.
 #[tokio::test]
-async fn a_node_that_comes_back_alone_shows_what_it_has() {
+async fn slow_a_node_that_comes_back_alone_shows_what_it_has() {
     let mut talk = ChatFixture::start().await;
     talk.send(&talk.cluster.nodes[0].client()).await;
     talk.has_all(0).await;

@@ -37,7 +37,7 @@ fn restore<'a>(from: &'a str, data: &'a Path) -> Vec<&'a str> {
 }
 
 #[tokio::test]
-async fn a_copy_of_a_cluster_is_kept_out_and_both_alert() {
+async fn slow_a_copy_of_a_cluster_is_kept_out_and_both_alert() {
     let mut cluster = Cluster::start(1).await;
     let (dir, data) = (cluster.dir.path().to_owned(), cluster.nodes[0].data.clone());
     has_risen(&cluster.nodes[0]).await;
@@ -135,7 +135,7 @@ async fn restores_the_owner(cluster: &Cluster, location: &Path, anna: &Login, be
 }
 
 #[tokio::test]
-async fn a_recovery_fetches_what_the_backup_and_a_learner_have() {
+async fn slow_a_recovery_fetches_what_the_backup_and_a_learner_have() {
     let mut cluster = Cluster::start(3).await;
     let learner = cluster.add_with(&["--may-vote", "false"]);
     cluster.nodes[learner].ready().await;
@@ -215,7 +215,7 @@ async fn use_second_server(cluster: &Cluster, key: &Path) -> S3 {
 }
 
 #[tokio::test]
-async fn an_encrypted_backup_on_a_second_server_outlives_the_first() {
+async fn slow_an_encrypted_backup_on_a_second_server_outlives_the_first() {
     let mut cluster = Cluster::start(1).await;
     let dir = cluster.dir.path().to_owned();
     let (key, wrong, config_file) = (dir.join("key"), dir.join("wrong"), dir.join("yin.toml"));
@@ -273,7 +273,7 @@ async fn an_encrypted_backup_on_a_second_server_outlives_the_first() {
 }
 
 #[tokio::test]
-async fn files_that_are_truncated_or_gone_are_reported() {
+async fn slow_files_that_are_truncated_or_gone_are_reported() {
     let mut cluster = Cluster::start(1).await;
     let (location, node) = (cluster.dir.path().join("backups"), &cluster.nodes[0]);
     config(node, &["set", "backup.to", path(&location)]).expect("it is set");

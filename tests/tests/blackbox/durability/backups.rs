@@ -188,7 +188,7 @@ async fn restores_other_moments(from: &[&str], restored: &str, count: usize) {
 }
 
 #[tokio::test]
-async fn each_flipped_byte_is_reported_before_anything_is_written() {
+async fn slow_each_flipped_byte_is_reported_before_anything_is_written() {
     let cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let [anna, ben] = [client.register("anna").await, client.register("ben").await];
@@ -331,7 +331,7 @@ fn large_clip() -> Vec<u8> {
 
 /// In a directory, the node is killed in the middle. In a bucket, the S3 server is.
 #[tokio::test]
-async fn a_backup_that_is_interrupted_is_marked_and_never_restored() {
+async fn slow_a_backup_that_is_interrupted_is_marked_and_never_restored() {
     let mut cluster = Cluster::start_without_transcoding().await;
     has_risen(&cluster.nodes[0]).await;
     let client = cluster.nodes[0].client();
@@ -393,7 +393,7 @@ async fn a_backup_that_is_interrupted_is_marked_and_never_restored() {
 }
 
 #[tokio::test]
-async fn scheduled_backups_are_tried_and_old_ones_deleted() {
+async fn slow_scheduled_backups_are_tried_and_old_ones_deleted() {
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
     has_risen(node).await;

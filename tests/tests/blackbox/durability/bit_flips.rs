@@ -226,7 +226,7 @@ async fn hit(node: &Node, kind: &str) -> bool {
 }
 
 #[tokio::test]
-async fn a_flipped_bit_in_a_running_nodes_state_heals() {
+async fn slow_a_flipped_bit_in_a_running_nodes_state_heals() {
     let mut cluster = Cluster::start(3).await;
     cluster.configure(CONFIG);
     for n in 0..3 {

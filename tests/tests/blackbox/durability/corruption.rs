@@ -106,7 +106,7 @@ impl Drop for Mount {
 }
 
 #[tokio::test]
-async fn power_cut_on_all_three_at_once() {
+async fn slow_power_cut_on_all_three_at_once() {
     let Some(_mounts) = lock_mounts() else { return };
     let disks = tempfile::tempdir().expect("a directory");
     let mounts: Vec<Mount> = (1..=3)
@@ -257,7 +257,7 @@ async fn a_wiped_or_foreign_directory_is_rejected() {
 
 /// One file of each kind that a start reads loses its read permission in turn.
 #[tokio::test]
-async fn a_file_that_cannot_be_read_ends_the_start_and_costs_nothing() {
+async fn slow_a_file_that_cannot_be_read_ends_the_start_and_costs_nothing() {
     let mut cluster = Cluster::start(3).await;
     cluster.configure("[raft]\nsnapshot_entries = 5\nkeep_entries = 2\n");
     cluster.stop(2).await;

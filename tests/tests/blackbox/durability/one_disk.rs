@@ -69,7 +69,7 @@ async fn unknown_files_are_kept_and_reported() {
 }
 
 #[tokio::test]
-async fn a_full_disk_stops_uploads_and_the_admin_frees_it_in_the_browser() {
+async fn slow_a_full_disk_stops_uploads_and_the_admin_frees_it_in_the_browser() {
     let Some(browser) = app::require_browser("chromium") else {
         return;
     };
@@ -117,7 +117,7 @@ async fn a_full_disk_stops_uploads_and_the_admin_frees_it_in_the_browser() {
 }
 
 #[tokio::test]
-async fn a_full_disk_lets_users_withdraw_and_protect_themselves() {
+async fn slow_a_full_disk_lets_users_withdraw_and_protect_themselves() {
     let Some(_mounts) = lock_mounts() else { return };
     let mut site = Site::new(true).await;
     site.run("config set registration open").await.unwrap();

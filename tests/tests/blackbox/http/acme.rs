@@ -141,7 +141,7 @@ fn contains(folder: &Path, bytes: &[u8]) -> bool {
 }
 
 #[tokio::test]
-async fn a_cluster_orders_one_certificate_and_explains_a_failure() {
+async fn slow_a_cluster_orders_one_certificate_and_explains_a_failure() {
     if harness::tier::lacks(&["go"]) {
         return;
     }
@@ -222,7 +222,7 @@ async fn a_cluster_orders_one_certificate_and_explains_a_failure() {
 }
 
 #[tokio::test]
-async fn a_lapsed_name_does_not_block_the_certificate_of_the_others() {
+async fn slow_a_lapsed_name_does_not_block_the_certificate_of_the_others() {
     if harness::tier::lacks(&["go"]) {
         return;
     }

@@ -173,7 +173,7 @@ async fn a_long_poll_does_not_outlast_its_client() {
 /// Browsers take a 503 as final, but wait for bytes. The node has those of an upload on its disk. Only a longer
 /// outage fails requests.
 #[tokio::test]
-async fn a_bucket_that_restarts_costs_no_upload_and_no_player() {
+async fn slow_a_bucket_that_restarts_costs_no_upload_and_no_player() {
     let mut cluster = Cluster::start_configured(1, "media_cache_bytes = 0\n").await;
     let client = cluster.nodes[0].client();
     let login = client.register("oscar").await;

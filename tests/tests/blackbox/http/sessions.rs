@@ -32,7 +32,7 @@ async fn stay(node: &Node, login: &Login) {
 }
 
 #[tokio::test]
-async fn a_client_that_stays_is_served_by_its_node_alone() {
+async fn slow_a_client_that_stays_is_served_by_its_node_alone() {
     let cluster = Cluster::start(3).await;
     let far = (cluster.leader().await + 1) % 3;
     let clients = cluster.clients();

@@ -43,7 +43,7 @@ async fn start() -> (Node, String, TempDir) {
 }
 
 #[tokio::test]
-async fn a_new_admin_sets_up_the_site_in_the_browser() {
+async fn slow_a_new_admin_sets_up_the_site_in_the_browser() {
     let Some(browser) = app::require_browser("chromium") else {
         return;
     };

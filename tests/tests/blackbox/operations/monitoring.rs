@@ -240,7 +240,7 @@ async fn use_cluster(clients: &[Client], round: usize) {
 }
 
 #[tokio::test]
-async fn every_expression_of_dashboards_and_alerts_finds_data() {
+async fn slow_every_expression_of_dashboards_and_alerts_finds_data() {
     let Some(tools) = tools(&[]).await else {
         return;
     };

@@ -47,7 +47,7 @@ fn page_of(node: &Node) -> (String, String) {
 }
 
 #[tokio::test]
-async fn the_page_reports_what_to_do_when_a_node_dies() {
+async fn slow_the_page_reports_what_to_do_when_a_node_dies() {
     let cluster = cluster().await;
     let (_, token) = page_of(&cluster.nodes[0]);
     let overview = wait::until("all nodes to tell their part", TIMEOUT, || async {

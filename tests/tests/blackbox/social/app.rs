@@ -18,55 +18,56 @@ use crate::http::accounts::start_mail_server;
 /// Time limit for a story, also on an overloaded machine, and for the npm registry.
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Defines a test for each story of `tests/app/story.mjs`, in both browsers.
+/// Defines a test for each story of `tests/app/story.mjs`, in both browsers, with its number of nodes.
 macro_rules! stories {
-    ($($name:ident),*) => {
+    ($($name:ident: $nodes:literal,)*) => {
         $(#[tokio::test]
         async fn $name() {
-            play("story.mjs", stringify!($name), "chromium").await;
+            play("story.mjs", stringify!($name), $nodes, "chromium").await;
         })*
 
         mod firefox {
             $(#[tokio::test]
             #[ignore = "long: needs Firefox"]
             async fn $name() {
-                super::play("story.mjs", stringify!($name), "firefox").await;
+                super::play("story.mjs", stringify!($name), $nodes, "firefox").await;
             })*
         }
     };
 }
 
-stories!(
-    abuse,
-    accounts,
-    captions,
-    community,
-    conversations,
-    discovery,
-    home,
-    inbox,
-    live,
-    meeting,
-    playback,
-    processing,
-    screens,
-    upgrade,
-    viewers
-);
+// A story has three nodes only if it kills one, or chooses between them.
+stories! {
+    meeting: 3,
+    slow_abuse: 3,
+    slow_accounts: 1,
+    slow_captions: 1,
+    slow_community: 1,
+    slow_conversations: 1,
+    slow_discovery: 1,
+    slow_home: 1,
+    slow_inbox: 3,
+    slow_live: 1,
+    slow_playback: 3,
+    slow_processing: 1,
+    slow_screens: 1,
+    slow_upgrade: 1,
+    slow_viewers: 1,
+}
 
 /// Only in Chromium, which has the fake cameras.
 #[tokio::test]
-async fn creators() {
-    play("story.mjs", "creators", "chromium").await;
+async fn slow_creators() {
+    play("story.mjs", "creators", 1, "chromium").await;
 }
 
 #[tokio::test]
-async fn uploads_survive_a_tunnel_and_a_dead_node() {
-    play("uploads.mjs", "uploads", "chromium").await;
+async fn slow_uploads_survive_a_tunnel_and_a_dead_node() {
+    play("uploads.mjs", "uploads", 3, "chromium").await;
 }
 
 #[tokio::test]
-async fn login_methods_work_at_every_node_and_after_a_restore() {
+async fn slow_login_methods_work_at_every_node_and_after_a_restore() {
     let Some(browser) = require_browser("chromium").filter(|_| !tier::lacks(&["oathtool"])) else {
         return;
     };
@@ -126,7 +127,7 @@ async fn login_methods_work_at_every_node_and_after_a_restore() {
 #[tokio::test]
 #[ignore = "long: repeats three stories; with UPDATE_EXPECT=1, replaces the README's screenshots"]
 async fn readme_screenshots() {
-    let out = play("story.mjs", "readme", "chromium").await;
+    let out = play("story.mjs", "readme", 1, "chromium").await;
     if let Some(out) = out.filter(|_| std::env::var_os("UPDATE_EXPECT").is_some()) {
         for picture in ["app-wide.jpg", "app-phone.jpg"] {
             let kept = root().join("docs/images").join(picture);
@@ -138,14 +139,14 @@ async fn readme_screenshots() {
 #[tokio::test]
 #[ignore = "long: needs a browser and a cluster of its own"]
 async fn the_next_video_starts_without_a_round_trip() {
-    play("next-video.mjs", "next-video", "chromium").await;
+    play("next-video.mjs", "next-video", 1, "chromium").await;
 }
 
 #[tokio::test]
 #[ignore = "long: needs WebKitGTK"]
 async fn a_viewer_watches_in_webkit() {
     if !tier::lacks(&["Xvfb"]) {
-        play("webkit.mjs", "playback", "WebKitWebDriver").await;
+        play("webkit.mjs", "playback", 1, "WebKitWebDriver").await;
     }
 }
 
@@ -154,9 +155,10 @@ pub(crate) fn require_browser(program: &str) -> Option<PathBuf> {
     tier::require(program).filter(|_| !tier::lacks(&["ffmpeg", "node", "npm"]))
 }
 
-/// Runs a script of `tests/app` with a browser and three new nodes. Returns the folder with its screenshots and
+/// Runs a script of `tests/app` with a browser and a new cluster. Returns the folder with its screenshots and
 /// traces, or `None` if the test is skipped.
-async fn play(script: &str, story: &str, program: &str) -> Option<PathBuf> {
+async fn play(script: &str, test: &str, nodes: usize, program: &str) -> Option<PathBuf> {
+    let story = test.trim_start_matches("slow_");
     let browser = require_browser(program)?;
     let out = PathBuf::from(env!("CARGO_TARGET_TMPDIR"));
     let out = out.join("app").join(program).join(story);
@@ -164,10 +166,13 @@ async fn play(script: &str, story: &str, program: &str) -> Option<PathBuf> {
 
     let mails = tempfile::tempdir().expect("a directory");
     let maildir = mails.path().join("mail");
-    let (_server, settings) = start_mail_server(&maildir).await?;
+    let (_server, settings) = match story {
+        "abuse" | "accounts" | "screens" => Some(start_mail_server(&maildir).await?).unzip(),
+        _ => (None, None),
+    };
     let place = |dir: &Path, n| dir.join(format!("n{n}"));
     // Each node is its own public URL, so that the browser can fail over.
-    let cluster = Cluster::start_as(3, &settings, place, |_, node| {
+    let cluster = Cluster::start_as(nodes, &settings.unwrap_or_default(), place, |_, node| {
         node.extra = words(&["--public-url", &node.url()]);
     })
     .await;

@@ -136,7 +136,7 @@ async fn fill_the_quota(nodes: &[Node], user: &Login) {
 }
 
 #[tokio::test]
-async fn a_public_site_enforces_its_limits_and_delivers_every_event() {
+async fn slow_a_public_site_enforces_its_limits_and_delivers_every_event() {
     let mut cluster = Cluster::start(3).await;
     let first = &cluster.nodes[0];
     let is_suggested = || {

@@ -23,7 +23,7 @@ async fn list(node: &Node, token: &str, path: &str, member: &str) -> Vec<Value> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn taste_groups_are_found_and_a_node_from_a_snapshot_agrees() {
+async fn slow_taste_groups_are_found_and_a_node_from_a_snapshot_agrees() {
     let config = "[raft]\nsnapshot_entries = 20\nkeep_entries = 2\n[media]\njobs_max = 0\n";
     let mut cluster = Cluster::start_configured(3, config).await;
     let (nodes, client) = (&cluster.nodes, cluster.nodes[0].client());

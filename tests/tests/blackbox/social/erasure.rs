@@ -99,7 +99,7 @@ fn backups(cluster: &Cluster) -> PathBuf {
 }
 
 #[tokio::test]
-async fn a_deleted_account_is_in_no_file_after_the_deadline_and_is_not_restored() {
+async fn slow_a_deleted_account_is_in_no_file_after_the_deadline_and_is_not_restored() {
     let mut cluster = Cluster::start_configured(3, "[media]\njobs_max = 0\n").await;
     let (place, bucket) = (backups(&cluster), cluster.dir.path().join("s3"));
     let node = &cluster.nodes[0];

@@ -1,6 +1,6 @@
 //! Web Push on three nodes. `make clients` runs the same story, and also decrypts the messages.
 #[tokio::test]
-async fn an_unread_message_is_pushed_by_the_next_leader() {
+async fn slow_an_unread_message_is_pushed_by_the_next_leader() {
     if harness::tier::lacks(&["python3"]) {
         return;
     }

@@ -38,7 +38,7 @@ pub(crate) fn resident_kib(pid: u32) -> u64 {
 }
 
 #[tokio::test]
-async fn a_large_upload_needs_no_large_memory() {
+async fn slow_a_large_upload_needs_no_large_memory() {
     let bytes: u64 = if tier::is_long() { 2 << 30 } else { 300 << 20 };
     let cluster = Cluster::start_without_transcoding().await;
     let client = cluster.nodes[0].client();

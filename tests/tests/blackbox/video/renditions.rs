@@ -147,7 +147,7 @@ async fn kill_during_a_job(cluster: &mut Cluster, learner: usize, witness: usize
 }
 
 #[tokio::test]
-async fn each_job_completes_once_although_its_learner_and_the_leader_are_killed() {
+async fn slow_each_job_completes_once_although_its_learner_and_the_leader_are_killed() {
     if tier::lacks(&["ffmpeg"]) {
         return;
     }

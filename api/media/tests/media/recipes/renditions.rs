@@ -77,7 +77,7 @@ fn compare(recipe: &Recipe, seen: &PlaybackResult) -> Result<(), String> {
 }
 
 #[tokio::test]
-async fn renditions_of_phone_videos_play_in_chromium() {
+async fn slow_renditions_of_phone_videos_play_in_chromium() {
     let Some(ffmpeg) = ffmpeg() else { return };
     check_phone_videos(&ffmpeg).await;
 }

@@ -39,7 +39,7 @@ struct Tracked {
 
 /// `YIN_HISTORIES=FIRST..END` selects the seeds.
 #[tokio::test(flavor = "multi_thread")]
-async fn no_accident_loses_a_video_silently() {
+async fn slow_no_accident_loses_a_video_silently() {
     let Some(_mounts) = lock_mounts() else { return };
     let first = tier::seed() * 1_000;
     let seeds = match std::env::var("YIN_HISTORIES")
