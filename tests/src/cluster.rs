@@ -207,7 +207,7 @@ impl Cluster {
                 .enumerate()
                 .filter(|(_, node)| node.process.is_some());
             running
-                .filter_map(|(n, node)| Some((n, node.admin("status").ok()?)))
+                .filter_map(|(n, node)| Some((n, node.query("status").ok()?)))
                 .find(|(_, status)| status["role"] == "leader")
                 .map(|(n, _)| n)
         })
@@ -218,7 +218,7 @@ impl Cluster {
     pub async fn voters(&self, count: usize) {
         wait::until(&format!("{count} voters"), TIMEOUT, || async {
             let node = self.nodes.iter().find(|node| node.process.is_some())?;
-            let status = node.admin("status").ok()?;
+            let status = node.query("status").ok()?;
             (status["voters"].as_array()?.len() == count).then_some(())
         })
         .await;
@@ -233,7 +233,7 @@ impl Cluster {
         let indexes = || {
             let running = self.nodes.iter().filter(|node| node.process.is_some());
             running
-                .map(|node| node.admin("status").ok()?["applied_index"].as_u64())
+                .map(|node| node.query("status").ok()?["applied_index"].as_u64())
                 .collect::<Option<Vec<_>>>()
         };
         wait::until("all nodes to have applied the same", TIMEOUT, || async {

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use harness::cluster::{KEYS, Node, S3, admin, command};
+use harness::cluster::{KEYS, Node, S3, command, query};
 use harness::ports::free_address;
 use harness::process::{Process, run, words};
 
@@ -314,7 +314,7 @@ impl Cluster {
         let first = &mut self.members[0];
         let process = first.process.as_mut().context("node 1 runs")?;
         await_that(process, "in a cluster of enough voters", || {
-            let status = admin(&self.yin, &first.data, "status").ok()?;
+            let status = query(&first.data, "status").ok()?;
             (status["voters"].as_array()?.len() == count).then_some(())
         })
     }

@@ -91,16 +91,24 @@ pub async fn admin_request(
     what: &str,
     limit: Duration,
 ) -> Result<(StatusCode, String)> {
-    // Where the directory cannot hold a socket, a file reports where the socket is.
-    let elsewhere = std::fs::read_to_string(data.join("admin.path"));
-    let socket = elsewhere.map_or_else(|_| data.join("admin.sock"), PathBuf::from);
-    let client = reqwest::Client::builder().unix_socket(socket);
+    let client = plain_http().unix_socket(admin_socket(data));
     let client = client.timeout(limit).build();
     let client = client.context("making a client of the admin socket")?;
     let response = client.get(format!("http://admin/{what}")).send().await;
     let response = response.with_context(|| format!("asking for {what}"))?;
     let status = response.status();
     Ok((status, response.text().await.context("reading the answer")?))
+}
+
+pub(crate) fn admin_socket(data: &Path) -> PathBuf {
+    // Where the directory cannot hold a socket, a file reports where the socket is.
+    let elsewhere = std::fs::read_to_string(data.join("admin.path"));
+    elsewhere.map_or_else(|_| data.join("admin.sock"), PathBuf::from)
+}
+
+/// Returns a builder for a client without trusted roots, whose loading costs more than most requests.
+fn plain_http() -> reqwest::ClientBuilder {
+    reqwest::Client::builder().tls_certs_only([])
 }
 
 impl Client {
@@ -115,7 +123,11 @@ impl Client {
     /// # Panics
     /// When no TLS provider is installed.
     pub fn at_address(base: String, address: Option<IpAddr>) -> Self {
-        let http = reqwest::Client::builder()
+        let builder = match base.starts_with("https:") {
+            true => reqwest::Client::builder(),
+            false => plain_http(),
+        };
+        let http = builder
             .local_address(address)
             .timeout(TIMEOUT)
             .pool_max_idle_per_host(64)

@@ -3,16 +3,18 @@
 //! This module starts them and queries their status. The caller does the waiting: the black-box tests use
 //! an async runtime, and the benchmark does not.
 use std::ffi::{OsStr, OsString};
+use std::io::Write as _;
 use std::net::SocketAddr;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use serde_json::Value;
 
-use crate::client::{Client, admin_request};
+use crate::client::{Client, admin_request, admin_socket};
 use crate::ports::free_address;
-use crate::process::{Process, yin};
+use crate::process::{Process, run_within, yin};
 use crate::wait::{self, TIMEOUT};
 
 /// The keys of the bucket, in the environment of the S3 server and of the nodes.
@@ -69,17 +71,16 @@ pub fn serve(data: &Path, http: SocketAddr, cluster: &str, s3: SocketAddr) -> Ve
     ]
 }
 
-/// Sends a command, such as `status`, to the node with this data directory. Returns its response.
-pub fn admin(yin: &Path, data: &Path, request: &str) -> Result<Value, String> {
-    let mut pending = command(yin);
-    pending.args([request, "--output", "json", "--data"]);
-    let output = pending.arg(data).stdin(Stdio::null()).output();
-    let output = output.map_err(|error| format!("{}: {error}", yin.display()))?;
-    serde_json::from_slice(&output.stdout).map_err(|_| {
-        let printed = String::from_utf8_lossy(&output.stdout);
-        let errors = String::from_utf8_lossy(&output.stderr);
-        format!("{}: {printed}{errors}", output.status)
-    })
+/// [`Node::query`] for the node with this data directory.
+pub fn query(data: &Path, what: &str) -> Result<Value> {
+    let mut socket = UnixStream::connect(admin_socket(data))?;
+    socket.set_read_timeout(Some(TIMEOUT))?;
+    // An HTTP/1.0 response has no chunks, and ends with the connection.
+    write!(socket, "GET /{what} HTTP/1.0\r\nhost: admin\r\n\r\n")?;
+    let response = std::io::read_to_string(socket)?;
+    let (head, body) = response.split_once("\r\n\r\n").unwrap_or_default();
+    ensure!(head.starts_with("HTTP/1.0 200"), "{response}");
+    Ok(serde_json::from_str(body)?)
 }
 
 /// The S3 server of a cluster.
@@ -184,6 +185,36 @@ impl Node {
         Client::new(self.url())
     }
 
+    /// Sends `route`, such as `GET /me`, to `/v1`. An empty `token` and a null `body` are omitted. Returns the status
+    /// and the body, which is null if it is not JSON.
+    ///
+    /// # Panics
+    /// When the node does not respond.
+    pub async fn v1(&self, token: &str, route: &str, body: Value) -> (u16, Value) {
+        let (method, path) = route.split_once(' ').expect("a method and a path");
+        let method = method.parse().expect("a method");
+        let mut request = self.client().raw(method, &format!("/v1{path}"));
+        if !token.is_empty() {
+            request = request.bearer_auth(token);
+        }
+        if !body.is_null() {
+            request = request.body(body.to_string());
+        }
+        let response = request.send().await.expect("a response");
+        let (status, text) = (response.status(), response.text().await.expect("a body"));
+        (
+            status.into(),
+            serde_json::from_str(&text).unwrap_or_default(),
+        )
+    }
+
+    /// Like [`Self::v1`], but asserts the `status`.
+    pub async fn call(&self, token: &str, route: &str, body: Value, status: u16) -> Value {
+        let (actual, body) = self.v1(token, route, body).await;
+        assert_eq!(actual, status, "{route}: {body}");
+        body
+    }
+
     /// Returns its output so far, over all restarts.
     pub fn log(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
@@ -199,9 +230,37 @@ impl Node {
         .await;
     }
 
-    /// Sends a command, such as `status`, over the admin socket.
+    /// Runs a command such as `yin verify` for this node. Returns its JSON output, whatever its exit status.
     pub fn admin(&self, request: &str) -> Result<Value, String> {
-        admin(&yin(), &self.data, request)
+        let mut pending = command(yin());
+        pending.args([request, "--output", "json", "--data"]);
+        let output = pending.arg(&self.data).stdin(Stdio::null()).output();
+        let output = output.map_err(|error| format!("starting yin: {error}"))?;
+        serde_json::from_slice(&output.stdout).map_err(|_| {
+            let printed = String::from_utf8_lossy(&output.stdout);
+            let errors = String::from_utf8_lossy(&output.stderr);
+            format!("{}: {printed}{errors}", output.status)
+        })
+    }
+
+    /// Runs `yin` with these arguments for this node, and returns its output.
+    ///
+    /// # Panics
+    /// When the command fails.
+    pub async fn yin(&self, arguments: &[&str]) -> String {
+        let mut command = command(yin());
+        command.args(arguments).arg("--data").arg(&self.data);
+        let printed = run_within(TIMEOUT, command).await;
+        printed.expect("the command succeeds")
+    }
+
+    /// Reads `status`, `members` or `jobs` from the admin socket. Unlike [`Self::admin`], this starts no process, so
+    /// it suits polling. It blocks, because the benchmark has no async runtime.
+    ///
+    /// # Errors
+    /// When the node does not respond with status 200 and JSON within [`TIMEOUT`].
+    pub fn query(&self, what: &str) -> Result<Value, String> {
+        query(&self.data, what).map_err(|error| format!("{what}: {error:#}"))
     }
 
     /// Returns the response of the admin socket to `readyz` or `metrics`.
@@ -221,8 +280,8 @@ impl Node {
 
     /// Returns whether the node reports that it is ready.
     pub async fn is_ready(&self) -> bool {
-        let url = format!("{}/readyz", self.url());
-        matches!(reqwest::get(url).await, Ok(response) if response.status().is_success())
+        let request = self.client().raw(reqwest::Method::GET, "/readyz");
+        matches!(request.send().await, Ok(response) if response.status().is_success())
     }
 
     /// Waits until the node reports that it is ready.

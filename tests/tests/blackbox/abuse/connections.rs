@@ -128,7 +128,7 @@ async fn wrong_join_tokens_leave_nothing_in_the_log() {
     let token: PlainJoinToken = cluster.token.parse().expect("a token");
     let addresses = [cluster.nodes[0].cluster.to_string()];
     let applied = |cluster: &Cluster| {
-        let status = cluster.nodes[0].admin("status").expect("status");
+        let status = cluster.nodes[0].query("status").expect("status");
         status["applied_index"].as_u64().expect("a number")
     };
     let before = applied(&cluster);

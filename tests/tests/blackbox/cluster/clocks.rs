@@ -33,7 +33,7 @@ async fn with_clocks(count: usize) -> (Cluster, Vec<Clock>) {
 
 async fn status_when(node: &Node, what: &str, is_expected: impl Fn(&Value) -> bool) -> Value {
     wait::until(what, TIMEOUT, || async {
-        node.admin("status")
+        node.query("status")
             .ok()
             .filter(|status| is_expected(status))
     })
@@ -119,7 +119,7 @@ async fn slow_writes_enter_at_a_node_whose_clock_is_wrong() {
         }
         let measured = format!("the offset by {minutes} minutes to be measured");
         wait::until(&measured, TIMEOUT, || async {
-            let members = cluster.nodes[wrong].admin("members").ok()?;
+            let members = cluster.nodes[wrong].query("members").ok()?;
             let mut others = members.as_array()?.iter();
             let other = others.find(|member| member["node"] != wrong as u64 + 1)?;
             let off_ms = other["clock_offset_ms"].as_i64()? + minutes * 60_000;

@@ -17,7 +17,7 @@ async fn a_fourth_node_joins_under_load() {
     load.check(&client).await;
     cluster.verify().await;
     let status = cluster.nodes[fourth]
-        .admin("status")
+        .query("status")
         .expect("status responds");
     assert_eq!(status["node"], 4);
     assert_eq!(status["role"], "learner", "three voters are enough");
@@ -49,7 +49,7 @@ async fn outsiders_do_not_get_in() {
         );
         assert!(!cluster.nodes[n].data.join("identity.json").exists());
     }
-    let status = cluster.nodes[0].admin("status").expect("status responds");
+    let status = cluster.nodes[0].query("status").expect("status responds");
     assert_eq!(status["learners"].as_array().map(Vec::len), Some(0));
 }
 

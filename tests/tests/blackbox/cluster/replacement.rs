@@ -30,7 +30,7 @@ pub(crate) async fn status_when(
     is_expected: impl Fn(&Value) -> bool,
 ) -> Value {
     wait::until(what, TIMEOUT, || async {
-        node.admin("status")
+        node.query("status")
             .ok()
             .filter(|status| is_expected(status))
     })
@@ -59,7 +59,7 @@ async fn three_machines_are_replaced_one_after_the_other() {
         }
         cluster.run(n);
         cluster.nodes[n].ready().await;
-        let status = cluster.nodes[n].admin("status").expect("status responds");
+        let status = cluster.nodes[n].query("status").expect("status responds");
         let voters = status["voters"].as_array().expect("a list");
         assert!(
             voters.len() == 3 && voters.contains(&status["node"]),
@@ -118,7 +118,7 @@ async fn slow_a_cluster_whose_machines_all_got_new_addresses_finds_itself_again(
         .await;
     assert!(matches!(sent, Outcome::Responded(_)), "{sent:?}");
     for node in &cluster.nodes {
-        let status = node.admin("status").expect("status responds");
+        let status = node.query("status").expect("status responds");
         assert_eq!(status["voters"], json!([1, 2, 3]), "{status:#}");
     }
 }
@@ -205,7 +205,7 @@ async fn slow_a_node_follows_its_name_to_another_address() {
         &cluster.nodes[0],
         "the others to know the new address",
         |_| {
-            let members = cluster.nodes[0].admin("members").unwrap_or_default();
+            let members = cluster.nodes[0].query("members").unwrap_or_default();
             members.to_string().contains(&new)
         },
     )
@@ -245,20 +245,20 @@ async fn a_dead_node_is_retired_by_one_command() {
         (is_before && dry.contains("after: voters 1, 2 (2 of 2 alive)")).then_some(())
     })
     .await;
-    let status = node.admin("status").expect("status responds");
+    let status = node.query("status").expect("status responds");
     assert_eq!(
         status["voters"],
         json!([1, 2, 3]),
         "a dry run changes nothing"
     );
     output_of(node, &["retire", "3"]);
-    let status = node.admin("status").expect("status responds");
+    let status = node.query("status").expect("status responds");
     assert_eq!(
         (&status["voters"], &status["learners"]),
         (&json!([1, 2]), &json!([]))
     );
     status_when(node, "two members", |_| {
-        let members = node.admin("members").unwrap_or_default();
+        let members = node.query("members").unwrap_or_default();
         members.as_array().map(Vec::len) == Some(2)
     })
     .await;
@@ -396,7 +396,7 @@ async fn slow_an_address_of_another_node_or_of_none_is_rejected_with_a_reason() 
     let (mut right, mut all) = (0, 0);
     while Instant::now() < end {
         for node in &cluster.nodes[..3] {
-            let status = node.admin("status").expect("status responds");
+            let status = node.query("status").expect("status responds");
             right += u32::from(status["voters_alive"] == 3);
             all += 1;
         }
@@ -428,7 +428,7 @@ async fn slow_a_cluster_continues_from_its_last_survivor() {
     std::fs::write(&note, "[1, 2]").expect("written");
     cluster.run(2);
     cluster.nodes[2].ready().await;
-    let status = cluster.nodes[2].admin("status").expect("status responds");
+    let status = cluster.nodes[2].query("status").expect("status responds");
     assert_eq!(status["voters"], json!([1, 2, 3]), "{status:#}");
     assert!(!note.exists());
 

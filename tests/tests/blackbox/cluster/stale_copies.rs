@@ -56,7 +56,7 @@ impl ChatFixture {
         let old = Value::from(n + 1);
         let node = &self.cluster.nodes[n];
         wait::until("a new voter in the place of the copy", TIMEOUT, || async {
-            let status = node.admin("status").ok()?;
+            let status = node.query("status").ok()?;
             let voters = status["voters"].as_array()?;
             let votes = voters.len() == 3 && voters.contains(&status["node"]);
             (votes && !voters.contains(&old)).then_some(())

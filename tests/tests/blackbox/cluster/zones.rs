@@ -8,7 +8,7 @@ use tests::process::run;
 
 async fn status_when(node: &Node, what: &str, is_expected: impl Fn(&Value) -> bool) {
     wait::until(what, TIMEOUT, || async {
-        node.admin("status")
+        node.query("status")
             .ok()
             .filter(|status| is_expected(status))
     })

@@ -18,7 +18,7 @@ use crate::operations::config::{config, has_risen};
 
 /// Waits until everything that `node` has applied is restorable. Returns its status.
 async fn is_saved(node: &Node) -> Value {
-    let applied = node.admin("status").expect("a status")["applied_index"].as_u64();
+    let applied = node.query("status").expect("a status")["applied_index"].as_u64();
     // The archiver runs at once when a setting changes.
     let every_s = (10 + applied.unwrap_or(0)).to_string();
     config(node, &["set", "backup.log_every_s", &every_s]).expect("it is set");

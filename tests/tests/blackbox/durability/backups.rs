@@ -56,7 +56,7 @@ pub(crate) async fn messages(client: &Client, from: &Login, to: &Login) -> Vec<S
 }
 
 fn applied(node: &Node) -> u64 {
-    let status = node.admin("status").expect("status responds");
+    let status = node.query("status").expect("status responds");
     status["applied_index"].as_u64().expect("an index")
 }
 
@@ -299,7 +299,7 @@ async fn one_node_keeps_the_log_and_reports_when_it_cannot() {
     fs::write(folder, "").expect("a file is in its place");
     send_message(&client, &anna, &ben, "not kept yet").await;
     let is_reported = |node: &Node| {
-        let status = node.admin("status").unwrap_or_default();
+        let status = node.query("status").unwrap_or_default();
         status["warnings"]
             .to_string()
             .contains("log is not archived")
@@ -400,7 +400,7 @@ async fn slow_scheduled_backups_are_tried_and_old_ones_deleted() {
     let place = cluster.dir.path().join("backups");
     let (place, data) = (path(&place), path(&node.data));
     config(node, &["set", "backup.to", place]).expect("it is set");
-    let latest = || async { Some(node.admin("status").ok()?["backup"].clone()) };
+    let latest = || async { Some(node.query("status").ok()?["backup"].clone()) };
     wait::until("a scheduled backup", TIMEOUT, || async {
         (latest().await?["place"] == place).then_some(())
     })

@@ -249,7 +249,7 @@ async fn slow_a_flipped_bit_in_a_running_nodes_state_heals() {
         cluster.nodes[victim].ready().await;
         let healed = "three voters, the healed node among them";
         let new = wait::until(healed, TIMEOUT, || async {
-            let status = cluster.nodes[victim].admin("status").ok()?;
+            let status = cluster.nodes[victim].query("status").ok()?;
             let (new, voters) = (id(&cluster.nodes[victim])?, status["voters"].as_array()?);
             (voters.len() == 3 && voters.contains(&new.into())).then_some(new)
         })

@@ -149,7 +149,7 @@ async fn slow_power_cut_on_all_three_at_once() {
         for client in cluster.clients() {
             load.check(&client).await;
         }
-        let status = cluster.nodes[0].admin("status").expect("status responds");
+        let status = cluster.nodes[0].query("status").expect("status responds");
         assert_eq!(
             status["voters"],
             serde_json::json!([1, 2, 3]),
@@ -184,7 +184,7 @@ async fn one_flipped_bit_in_the_log_costs_the_vote_not_the_data() {
     })
     .await;
     let victim = (cluster.leader().await + 1) % 3;
-    let old = cluster.nodes[victim].admin("status").expect("status")["node"].clone();
+    let old = cluster.nodes[victim].query("status").expect("status")["node"].clone();
     cluster.kill(victim);
     let (segment, offset) = middle_of_the_log(&cluster.nodes[victim].data);
     flip_bit(&segment, offset);
@@ -193,10 +193,10 @@ async fn one_flipped_bit_in_the_log_costs_the_vote_not_the_data() {
     load.end().await;
 
     cluster.nodes[victim].wait_for_log("data is corrupt").await;
-    let new = cluster.nodes[victim].admin("status").expect("status")["node"].clone();
+    let new = cluster.nodes[victim].query("status").expect("status")["node"].clone();
     assert_ne!(old, new, "it must not vote under its old id");
     wait::until("the old id to be gone", TIMEOUT, || async {
-        let status = cluster.nodes[victim].admin("status").ok()?;
+        let status = cluster.nodes[victim].query("status").ok()?;
         let voters = status["voters"].as_array()?;
         (voters.len() == 3 && !voters.contains(&old) && voters.contains(&new)).then_some(())
     })
@@ -273,7 +273,7 @@ async fn slow_a_file_that_cannot_be_read_ends_the_start_and_costs_nothing() {
         client.register(&format!("kept{n}")).await;
     }
     wait::until("a snapshot", TIMEOUT, || async {
-        let status = cluster.nodes[2].admin("status").ok()?;
+        let status = cluster.nodes[2].query("status").ok()?;
         (status["snapshot_index"].as_u64()? > 0).then_some(())
     })
     .await;
@@ -315,7 +315,7 @@ async fn slow_a_file_that_cannot_be_read_ends_the_start_and_costs_nothing() {
     assert!(!data.join("damaged-1").exists(), "nothing was set aside");
     cluster.run(2);
     cluster.nodes[2].ready().await;
-    let status = cluster.nodes[2].admin("status").expect("status responds");
+    let status = cluster.nodes[2].query("status").expect("status responds");
     assert_eq!(status["node"], 3);
     assert_eq!(status["voters"], serde_json::json!([1, 2, 3]));
     cluster.verify().await;
@@ -374,7 +374,7 @@ async fn a_full_disk_rejects_writes_hands_over_and_recovers() {
     fill(&ballast, &mounts[full].at);
     // A busy machine may change the leader without a reason, so the node must also know of its disk.
     wait::until("another leader", TIMEOUT, || async {
-        let status = cluster.nodes[full].admin("status").ok()?;
+        let status = cluster.nodes[full].query("status").ok()?;
         (status["is_disk_low"] == true && cluster.leader().await != full).then_some(())
     })
     .await;

@@ -44,7 +44,7 @@ async fn unknown_files_are_kept_and_reported() {
     }
     site.start().await.unwrap();
     wait::until("a sweep", TIMEOUT, || async {
-        let jobs = site.node.admin("jobs").ok()?;
+        let jobs = site.node.query("jobs").ok()?;
         let jobs = jobs.get("jobs").unwrap_or(&jobs).as_array()?;
         jobs.iter()
             .find(|job| job["name"] == "sweep-blobs" && !interrupted.exists())?["last_success_ms"]

@@ -13,35 +13,16 @@ use tests::cluster::Cluster;
 
 use crate::durability::backups::{files_below, run, start};
 
-/// Sends `route`, such as `GET /me`, to `/v1`. Asserts the status, and returns the body.
-pub(crate) async fn call(node: &Node, token: &str, route: &str, body: Value, status: u16) -> Value {
-    let (method, path) = route.split_once(' ').expect("a method and a path");
-    let mut request = node
-        .client()
-        .raw(method.parse().expect("a method"), &format!("/v1{path}"));
-    if !token.is_empty() {
-        request = request.bearer_auth(token);
-    }
-    if !body.is_null() {
-        request = request.body(body.to_string());
-    }
-    let response = request.send().await.expect("a response");
-    let (got, text) = (response.status(), response.text().await.expect("a body"));
-    assert_eq!(got, status, "{route}: {text}");
-    serde_json::from_str(&text).unwrap_or_default()
-}
-
 async fn log_in(node: &Node, password: &str) -> String {
     let body = json!({"name": "anna", "password": password});
-    let session = call(node, "", "POST /sessions", body, 201).await;
+    let session = node.call("", "POST /sessions", body, 201).await;
     session["token"].as_str().expect("a token").to_owned()
 }
 
 /// Asserts that all nodes accept or reject `token`, in both APIs.
 async fn assert_valid(cluster: &Cluster, token: &str, is_valid: bool) {
     for node in &cluster.nodes {
-        call(
-            node,
+        node.call(
             token,
             "GET /me",
             Value::Null,
@@ -97,7 +78,7 @@ pub(crate) async fn start_mail_server(maildir: &Path) -> Option<(Process, String
 
 async fn reset_password(node: &Node, code: &str, password: &str) {
     let body = json!({"name": "anna", "code": code, "new_password": password});
-    call(node, "", "POST /password-resets", body, 204).await;
+    node.call("", "POST /password-resets", body, 204).await;
 }
 
 #[tokio::test]
@@ -110,23 +91,25 @@ async fn an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
     let cluster = Cluster::start_configured(3, &config).await;
     let [one, two, three] = [0, 1, 2].map(|n| &cluster.nodes[n]);
     wait::until("the feature email", TIMEOUT, || async {
-        let site = call(one, "", "GET /site", Value::Null, 200).await;
+        let site = one.call("", "GET /site", Value::Null, 200).await;
         let features = site["features"].as_array()?;
         features.contains(&json!("email")).then_some(())
     })
     .await;
     let body = json!({"name": "anna", "password": "password 1"});
-    call(one, "", "POST /users", body, 201).await;
+    one.call("", "POST /users", body, 201).await;
     let token = log_in(two, "password 1").await;
 
     let body = json!({"email": "anna@example.org", "password": "password 1"});
-    let me = call(one, &token, "PUT /me/email", body, 200).await;
+    let me = one.call(&token, "PUT /me/email", body, 200).await;
     assert_eq!(me["pending_email"], "anna@example.org");
     assert!(me["email"].is_null());
     let body = json!({"name": "anna", "code": mailed_code(&maildir, "verify-email").await});
-    call(two, "", "POST /email-verifications", body, 204).await;
+    two.call("", "POST /email-verifications", body, 204).await;
     for body in [json!({"name": "nobody"}), json!({"name": "anna"})] {
-        call(three, "", "POST /password-reset-requests", body, 202).await;
+        three
+            .call("", "POST /password-reset-requests", body, 202)
+            .await;
     }
     let code = mailed_code(&maildir, "reset-password").await;
     assert_valid(&cluster, &token, true).await;
@@ -136,9 +119,9 @@ async fn an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
     mail_server.kill();
     let token = log_in(one, "password 2").await;
     let body = json!({"email": "other@example.org", "password": "password 2"});
-    let problem = call(one, &token, "PUT /me/email", body, 503).await;
+    let problem = one.call(&token, "PUT /me/email", body, 503).await;
     assert_eq!(problem["name"], "mail_failed");
-    let me = call(one, &token, "GET /me", Value::Null, 200).await;
+    let me = one.call(&token, "GET /me", Value::Null, 200).await;
     assert_eq!(me["email"], "anna@example.org");
     assert!(me["pending_email"].is_null());
 
@@ -147,7 +130,8 @@ async fn an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
     reset_password(three, printed.lines().next().expect("a line"), "password 3").await;
     let token = log_in(one, "password 3").await;
     assert_valid(&cluster, &token, true).await;
-    call(two, &token, "DELETE /me/sessions/current", Value::Null, 204).await;
+    two.call(&token, "DELETE /me/sessions/current", Value::Null, 204)
+        .await;
     assert_valid(&cluster, &token, false).await;
 
     let token = log_in(one, "password 3").await;
@@ -156,7 +140,7 @@ async fn an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
 }
 
 async fn download_avatar(node: &Node, token: &str) -> Vec<u8> {
-    let me = call(node, token, "GET /me", Value::Null, 200).await;
+    let me = node.call(token, "GET /me", Value::Null, 200).await;
     let url = me["avatar_url"].as_str().expect("a URL");
     let path = url.trim_start_matches("https://yin.example");
     let response = node.client().raw(Method::GET, path).send().await;

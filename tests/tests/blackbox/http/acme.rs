@@ -125,7 +125,7 @@ fn client(root: Certificate) -> Client {
 
 async fn warns(node: &Node, words: &str) {
     wait::until(words, TIMEOUT, || async {
-        let warnings = node.admin("status").ok()?["warnings"].to_string();
+        let warnings = node.query("status").ok()?["warnings"].to_string();
         warnings.contains(words).then_some(())
     })
     .await;
@@ -187,7 +187,7 @@ async fn slow_a_cluster_orders_one_certificate_and_explains_a_failure() {
     assert_eq!(visit("/v/1?a").await.headers()["location"], target);
     let markup = visit("/.well-known/acme-challenge/%3Cb%3E").await;
     assert_eq!(markup.status(), 404);
-    let status = cluster.nodes[0].admin("status").expect("a status");
+    let status = cluster.nodes[0].query("status").expect("a status");
     assert!(
         !status["warnings"].to_string().contains("HTTPS"),
         "{status}"

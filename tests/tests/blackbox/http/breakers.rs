@@ -123,7 +123,7 @@ async fn a_slow_bucket_is_left_alone_until_it_is_back() {
     let feeds = tokio::spawn(feeds_go_on(node.client(), Arc::clone(&is_over)));
     faults.always(InjectedFault::Hang);
     play_until_more(node, video, "open", changes_to(node, "open").await).await;
-    let status = node.admin("status").expect("status responds");
+    let status = node.query("status").expect("status responds");
     assert_ne!(status["breakers"]["bucket"], "closed", "{status:#}");
 
     // Now it responds, but too late: one request tries, and the breaker opens again.
@@ -188,7 +188,7 @@ async fn without_a_leader_a_node_serves_at_once_what_it_can() {
     };
     wait::until("the breaker of the leader to open", TIMEOUT, || async {
         join_all((0..4).map(|_| client.send(profile("linearizable")))).await;
-        let status = node.admin("status").ok()?;
+        let status = node.query("status").ok()?;
         (status["breakers"]["leader"] == "open").then_some(())
     })
     .await;

@@ -136,7 +136,7 @@ async fn clients_use_https_and_a_new_certificate_needs_no_restart() {
         .await;
     let late = connect(usual);
     assert_eq!(shown(&late, &base).await, former);
-    let status = node.admin("status").expect("status responds");
+    let status = node.query("status").expect("status responds");
     let warnings = status["warnings"].to_string();
     assert!(warnings.contains("not valid for yin.example"), "{warnings}");
 

@@ -51,7 +51,7 @@ async fn a_retry_after_a_failover_applies_once() {
     let mut cluster = Cluster::start(3).await;
     for node in &cluster.nodes {
         wait::until("the feature level to rise", TIMEOUT, || async {
-            let status = node.admin("status").ok()?;
+            let status = node.query("status").ok()?;
             (status["level"] == LATEST).then_some(())
         })
         .await;

@@ -63,7 +63,7 @@ async fn lists(node: &Node, of: &Login, count: usize) {
 /// Waits until the cluster accepts changes of settings.
 pub(crate) async fn has_risen(node: &Node) {
     wait::until("the latest feature level", TIMEOUT, || async {
-        (node.admin("status").ok()?["level"] == LATEST).then_some(())
+        (node.query("status").ok()?["level"] == LATEST).then_some(())
     })
     .await;
 }

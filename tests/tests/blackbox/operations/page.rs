@@ -37,7 +37,7 @@ async fn cluster() -> Cluster {
 
 /// Returns the address and the password of a node's page, as `yin status` tells them.
 fn page_of(node: &Node) -> (String, String) {
-    let status = node.admin("status").expect("a status");
+    let status = node.query("status").expect("a status");
     let text = |name: &str| {
         let text = status["page"][name].as_str();
         text.expect("the admin port is open").to_owned()
@@ -72,7 +72,7 @@ async fn slow_the_page_reports_what_to_do_when_a_node_dies() {
     ))
     .await;
     let victim = &cluster.nodes[2];
-    let number = victim.admin("status").expect("a status")["node"].to_string();
+    let number = victim.query("status").expect("a status")["node"].to_string();
     let pid = victim.process.as_ref().expect("it runs").pid();
     let mut looking = Command::new("node");
     looking

@@ -233,7 +233,7 @@ async fn a_trace_spans_three_nodes_and_a_collector_that_hangs_slows_no_request()
     request_until_traced(&client, &collector, LAST_SAMPLE).await;
     let shown = cluster.nodes[leader].admin("trace").expect("traces");
     let slowest = shown["slowest"].as_array().expect("a list");
-    let own = cluster.nodes[leader].admin("status").expect("a status");
+    let own = cluster.nodes[leader].query("status").expect("a status");
     let is_it =
         |it: &Value| it["route"] == "/douyin/publish/action" && it["root"]["node"] != own["node"];
     assert!(slowest.iter().any(is_it), "{shown:#}");

@@ -63,17 +63,6 @@ fn move_command(cluster: &Cluster) -> String {
     format!("bucket move --s3-path-style --s3-endpoint http://{address}")
 }
 
-async fn v1(client: &Client, path: &str, token: &str) -> Value {
-    let request = client.raw(Method::GET, path).bearer_auth(token);
-    request
-        .send()
-        .await
-        .expect("a response")
-        .json()
-        .await
-        .expect("JSON")
-}
-
 pub(crate) async fn sign_up(
     client: &Client,
     name: &str,
@@ -166,7 +155,12 @@ async fn one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
     cluster.kill(0);
     assert_eq!(up(&mut cluster).await.as_ref(), Some(&code));
     let ada = sign_up(&client, "ada", Some(&code)).await.unwrap();
-    assert_eq!(v1(&client, "/v1/me", &ada.token).await["role"], "admin");
+    assert_eq!(
+        cluster.nodes[0]
+            .call(&ada.token, "GET /me", Value::Null, 200)
+            .await["role"],
+        "admin"
+    );
     let second = sign_up(&client, "eve", Some(&code)).await;
     assert_eq!(second.err().unwrap(), 2062, "the invitation is used up");
     let mut uploads = Uploads::new();
@@ -174,9 +168,11 @@ async fn one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
 
     let backups = cluster.dir.path().join("backups");
     for has_backups in [false, true] {
-        let stats = v1(&client, "/v1/moderation/stats", &ada.token).await;
+        let stats = cluster.nodes[0]
+            .call(&ada.token, "GET /moderation/stats", Value::Null, 200)
+            .await;
         assert_eq!(stats["has_backups"], has_backups);
-        let status = cluster.nodes[0].admin("status").unwrap().to_string();
+        let status = cluster.nodes[0].query("status").unwrap().to_string();
         assert_eq!(!status.contains("there are no backups"), has_backups);
         let set = format!("config set backup.to {}", path(&backups));
         run_admin(&cluster, &set).await.unwrap();
@@ -195,7 +191,9 @@ async fn one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
     assert_eq!(up(&mut cluster).await, None);
 
     assert_eq!(
-        v1(&client, "/v1/site", &ada.token).await["registration"],
+        cluster.nodes[0]
+            .call(&ada.token, "GET /site", Value::Null, 200)
+            .await["registration"],
         "open"
     );
     watch(&client, &ada, &uploads).await;
@@ -302,7 +300,7 @@ async fn a_site_moves_to_a_bucket_and_grows_to_three_nodes() {
     );
     signal_s3(&mut cluster, Signal::CONT).unwrap();
     wait::until("uploads to work", TIMEOUT, || async {
-        let status = cluster.nodes[0].admin("status").ok()?;
+        let status = cluster.nodes[0].query("status").ok()?;
         (status["bucket_problem"].is_null() && status["breakers"]["bucket"] != "open").then_some(())
     })
     .await;

@@ -7,17 +7,13 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use harness::client::{Login, clip, expect_response};
 use harness::cluster::Node;
-use harness::process::path;
 use harness::tier;
 use harness::wait::{self, TIMEOUT};
 use parking_lot::Mutex;
-use reqwest::Method;
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-
-use crate::durability::backups::run;
 
 /// A webhook receiver. It responds with 503 until it is up.
 #[derive(Default)]
@@ -71,32 +67,15 @@ async fn receive(mut stream: BufReader<TcpStream>, receiver: &Mutex<Receiver>) -
     stream.write_all(response.as_bytes()).await.ok()
 }
 
-async fn yin(node: &Node, command: &[&str]) -> String {
-    let words = [command, &["--data", path(&node.data)]].concat();
-    run(&words).await.expect("the command succeeds")
-}
-
-async fn v1(node: &Node, token: &str, route: &str, body: Value) -> Value {
-    let (method, path) = route.split_once(' ').expect("a method and a path");
-    let method: Method = method.parse().expect("a method");
-    let request = node.client().raw(method, &format!("/v1{path}"));
-    let response = request
-        .bearer_auth(token)
-        .body(body.to_string())
-        .send()
-        .await;
-    response.expect("a response").json().await.expect("JSON")
-}
-
 /// Returns the only user that 50 concurrent uses of one invitation admit.
 async fn admit_one(nodes: &[Node]) -> Login {
-    let printed = yin(&nodes[1], &["invite"]).await;
+    let printed = nodes[1].yin(&["invite"]).await;
     let invite = printed.lines().next().expect("a code");
     let attempts = (0..50).map(|n| async move {
         let body = json!({"name": format!("guest{n}"), "password": "password", "invite": invite});
         // Few passwords are hashed concurrently.
         wait::until("a decision", TIMEOUT, || async {
-            let response = v1(&nodes[n % 3], "", "POST /users", body.clone()).await;
+            let (_, response) = nodes[n % 3].v1("", "POST /users", body.clone()).await;
             (!matches!(response["status"].as_u64(), Some(429 | 503))).then_some(response)
         })
         .await
@@ -122,13 +101,15 @@ async fn fill_the_quota(nodes: &[Node], user: &Login) {
             .expect("a code")
     };
     let stored = async || {
-        let usage = v1(&nodes[0], &user.token, "GET /me/usage", json!({})).await;
+        let (_, usage) = nodes[0].v1(&user.token, "GET /me/usage", json!({})).await;
         usage["stored_bytes"].as_u64().expect("a number")
     };
     assert_eq!(upload(0).await, 0);
     let size = stored().await;
     let quota = (4 * size - 1).to_string();
-    yin(&nodes[2], &["config", "set", "quota.stored_bytes", &quota]).await;
+    nodes[2]
+        .yin(&["config", "set", "quota.stored_bytes", &quota])
+        .await;
     let mut codes = join_all((0..6).map(upload)).await;
     codes.sort_unstable();
     assert_eq!(codes, [0, 0, 3060, 3060, 3060, 3060]);
@@ -140,50 +121,43 @@ async fn slow_a_public_site_enforces_its_limits_and_delivers_every_event() {
     let mut cluster = Cluster::start(3).await;
     let first = &cluster.nodes[0];
     let is_suggested = || {
-        let suggestions = first.admin("status").ok()?["suggestions"].to_string();
+        let suggestions = first.query("status").ok()?["suggestions"].to_string();
         Some(suggestions.contains("preset public"))
     };
     wait::until("the suggestion", TIMEOUT, || async {
         is_suggested()?.then_some(())
     })
     .await;
-    yin(first, &["config", "preset", "public"]).await;
+    first.yin(&["config", "preset", "public"]).await;
     assert_eq!(is_suggested(), Some(false));
     let receiver = Arc::<Mutex<Receiver>>::default();
     let url = format!("http://{}/", listen(receiver.clone()).await);
     for hook in ["moderation", "cdn"] {
         assert!(
-            yin(first, &["webhook", "set", hook, &url])
+            first
+                .yin(&["webhook", "set", hook, &url])
                 .await
                 .starts_with("whsec_")
         );
     }
     let user = admit_one(&cluster.nodes).await;
     fill_the_quota(&cluster.nodes, &user).await;
-    let videos = v1(
-        first,
-        &user.token,
-        &format!("GET /users/{}/videos", user.id),
-        json!({}),
-    )
-    .await;
+    let (_, videos) = first
+        .v1(
+            &user.token,
+            &format!("GET /users/{}/videos", user.id),
+            json!({}),
+        )
+        .await;
     let videos = videos["items"].as_array().expect("videos").iter();
     let videos: Vec<_> = videos.map(|it| it["id"].as_str().expect("an id")).collect();
     let hide = json!({"audience": "private"});
-    v1(
-        first,
-        &user.token,
-        &format!("PATCH /videos/{}", videos[0]),
-        hide,
-    )
-    .await;
-    v1(
-        first,
-        &user.token,
-        "PATCH /me/privacy",
-        json!({"private": true}),
-    )
-    .await;
+    first
+        .v1(&user.token, &format!("PATCH /videos/{}", videos[0]), hide)
+        .await;
+    first
+        .v1(&user.token, "PATCH /me/privacy", json!({"private": true}))
+        .await;
     let attempted = || async { (receiver.lock().rejected.len() == 2).then_some(()) };
     wait::until("an attempt of each webhook", TIMEOUT, attempted).await;
 
@@ -196,7 +170,7 @@ async fn slow_a_public_site_enforces_its_limits_and_delivers_every_event() {
     }
     receiver.lock().is_up = true;
     wait::until("empty queues", 2 * TIMEOUT, || async {
-        let list = yin(leader, &["webhook", "list", "--output", "json"]).await;
+        let list = leader.yin(&["webhook", "list", "--output", "json"]).await;
         (list.matches("\"queued\": 0").count() == 2).then_some(())
     })
     .await;

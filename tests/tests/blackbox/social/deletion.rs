@@ -21,7 +21,6 @@ use tests::cluster::Cluster;
 
 use crate::durability::backups::{run, send_message};
 use crate::durability::verify::open_state;
-use crate::http::accounts::call;
 use crate::video::renditions::{admin, assert_nothing_is_missing, restore, sweep, until_backlog};
 
 const MARKER: &str = "zebrafinch";
@@ -103,7 +102,7 @@ async fn an_operator_deletes_and_a_backup_with_stubs_is_restored() {
     assert!(again.contains("no such video"), "{again}");
     let deleted = admin(node, &["user", "delete", MARKER]).await;
     assert_eq!(deleted, Ok(json!({"id": user.id})));
-    call(node, &user.token, "GET /me", Value::Null, 401).await;
+    node.call(&user.token, "GET /me", Value::Null, 401).await;
     until_purged(node).await;
     cluster.verify().await;
 
@@ -236,7 +235,8 @@ async fn a_video_with_100000_likes_is_deleted_under_load_and_the_purge_survives_
     let survivor = (leader + 1) % 3;
     let (node, route) = (&cluster.nodes[survivor], format!("/videos/{video}"));
     assert_eq!(
-        call(node, "", &format!("GET {route}"), Value::Null, 200).await["like_count"],
+        node.call("", &format!("GET {route}"), Value::Null, 200)
+            .await["like_count"],
         LIKES
     );
     let (client, mut before, mut during) = (node.client(), Vec::new(), Vec::new());
@@ -245,14 +245,8 @@ async fn a_video_with_100000_likes_is_deleted_under_load_and_the_purge_survives_
     }
 
     let started = Instant::now();
-    call(
-        node,
-        &author.token,
-        &format!("DELETE {route}"),
-        Value::Null,
-        204,
-    )
-    .await;
+    node.call(&author.token, &format!("DELETE {route}"), Value::Null, 204)
+        .await;
     eprintln!("the deletion took {:.1?}", started.elapsed());
     for client in cluster.clients() {
         let request = client.raw(Method::GET, &format!("/v1{route}"));

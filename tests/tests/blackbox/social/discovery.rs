@@ -4,7 +4,6 @@ use harness::wait::{TIMEOUT, until};
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
 
-use crate::http::accounts::call;
 use crate::social::deletion::publish;
 
 const TASTES: [&str; 3] = ["#cats", "#cars", "#food"];
@@ -12,12 +11,14 @@ const TASTES: [&str; 3] = ["#cats", "#cars", "#food"];
 async fn watch(node: &Node, token: &str, videos: &[u64]) {
     let view = |id: &u64| json!({"video_id": id.to_string(), "watched_ms": 9_000});
     let body = json!({"views": Value::from_iter(videos.iter().map(view))});
-    call(node, token, "POST /views", body, 202).await;
+    node.call(token, "POST /views", body, 202).await;
 }
 
 /// Returns one member of each video in a list.
 async fn list(node: &Node, token: &str, path: &str, member: &str) -> Vec<Value> {
-    let page = call(node, token, &format!("GET {path}"), Value::Null, 200).await;
+    let page = node
+        .call(token, &format!("GET {path}"), Value::Null, 200)
+        .await;
     let items = page["items"].as_array().expect("a page");
     items.iter().map(|it| it[member].clone()).collect()
 }

@@ -15,7 +15,6 @@ use serde_json::{Value, json};
 use tests::cluster::Cluster;
 
 use crate::durability::backups::{files_below, messages, run, send_message, start};
-use crate::http::accounts::call;
 use crate::operations::config::{config, has_risen};
 use crate::operations::traces::metric_value;
 
@@ -52,7 +51,7 @@ fn markers_in(place: &Path) -> BTreeSet<&'static str> {
 }
 
 fn erasure_warnings(node: &Node) -> Vec<String> {
-    let status = node.admin("status").expect("a status");
+    let status = node.query("status").expect("a status");
     let all = status["warnings"].as_array().expect("warnings").iter();
     let all = all.map(Value::to_string);
     all.filter(|it| it.contains("erasure.deadline_s")).collect()
@@ -84,9 +83,9 @@ async fn assert_restored(cluster: &Cluster, words: &[&str], index: u64, user: &L
         .expect("restored");
     assert!(output.contains("all counters are correct"), "{output}");
     let mut node = start(cluster, &new, &[]).await;
-    call(&node, &user.token, "GET /me", Value::Null, status).await;
+    node.call(&user.token, "GET /me", Value::Null, status).await;
     // The new cluster has the same `backup.to`.
-    let id = node.admin("status").expect("a status")["cluster_id"].take();
+    let id = node.query("status").expect("a status")["cluster_id"].take();
     node.process.take().expect("it runs").kill();
     let folder = backups(cluster).join(id.as_str().expect("an id"));
     for folder in [new, folder].into_iter().filter(|it| it.exists()) {
@@ -111,10 +110,11 @@ async fn slow_a_deleted_account_is_in_no_file_after_the_deadline_and_is_not_rest
     let [gone, ben] = write_markers(node).await;
     let backup = ["backup", "--data", path(&node.data)];
     run(&backup).await.expect("a backup");
-    let before = node.admin("status").expect("a status")["applied_index"].as_u64();
+    let before = node.query("status").expect("a status")["applied_index"].as_u64();
     let before = before.expect("an index");
     let password = json!({"password": "secret-1"});
-    call(node, &gone.token, "POST /me/deletion", password, 202).await;
+    node.call(&gone.token, "POST /me/deletion", password, 202)
+        .await;
     run(&backup).await.expect("a backup");
     cluster.verify().await;
 
@@ -192,7 +192,8 @@ async fn until_erased(node: &Node, user: &Login, places: &[PathBuf]) -> Duration
     );
     loop {
         ticks.tick().await;
-        call(node, &user.token, "PATCH /me", json!({"bio": "hello"}), 200).await;
+        node.call(&user.token, "PATCH /me", json!({"bio": "hello"}), 200)
+            .await;
         let found = places
             .iter()
             .map(|place| (place, &markers_in(place) - &[KEPT].into()));

@@ -2,7 +2,6 @@
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
 
-use crate::http::accounts::call;
 use crate::social::deletion::publish;
 use crate::video::renditions::admin;
 
@@ -26,7 +25,7 @@ async fn an_operator_moderates_before_there_is_an_admin() {
         (&["user", "role", "anna", "admin"], 200),
     ] {
         admin(node, command).await.expect("it is applied");
-        call(node, "", &route, Value::Null, status).await;
+        node.call("", &route, Value::Null, status).await;
     }
     let again = admin(node, &["video", "restore", &video]).await;
     assert!(again.expect_err("it is live").contains("does not apply"));
@@ -35,7 +34,9 @@ async fn an_operator_moderates_before_there_is_an_admin() {
         .await
         .expect("a token");
     let token = issued["token"].as_str().expect("a token");
-    let log = call(node, token, "GET /moderation/actions", Value::Null, 200).await;
+    let log = node
+        .call(token, "GET /moderation/actions", Value::Null, 200)
+        .await;
     // The entry about the robot itself is omitted.
     let first = &log["items"][6];
     assert_eq!(

@@ -90,7 +90,7 @@ async fn a_setting_that_cannot_work_ends_a_first_start_before_it_joins() {
         assert!(line.contains(word), "{word}: {line}");
         assert!(!data.join("identity.json").exists(), "{line}");
     }
-    let status = cluster.nodes[0].admin("status").expect("status responds");
+    let status = cluster.nodes[0].query("status").expect("status responds");
     assert_eq!(status["learners"], json!([]));
     assert_eq!(status["voters"], json!([1]));
     assert!(!cluster.dir.path().join("s3/yni").exists());
@@ -183,7 +183,7 @@ async fn a_bucket_that_is_only_down_ends_no_start() {
 
 /// Returns the bucket's problem as `yin status` shows it.
 fn problem(node: &Node) -> Option<String> {
-    let status = node.admin("status").expect("status responds");
+    let status = node.query("status").expect("status responds");
     let problem = status["bucket_problem"].as_str()?;
     let warnings = status["warnings"].as_array().expect("a list");
     assert!(warnings.contains(&problem.into()), "{status:#}");

@@ -75,7 +75,7 @@ async fn cached_videos_stay_correct_after_a_crash_corruption_and_a_full_disk() {
 
     cluster.s3.kill();
     check(&cluster.nodes[0], &path, &video).await;
-    let status = cluster.nodes[0].admin("status").expect("a status");
+    let status = cluster.nodes[0].query("status").expect("a status");
     assert_eq!(status["media_cache"]["miss_bytes"], 0);
     assert!(status["media_cache"]["hit_bytes"].as_u64() > Some(3_000_000));
     cluster.start_s3().await;

@@ -105,7 +105,7 @@ pub(crate) async fn sweep(cluster: &mut Cluster) -> Value {
     cluster.run(0);
     let node = &cluster.nodes[0];
     wait::until("a sweep", TIMEOUT, || async {
-        let jobs = node.admin("jobs").ok()?;
+        let jobs = node.query("jobs").ok()?;
         let job = jobs
             .as_array()?
             .iter()

@@ -247,7 +247,7 @@ impl History {
     }
 
     async fn move_site(&mut self) -> bool {
-        let cluster = self.site.node.admin("status").expect("a status")["cluster_id"]
+        let cluster = self.site.node.query("status").expect("a status")["cluster_id"]
             .as_str()
             .expect("an id")
             .to_owned();

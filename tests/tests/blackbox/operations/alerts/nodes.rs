@@ -18,7 +18,7 @@ fn signal(node: &Node, signal: Signal) {
 }
 
 fn leads(node: &Node) -> bool {
-    let status = node.admin("status");
+    let status = node.query("status");
     status.is_ok_and(|status| status["role"] == "leader")
 }
 
