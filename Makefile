@@ -22,6 +22,7 @@ DATA := ./data
 DEMO = "$$CARGO_TARGET_DIR/debug/demo"
 DEMO_FLAGS = --yin "$$CARGO_TARGET_DIR/debug/yin" --data $(DATA)
 JEPSEN = "$$CARGO_TARGET_DIR/debug/jepsen"
+HAS_NODE_20 := node -e 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)'
 CLIP := tests/fixtures/clip1.mp4
 # Bash also sets SECONDS, so only a value from make's command line is used.
 CHAOS_SECONDS = $(if $(HOURS),$$(( $(HOURS) * 3600 )),$(if $(filter command line,$(origin SECONDS)),$(SECONDS),600))
@@ -96,7 +97,7 @@ bench-transcode: $(if $(BINARY),,test-deps build) ## compares CPU time and bytes
 	@$(call MEDIA_BENCH,transcode) --vmaf "$$(tests/scripts/vmaf-ffmpeg.sh)" $(CLIPS)
 
 bench-playback: $(if $(BINARY),,test-deps build) ## compares playback on slow links with 0.9.0 (TRACES="FILE:RTT_MS ...", ONLY=0.8,2,10,memory, SEED=, KEEP=1, BINARY=)
-	@$(call MEDIA_BENCH,playback) --browser "$$(command -v chromium)" $(if $(SEED),--seed $(SEED)) $(if $(KEEP),--keep) $(TRACES)
+	@$(call MEDIA_BENCH,playback) --browser "$$(tests/scripts/chromium.sh)" $(if $(SEED),--seed $(SEED)) $(if $(KEEP),--keep) $(TRACES)
 
 bench-micro: release-rocksdb ## measures the word filter
 	@$(RELEASE_ENV); exec cargo bench --locked -p micro --bench micro
@@ -135,7 +136,7 @@ test-long: long-deps release ## runs all tests, all chaos profiles and the timin
 		TEST_TIMEOUT=$${TEST_TIMEOUT:-14400} tests/scripts/test.sh
 	@tests/scripts/foreign-s3.sh
 	@tests/stores/run.sh
-	@$(MAKE) clients
+	@if $(HAS_NODE_20); then $(MAKE) clients; else echo "SKIPPED make clients: it needs Node.js 20"; fi
 	@$(MAKE) bench-micro
 	@tests/scripts/chart-check.sh
 	@$(ENV); if [ "$$(id -u)" -eq 0 ] && command -v micromamba >/dev/null; then tests/scripts/chart-api-server.sh && \
@@ -155,6 +156,7 @@ stores: test-deps build ## tests five third-party S3 servers; needs Go, Java wit
 	@tests/stores/run.sh $(ONLY)
 
 clients: test-deps build ## tests generated clients, schemathesis, uploads with eleven HTTP libraries, tus and event stream clients, Web Push, feed readers, and nginx, HAProxy and Caddy
+	@$(HAS_NODE_20) || { echo "the JavaScript clients need Node.js 20 or later: see https://nodejs.org"; exit 1; }
 	@$(ENV); source tests/scripts/seed.sh; tests/clients/v1.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/uploads.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/tus.py --yin "$${YIN_RELEASE:-$$CARGO_TARGET_DIR/debug/yin}"

@@ -31,7 +31,7 @@ export async function liveStory({ browser, home, out, sample, step }) {
     await lin.reads("maya mentioned you");
     await lookAt(lin, "activity", out);
     const streams = await Promise.all([lin.page, other].map((page) => page.evaluate(() => globalThis.streams.size)));
-    assert.deepEqual(streams.toSorted(), [0, 1]);
+    assert.deepEqual([...streams].sort(), [0, 1]);
     await lin.link("maya mentioned you").click();
     await lin.page.locator(".comments").getByRole("link", { name: "@lin" }).waitFor();
   });

@@ -56,8 +56,9 @@ def install(site):
     run("mvn", "--batch-mode", "--strict-checksums", "--quiet", "-f", ROOT / "tests/clients/events/pom.xml", "dependency:copy-dependencies",
         f"-DoutputDirectory={os.getcwd()}/java")
     run("javac", "-cp", "java/*", "Main.java")
+    chromium = subprocess.check_output(ROOT / "tests/scripts/chromium.sh", text=True).strip()
     return {
-        "Chrome": lambda token: ["chromium", "--headless", "--no-sandbox", "--no-proxy-server", "--user-data-dir=profile",
+        "Chrome": lambda token: [chromium, "--headless", "--no-sandbox", "--no-proxy-server", "--user-data-dir=profile",
                                  "--enable-logging=stderr", "--remote-debugging-port=0", f"{site}/#{token}"],
         "okhttp": lambda token: ["java", "-cp", ".:java/*", "Main", site, token],
         "httpx": lambda token: ["env", "NO_PROXY=*", "venv/bin/python", "main.py", site, token],

@@ -16,4 +16,4 @@ pebble=$("$scripts/pebble.sh")
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 1 -subj /CN=pebble \
     -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE \
     -keyout "$work/pebble.key" -out "$work/pebble.pem" 2>"$work/openssl.log"
-node "$scripts/../app/first-site.mjs" "$(command -v chromium)" "${2:-$work}" "$yin" "$pebble" "$work"
+node "$scripts/../app/first-site.mjs" "$("$scripts/chromium.sh")" "${2:-$work}" "$yin" "$pebble" "$work"

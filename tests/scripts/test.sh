@@ -8,6 +8,7 @@
 #
 #   YIN_LONG=1       also runs the ignored tests (use `make test-long`, which provides their prerequisites)
 #   YIN_SEED         overrides the seed (seed.sh)
+#   YIN_CHROMIUM     the path of Chromium or Chrome (chromium.sh)
 #   YIN_FEATURES     cargo features, for example node/jemalloc
 #   TEST_TIMEOUT     seconds for all tests, not counting the build; default 3600
 #
@@ -61,15 +62,20 @@ build_programs() {
 describe_machine() {
     local command
     echo "test: $(nproc) cores, load average $(cut -d ' ' -f 1-3 /proc/loadavg), $(uname -sr), user $(id -u)"
-    for command in "rustc --version" "ffmpeg -version" "chromium --version" "node --version"; do
+    for command in "rustc --version" "ffmpeg -version" "${YIN_CHROMIUM:-chromium} --version" "node --version"; do
         echo "test: $command: $($command 2>/dev/null | sed -n 1p || echo "not installed")"
     done
 }
 
+# Most tests wait, so 2.5 run per core, but only one per 768 MiB of the machine's or the container's memory.
+memory=$(($(getconf _PHYS_PAGES) * $(getconf PAGESIZE)))
+container_memory=$(grep -sx '[0-9]*' /sys/fs/cgroup/memory.max || echo "$memory")
+by_memory=$(((container_memory < memory ? container_memory : memory) / (768 << 20)))
 threads=$(($(nproc) * 5 / 2))
+[ "$threads" -le "$by_memory" ] || threads=$((by_memory > 0 ? by_memory : 1))
 if [ -n "${YIN_LONG:-}" ]; then
     YIN_OLD=${YIN_OLD:-$(tests/scripts/old-yin.sh)}
-    export YIN_OLD NEXTEST_PROFILE=long RUST_TEST_THREADS=1
+    export YIN_OLD NEXTEST_PROFILE=long
     tests/scripts/monitoring-tools.sh victoria-metrics otel-collector >/dev/null
     test_flags+=(--include-ignored)
     threads=1
@@ -79,11 +85,16 @@ if nextest=$(tests/scripts/nextest.sh); then
 else
     echo "test: cargo-nextest could not be installed; using \`cargo test\`, which is slower"
     runner=(cargo test --no-fail-fast)
+    export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$threads}
 fi
 
 # Build first, so that the timeout applies only to the tests.
 cargo test "${cargo_flags[@]}" --no-run "$@"
-[ "$mode" = in-process ] || build_programs
+if [ "$mode" != in-process ]; then
+    build_programs
+    # Otherwise each browser test would search for it.
+    if chromium=$(tests/scripts/chromium.sh); then export YIN_CHROMIUM=$chromium; fi
+fi
 
 began=$SECONDS
 slow='(^|::)slow_[^:]*$'

@@ -2,7 +2,11 @@
 use std::fs::File;
 use std::io::Write;
 use std::path::PathBuf;
+use std::process::Command;
+use std::sync::LazyLock;
 use std::time::Duration;
+
+use crate::process::run;
 
 /// Whether this is `make test-long` (`YIN_LONG` is set). Only that tier asserts how fast the machine is, and some
 /// tests use more rounds or more data in it.
@@ -56,12 +60,21 @@ pub fn skip(reason: &str) {
     written.expect("the skip can be reported");
 }
 
-/// Finds a program in `PATH`. If it is missing, calls [`skip`] and returns `None`.
+/// Finds a program in `PATH`. If it is missing, calls [`skip`] and returns `None`. `chromium` stands for the browser
+/// that `tests/scripts/chromium.sh` chooses.
 #[must_use = "the test must return if it is skipped"]
 pub fn require(program: &str) -> Option<PathBuf> {
+    static CHROMIUM: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/chromium.sh");
+        let printed = run(Command::new(script)).inspect_err(|error| eprintln!("{error:#}"));
+        Some(printed.ok()?.trim().into())
+    });
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut candidates = std::env::split_paths(&path).map(|folder| folder.join(program));
-    let found = candidates.find(|candidate| candidate.is_file());
+    let found = match program {
+        "chromium" => CHROMIUM.clone(),
+        _ => candidates.find(|candidate| candidate.is_file()),
+    };
     if found.is_none() {
         skip(&format!(
             "needs {program}; see \"Prerequisites\" in CONTRIBUTING.md"

@@ -155,7 +155,8 @@ impl Chromium {
         let home = tempfile::tempdir().expect("a folder");
         let log = File::create(home.path().join("log")).expect("a log");
         let profile = home.path().join("profile");
-        let process = Command::new("chromium")
+        let program = harness::tier::require("chromium").expect("the test has checked for it");
+        let process = Command::new(program)
             .args(["--headless=new", "--no-sandbox", "--disable-gpu"])
             .args(["--autoplay-policy=no-user-gesture-required", "--mute-audio"])
             .args(["--disable-dev-shm-usage", "--disable-extensions"])

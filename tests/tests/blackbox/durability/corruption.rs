@@ -24,7 +24,7 @@ pub(crate) fn lock_mounts() -> Option<std::fs::File> {
         tier::skip("needs root, to mount file systems");
         return None;
     }
-    Some(lock)
+    (!tier::lacks(&["mount", "mkfs.ext4"])).then_some(lock)
 }
 
 fn command(words: &[&str]) {

@@ -47,7 +47,7 @@ async fn a_stored_file_begins_with_its_index() {
 #[ignore = "long: compares timings"]
 async fn a_fragmented_clip_starts_as_soon_as_a_plain_one() {
     let Some(ffmpeg) = ffmpeg() else { return };
-    let Some(mpv) = tier::require("mpv") else {
+    let Some(mpv) = tier::require("mpv").filter(|_| !tier::lacks(&["chromium"])) else {
         return;
     };
     let folder = tempfile::tempdir().expect("a folder");
