@@ -154,6 +154,7 @@ impl Server {
             permits,
             service,
             options.faults,
+            tasks.clone(),
             stop.clone(),
         ));
         Ok(Self {
@@ -206,6 +207,7 @@ async fn accept(
     permits: Arc<Semaphore>,
     service: S3Service,
     faults: Option<FaultInjector>,
+    tasks: TaskTracker,
     stop: CancellationToken,
 ) {
     let graceful = GracefulShutdown::new();
@@ -220,8 +222,13 @@ async fn accept(
         let Some((stream, permit)) = stream else {
             continue;
         };
-        let (service, faults) = (service.clone(), faults.clone());
-        let serve = service_fn(move |request| handle(service.clone(), faults.clone(), request));
+        let handler = Arc::new(Handler {
+            service: service.clone(),
+            faults: faults.clone(),
+            tasks: tasks.clone(),
+            _permit: permit,
+        });
+        let serve = service_fn(move |request| handler.clone().handle(request));
         let mut builder = auto::Builder::new(TokioExecutor::new()).http1_only();
         builder
             .http1()
@@ -232,7 +239,6 @@ async fn accept(
             .into_owned();
         let connection = graceful.watch(connection);
         connections.spawn(async move {
-            let _permit = permit;
             if let Err(error) = connection.await {
                 // Clients may disconnect at any time.
                 tracing::debug!(%error, "an S3 connection ended early");
@@ -272,18 +278,35 @@ async fn next(
     }
 }
 
-async fn handle(
+/// Serves the requests of one connection.
+struct Handler {
     service: S3Service,
     faults: Option<FaultInjector>,
-    request: Request<Incoming>,
-) -> Result<s3s::HttpResponse, s3s::HttpError> {
-    let fault = faults.and_then(|faults| {
-        let fault = faults.take(request.method(), request.uri())?;
-        Some((faults, fault))
-    });
-    let response = Service::call(&service, request);
-    match fault {
-        Some((faults, fault)) => faults.apply(fault, response).await,
-        None => response.await,
+    tasks: TaskTracker,
+    /// Held until the connection and its last request have ended.
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Handler {
+    async fn handle(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+    ) -> Result<s3s::HttpResponse, s3s::HttpError> {
+        let fault = self.faults.as_ref().and_then(|faults| {
+            let fault = faults.take(request.method(), request.uri())?;
+            Some((faults, fault))
+        });
+        // hyper drops this future when the client disconnects. An operation changes several files, so it runs to
+        // its end in a task of its own.
+        let handler = self.clone();
+        let operation = async move { Service::call(&handler.service, request).await };
+        let response = async {
+            let ended = self.tasks.spawn(operation).await;
+            ended.map_err(|error| s3s::HttpError::new(error.into()))?
+        };
+        match fault {
+            Some((faults, fault)) => faults.apply(fault, response).await,
+            None => response.await,
+        }
     }
 }

@@ -364,9 +364,8 @@ async fn an_upload_that_is_dropped_leaves_nothing() {
     let mut writer = bucket.create("v/2", "video/mp4").await.unwrap();
     writer.write(pattern(20 * MIB).into()).await.unwrap();
     writer.abort().await.unwrap();
-    running.nothing_unfinished().await;
-    assert!(running.beside().is_empty(), "{:?}", running.beside());
     assert_eq!(bucket.list("").try_collect::<Vec<_>>().await, Ok(vec![]));
+    assert_eq!(running.stop().await, [""; 0]);
 }
 
 #[tokio::test]

@@ -8,6 +8,7 @@
 
 mod bucket;
 mod check;
+mod disconnect;
 mod durability;
 mod lifetime;
 mod objects;
@@ -96,11 +97,13 @@ impl Running {
 
     /// Returns the names beside the buckets: sidecars, uploads and files being written.
     fn beside(&self) -> Vec<String> {
-        let entries = std::fs::read_dir(self.dir.path()).unwrap();
-        let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
-        let mut names: Vec<_> = names.filter(|name| name.starts_with('.')).collect();
-        names.sort();
-        names
+        hidden_files(self.dir.path())
+    }
+
+    /// Stops the server, which waits for all its requests. Returns the names that remain beside the buckets.
+    async fn stop(self) -> Vec<String> {
+        self.server.shutdown().await;
+        hidden_files(self.dir.path())
     }
 
     /// Waits until no files of unfinished uploads are left.
@@ -119,6 +122,14 @@ impl Running {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
+}
+
+fn hidden_files(dir: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(dir).unwrap();
+    let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let mut names: Vec<_> = names.filter(|name| name.starts_with('.')).collect();
+    names.sort();
+    names
 }
 
 fn options(dir: &Path) -> Options {
