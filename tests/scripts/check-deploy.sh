@@ -32,7 +32,7 @@ must_reject() {
     fi
 }
 
-scripts=(.ci/run deploy/*.sh deploy/chart/*.sh deploy/logs/*.sh findings/*.sh tests/mutants/*.sh tests/ratchet/*.sh
+scripts=(.ci/* deploy/*.sh deploy/chart/*.sh deploy/logs/*.sh findings/*.sh tests/mutants/*.sh tests/ratchet/*.sh
     tests/scripts/*.sh tests/stores/*.sh)
 echo "check: shellcheck ${scripts[*]}"
 # shellcheck disable=SC2016  # the broken copy must contain the text as it is
