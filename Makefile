@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bench bench-before bench-delivery bench-discovery bench-feed bench-micro bench-playback bench-scale bench-transcode compare demo stop node-kill node-start release build check test test-long foreign-s3 stores clients sim model-runs chaos \
+.PHONY: help bench bench-before bench-delivery bench-discovery bench-feed bench-micro bench-playback bench-scale bench-transcode compare demo stop node-kill node-start release build check test test-long test-debian foreign-s3 stores clients sim model-runs chaos \
 	chaos-profiles chaos-selftest distance mutants lint fmt docs book reference check-deps \
 	check-deploy check-web rocksdb release-rocksdb explore deps packages check-packages demo-deps test-deps long-deps clean-data
 
@@ -143,8 +143,11 @@ test-long: long-deps release ## runs all tests, all chaos profiles and the timin
 		tests/scripts/compose-test.sh "$$CARGO_TARGET_DIR/release/yin"; \
 		else echo "SKIPPED chart-api-server.sh and compose-test.sh: they need root and micromamba"; fi
 	@$(ENV); if [ "$$(id -u)" -eq 0 ]; then tests/scripts/server-test.sh "$$CARGO_TARGET_DIR/debug/yin" && \
-		tests/scripts/chart-check.sh --pods "$$CARGO_TARGET_DIR/debug/yin" && $(MAKE) chaos-profiles distance; \
-		else echo "SKIPPED server-test.sh, the chart's pods, chaos-profiles and distance: they need root"; fi
+		tests/scripts/chart-check.sh --pods "$$CARGO_TARGET_DIR/debug/yin" && $(MAKE) chaos-profiles distance test-debian; \
+		else echo "SKIPPED server-test.sh, the chart's pods, chaos-profiles, distance and test-debian: they need root"; fi
+
+test-debian: ## runs `make demo` and `make test` as a new user of an empty Debian 13; needs root and mmdebstrap (SUITE=bookworm)
+	@tests/scripts/fresh-debian.sh $(SUITE)
 
 explore: test-deps rocksdb ## runs the randomized tests with new seeds (MINUTES=10)
 	@tests/scripts/explore.sh $(or $(MINUTES),10)
