@@ -32,15 +32,21 @@ else
         echo "monitoring-tools: install Prometheus" >&2
         exit 1
     fi
-    if ! apt-get -q download prometheus >&2; then
+    apt=(apt-get -q)
+    if ! "${apt[@]}" download prometheus >&2; then
         # The package lists are old or missing. New ones in this folder need no root, so sudo never requests a
         # password while this script runs in the background.
         mkdir -p lists/partial cache
-        apt=(apt-get -q -o "Dir::State::Lists=$work/lists" -o "Dir::Cache=$work/cache")
+        apt+=(-o "Dir::State::Lists=$work/lists" -o "Dir::Cache=$work/cache")
         "${apt[@]}" update >&2
         "${apt[@]}" download prometheus >&2
     fi
     dpkg-deb -x prometheus_*.deb .
+    # Since Debian 13, it has a package of its own.
+    if [ ! -e usr/bin/promtool ]; then
+        "${apt[@]}" download promtool >&2
+        dpkg-deb -x promtool_*.deb .
+    fi
     install usr/bin/prometheus usr/bin/promtool "$tools"
 fi
 if [[ " $* " == *" victoria-metrics "* && ! -x $tools/victoria-metrics ]]; then
