@@ -30,6 +30,8 @@ pub struct Options {
     pub seeds: Vec<SocketAddr>,
     /// Must grow with every start of this node, e.g. the time in ms.
     pub generation: u64,
+    /// Bounds the list of known nodes, which every exchange carries. Above it, gossip restarts with an empty list.
+    pub digest_bytes_max: usize,
 }
 
 impl Default for Options {
@@ -40,6 +42,7 @@ impl Default for Options {
             dead_grace: Duration::from_secs(15 * 60),
             seeds: Vec::new(),
             generation: 0,
+            digest_bytes_max: 65_000,
         }
     }
 }

@@ -27,8 +27,6 @@ const ROUNDS_MISSED: u32 = 6;
 const DEAD_AFTER_MIN: Duration = Duration::from_secs(2);
 /// chitchat's own detector only chooses the nodes to gossip with, so it may be slow.
 const PHI: f64 = 24.0;
-/// Bounds the list of known nodes, which every exchange carries.
-const DIGEST_BYTES_MAX: usize = 65_000;
 /// Every node sets this key at its start. A state without it has not arrived yet.
 const FORMAT_KEY: &str = "format";
 const FORMAT: &str = "1";
@@ -193,7 +191,8 @@ impl GossipTask {
             let pause = self.options.interval * (slowdown(self.publish.borrow().len()) - 1) / 2;
             if updated.elapsed() >= pause {
                 updated = Instant::now();
-                if chitchat.with_chitchat(|it| digest_bytes(it)).await > DIGEST_BYTES_MAX {
+                let bytes = chitchat.with_chitchat(|it| digest_bytes(it)).await;
+                if bytes > self.options.digest_bytes_max {
                     return EndReason::Broken("it lists too many nodes".into());
                 }
                 self.update_members(chitchat, observations).await;

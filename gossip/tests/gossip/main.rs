@@ -492,3 +492,26 @@ async fn a_large_cluster_skips_rounds_and_still_tells_the_living_from_the_dead()
     hub.leave(PeerId(24));
     until(&nodes[0], "one lost", |members| living(members).len() == 23).await;
 }
+
+#[tokio::test]
+async fn a_list_above_its_limit_is_discarded() {
+    let cluster = Cluster::new();
+    let options = Options {
+        cluster_id: CLUSTER.into(),
+        interval: INTERVAL,
+        // Enough for one node.
+        digest_bytes_max: 60,
+        ..Options::default()
+    };
+    let endpoint = cluster.endpoint(1);
+    let gossip = Gossip::start(options, endpoint.clone()).await.unwrap();
+    let one = Node { endpoint, gossip };
+    let two = cluster.node(2, &[&one]).await;
+    until(&two.gossip, "node 1", |members| members.len() == 2).await;
+    drop(two);
+    one.gossip.report(report(5));
+    until(&one.gossip, "only its own report", |members| {
+        members.len() == 1 && member(members, 1).report == report(5)
+    })
+    .await;
+}

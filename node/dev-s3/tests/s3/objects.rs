@@ -362,7 +362,7 @@ async fn an_empty_object_is_one() {
     let (client, key) = (running.client(), Path::from("empty"));
     client.put(&key, "".into()).await.unwrap();
     assert_eq!(client.get(&key).await.unwrap().bytes().await.unwrap(), "");
-    assert!(range(&client, &key, GetRange::Suffix(3)).await.is_err());
+    assert!(range(&client, &key, GetRange::Offset(0)).await.is_err());
 }
 
 #[tokio::test]
