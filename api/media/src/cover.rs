@@ -11,46 +11,19 @@ use std::time::{Duration, Instant};
 use image::codecs::jpeg::JpegEncoder;
 use image::imageops::{flip_horizontal_in_place, rotate90, rotate180, rotate270};
 use image::{ExtendedColorType, RgbImage};
-use serde::{Deserialize, Serialize};
 
-use crate::clip::read;
+use crate::avc::Avc;
+use crate::clip::{Clip, VideoLimits};
+use crate::cover_outcome::CoverError;
 use crate::decoder::RustH264;
+use crate::inspect::read;
+use crate::invalid::InvalidVideo;
 use crate::movie::{CodedPicture, ColorSpace, Movie, Orientation};
-use crate::mp4::Avc;
+use crate::picture::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX, Picture};
 use crate::sps::Sps;
 use crate::yuv_frame::YuvFrame;
-use crate::{Clip, InvalidVideo, Picture, VideoLimits};
 
-/// A phone's screen at half of its pixels: what a feed shows before the video plays.
-pub const COVER_WIDTH_MAX: u32 = 540;
-pub const COVER_HEIGHT_MAX: u32 = 960;
 const JPEG_QUALITY: u8 = 80;
-
-/// Why there is no picture of a video; the caller shows a [`crate::poster`] instead.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum CoverError {
-    #[error("no cover: {0}")]
-    Invalid(InvalidVideo),
-    #[error("no cover: there is no built-in decoder for {codec}")]
-    Codec { codec: String },
-    #[error("no cover: the first frame cannot be decoded: {reason}")]
-    Undecodable { reason: String },
-}
-
-impl From<InvalidVideo> for CoverError {
-    fn from(invalid: InvalidVideo) -> Self {
-        CoverError::Invalid(invalid)
-    }
-}
-
-impl CoverError {
-    pub(crate) fn undecodable(reason: impl ToString) -> Self {
-        CoverError::Undecodable {
-            reason: reason.to_string(),
-        }
-    }
-}
 
 /// Decodes the picture that players begin with, or the first light one of a video that fades in: H.264
 /// only, turned upright, at most 540x960, as a JPEG.

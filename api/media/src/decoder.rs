@@ -9,8 +9,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use rust_h264::decoder::Frame as RustH264Frame;
 use rust_h264::nal::{NalUnit, NalUnitType, parse_annex_b};
 
-use crate::CoverError;
-use crate::mp4::Avc;
+use crate::avc::Avc;
+use crate::cover_outcome::CoverError;
 use crate::yuv_frame::{Plane, YuvFrame};
 
 /// Decodes the pictures of one video in the order in which they are coded.

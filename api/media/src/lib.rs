@@ -8,17 +8,24 @@
 //! the file that is stored. This crate knows nothing about users, buckets or HTTP.
 
 mod avatar;
+mod avc;
+mod byte_reader;
 mod clean;
 mod clip;
 mod color;
+mod container;
 mod cover;
+mod cover_outcome;
 mod decoder;
 mod ffmpeg;
+mod inspect;
 mod invalid;
 mod movie;
 mod mp4;
 mod picture;
 mod process;
+mod programs;
+mod samples;
 mod sandbox;
 mod sei;
 mod sniff;
@@ -29,13 +36,16 @@ mod yuv_frame;
 
 pub use avatar::InvalidImage;
 pub use clean::{Cleaned, clean_file, compare_samples};
-pub use clip::{Clip, Input, Layout, VideoLimits, inspect, inspect_file};
-pub use cover::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX, CoverError, cover};
+pub use clip::{Clip, Layout, VideoLimits};
+pub use container::Container;
+pub use cover::cover;
+pub use cover_outcome::CoverError;
 pub use ffmpeg::{
     Codec, DEFAULT_HEIGHT_MAX, Dimensions, MODEL_FILES, Rendition, Speech, Subtitles, Target,
     TranscodeError, Transcoder, Whisper, smaller_heights,
 };
+pub use inspect::{Input, inspect, inspect_file};
 pub use invalid::InvalidVideo;
-pub use picture::{Picture, avatar, background, poster};
+pub use picture::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX, Picture, avatar, background, poster};
 pub use sandbox::{ResourceLimits, limit_process};
-pub use sniff::{Container, SNIFF_BYTES, sniff};
+pub use sniff::{SNIFF_BYTES, sniff};

@@ -3,8 +3,9 @@
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 
-use crate::mp4::Avc;
-use crate::{Clip, InvalidVideo};
+use crate::avc::Avc;
+use crate::clip::Clip;
+use crate::invalid::InvalidVideo;
 
 /// The contents of a checked file.
 pub(crate) struct Movie {

@@ -4,7 +4,9 @@ use image::codecs::jpeg::JpegEncoder;
 use image::codecs::png::{CompressionType, FilterType, PngEncoder};
 use image::{ExtendedColorType, ImageEncoder, Rgb, RgbImage};
 
-use crate::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX};
+/// A phone's screen at half of its pixels: what a feed shows before the video plays.
+pub const COVER_WIDTH_MAX: u32 = 540;
+pub const COVER_HEIGHT_MAX: u32 = 960;
 
 /// An encoded picture.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,6 +1,7 @@
 //! Runs a child process with a timeout and bounded output. This is the server's side of every sandboxed process.
 
 use std::ffi::OsString;
+use std::io::Write;
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::sync::{Mutex, Once};
@@ -9,14 +10,28 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
 
-use crate::worker::CoverWorkerError;
-
+/// The exit code of a child that could not do its work (`EX_OSERR`). It differs from ffmpeg's codes.
+pub(crate) const EXIT_CHILD_FAILED: u8 = 71;
 /// Begins each line on a child's standard error that names a protection which is missing on this system.
-pub(crate) const WITHOUT: &str = "cover: without ";
+const WITHOUT: &str = "cover: without ";
 /// Limit for each of the child's two output streams.
 const OUTPUT_BYTES_MAX: usize = 16 << 10;
 /// Longer lines are truncated.
 const LINE_BYTES_MAX: usize = 1024;
+
+/// Why there is no report: a fault of the child or of the machine. It says nothing about the video;
+/// [`crate::inspect`] can still read that, without a cover.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CoverWorkerError {
+    #[error("the decoder {program} cannot be started: {reason}")]
+    Start { program: String, reason: String },
+    #[error("the decoder took longer than {after_ms} ms and was killed")]
+    TimedOut { after_ms: u128 },
+    #[error("the decoder ended with {status}: {stderr}")]
+    Crashed { status: String, stderr: String },
+    #[error("the decoder's output is invalid: {reason}")]
+    InvalidReport { reason: String },
+}
 
 /// The exit status of a child, and the first bytes of what it printed.
 pub(crate) struct ChildOutput {
@@ -59,6 +74,14 @@ impl ChildOutput {
                 );
             });
         }
+    }
+}
+
+/// The child's side of [`ChildOutput::missing_protections`].
+pub(crate) fn print_missing(missing: &[String]) {
+    for protection in missing {
+        // If standard error is closed, the other protections still hold.
+        let _ = writeln!(std::io::stderr(), "{WITHOUT}{protection}");
     }
 }
 

@@ -16,19 +16,23 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::avatar::InvalidImage;
+use crate::clip::{Clip, VideoLimits};
 use crate::cover::inspect_with_cover;
-use crate::process::{self, WITHOUT};
+use crate::cover_outcome::CoverError;
+pub use crate::cover_outcome::CoverOutcome;
+use crate::ffmpeg;
+use crate::ffmpeg::{Transcoder, Whisper};
+use crate::inspect::inspect;
+use crate::invalid::InvalidVideo;
+pub use crate::process::CoverWorkerError;
+use crate::process::{self, EXIT_CHILD_FAILED, print_missing};
 use crate::sandbox::{ResourceLimits, limit_process, sandbox_decoder};
-use crate::{
-    Clip, CoverError, InvalidImage, InvalidVideo, Transcoder, VideoLimits, Whisper, ffmpeg, inspect,
-};
 
 /// Tells the child that its input is an image.
 const AVATAR: &str = "--avatar";
 /// The same for an icon. Its size follows.
 const ICON: &str = "--icon";
-/// The exit code of a child that could not do its work (`EX_OSERR`). It differs from ffmpeg's codes.
-pub(crate) const EXIT_CHILD_FAILED: u8 = 71;
 
 /// The result of a child.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,35 +42,6 @@ pub enum CoverReport {
     Clip { clip: Clip, cover: CoverOutcome },
     /// It is not.
     Rejected(InvalidVideo),
-}
-
-/// What the output file contains. Except after `Made`, [`Transcoder::cover`] may produce a better cover.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum CoverOutcome {
-    /// The output file contains a JPEG.
-    Made,
-    /// The output file contains a JPEG of a dark picture, usually the first. The video may fade in, but the
-    /// search for a light picture ended early: the time was up, or a picture could not be decoded.
-    Dark,
-    /// The output file contains a JPEG with wrong colours, because their correction timed out.
-    Uncorrected,
-    /// The output file contains nothing useful.
-    None(CoverError),
-}
-
-/// Why there is no report: a fault of the child or of the machine. It says nothing about the video;
-/// [`crate::inspect`] can still read that, without a cover.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CoverWorkerError {
-    #[error("the decoder {program} cannot be started: {reason}")]
-    Start { program: String, reason: String },
-    #[error("the decoder took longer than {after_ms} ms and was killed")]
-    TimedOut { after_ms: u128 },
-    #[error("the decoder ended with {status}: {stderr}")]
-    Crashed { status: String, stderr: String },
-    #[error("the decoder's output is invalid: {reason}")]
-    InvalidReport { reason: String },
 }
 
 /// Which programs decode, and for how long.
@@ -106,6 +81,10 @@ impl CoverWorker {
         }
     }
 
+    pub(crate) fn sandboxed(&self, program: &Path) -> Transcoder {
+        Transcoder::new(&self.program, &self.args, program)
+    }
+
     /// Inspects `input` and writes its cover to `output`, which is created or emptied. Both paths must be
     /// absolute. Dropping the future kills the child.
     pub async fn make_cover(
@@ -142,7 +121,7 @@ impl CoverWorker {
             },
             made_or_rejected_or_failed => return made_or_rejected_or_failed,
         };
-        let ffmpeg = Transcoder::new(self, ffmpeg);
+        let ffmpeg = self.sandboxed(ffmpeg);
         let made = ffmpeg.cover_within(&clip, None, [input, output], self.timeout);
         let cover = match (made.await, dark) {
             (Ok(outcome), _) => Ok(outcome),
@@ -257,13 +236,6 @@ pub fn enter_sandbox(input: &Path, output: &Path) -> std::io::Result<(File, File
     let files = (File::open(input)?, File::create(output)?);
     print_missing(&sandbox_decoder()?);
     Ok(files)
-}
-
-pub(crate) fn print_missing(missing: &[String]) {
-    for protection in missing {
-        // If standard error is closed, the other protections still hold.
-        let _ = writeln!(std::io::stderr(), "{WITHOUT}{protection}");
-    }
 }
 
 fn decode(input: &Path, output: &Path) -> std::io::Result<()> {

@@ -5,15 +5,15 @@ use std::time::{Duration, Instant};
 
 use tokio::io::AsyncReadExt;
 
+use super::error::TranscodeError;
 use super::filters::{ColorCorrection, CoverFilters, video_stream};
 use super::tone_map::{TableFile, Transfer};
-use super::{
-    INPUT, Invocation, OutputAccess, TranscodeError, Transcoder, input_args, inspect_in_background,
-    words,
+use super::transcoder::{
+    INPUT, Invocation, OutputAccess, Transcoder, input_args, inspect_in_background, words,
 };
-use crate::Clip;
+use crate::clip::Clip;
+use crate::cover_outcome::CoverOutcome;
 use crate::sandbox::ResourceLimits;
-use crate::worker::CoverOutcome;
 
 /// The timeout of a cover that no request is waiting for.
 const JOB_TIMEOUT: Duration = Duration::from_secs(300);

@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use tokio::io::AsyncReadExt;
 
+use super::error::TranscodeError;
 use super::probe::open_args;
-use super::{Invocation, OutputAccess, TranscodeError, Transcoder, in_background, words};
-use crate::Input;
+use super::transcoder::{Invocation, OutputAccess, Transcoder, in_background, words};
+use crate::inspect::Input;
 use crate::sandbox::ResourceLimits;
 
 const SIDE: usize = 64;

@@ -3,7 +3,7 @@
 //! The *height* of a rendition is its shorter side, as in "720p", for portrait videos too. `make bench-transcode` and
 //! `make bench-playback` measure the numbers in this file.
 
-use crate::Clip;
+use crate::clip::Clip;
 
 /// The default height of the largest rendition.
 pub const DEFAULT_HEIGHT_MAX: u32 = 720;

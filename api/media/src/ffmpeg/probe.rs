@@ -6,13 +6,14 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 
+use super::error::TranscodeError;
 use super::sound::{Loudness, extraction_args};
 use super::timeline::{ROUNDING, SECOND};
-use super::{
-    Invocation, OutputAccess, TranscodeError, Transcoder, in_background, input_args, words,
-};
+use super::transcoder::{Invocation, OutputAccess, Transcoder, in_background, input_args, words};
+use crate::clip::VideoLimits;
+use crate::inspect::Input;
+use crate::invalid::InvalidVideo;
 use crate::sandbox::ResourceLimits;
-use crate::{Input, InvalidVideo, VideoLimits};
 
 /// The filters that print what [`Frame::parse`] reads.
 pub(super) const SHOW_FRAMES: &str = "settb=AVTB,showinfo=checksum=0";

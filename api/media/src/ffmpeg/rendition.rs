@@ -6,18 +6,22 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 
+use super::error::TranscodeError;
 use super::filters::{ROUNDED, source_colors};
 use super::ladder::{self, AUDIO_KBPS, Codec, DEFAULT_HEIGHT_MAX, Encoder};
 use super::probe::{self, Dimensions, FRAMES_MAX, Frame, Packets, SHOW_FRAMES, Source, TIME_MAX};
 use super::sound::{self, Loudness};
 use super::timeline::{ROUNDING, RateLimit, SECOND, Timeline, VARIABLE_RATE};
 use super::tone_map::{TableFile, Transfer};
-use super::{
-    Invocation, OUTPUT, OutputAccess, ScratchFile, TranscodeError, Transcoder, in_background,
-    input_args, inspect_in_background, words,
+use super::transcoder::{
+    Invocation, OUTPUT, OutputAccess, ScratchFile, Transcoder, in_background, input_args,
+    inspect_in_background, words,
 };
+use crate::clip::Layout;
+use crate::container::Container;
+use crate::inspect::Input;
+use crate::mp4;
 use crate::sandbox::ResourceLimits;
-use crate::{Container, Input, Layout, mp4};
 
 /// ffmpeg's default AAC coder takes several times as long.
 const AAC: &str = "-c:a aac -aac_coder fast";

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use super::OUTPUT;
+use super::transcoder::OUTPUT;
 
 /// The filter whose summary [`Loudness`] reads.
 pub(super) const METER: &str = "ebur128=framelog=verbose";

@@ -1,9 +1,10 @@
 //! Reads the subtitle tracks of an upload.
 use std::path::Path;
 
+use super::error::TranscodeError;
 use super::probe::invocation;
-use super::{OutputAccess, TranscodeError, Transcoder, input_args};
-use crate::Container;
+use super::transcoder::{OutputAccess, Transcoder, input_args};
+use crate::container::Container;
 
 /// The decoders of subtitles that are text. No other decoder is opened.
 const DECODERS: &str = "mov_text,subrip,srt,ass,ssa,webvtt";

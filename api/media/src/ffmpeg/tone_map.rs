@@ -5,7 +5,8 @@
 
 use std::path::Path;
 
-use super::{ScratchFile, TranscodeError};
+use super::error::TranscodeError;
+use super::transcoder::ScratchFile;
 
 /// Entries along each axis of the table.
 const SIZE: u16 = 33;

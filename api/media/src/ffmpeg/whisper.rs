@@ -1,17 +1,16 @@
 //! Recognizes speech with `whisper-cli` of whisper.cpp 1.8 or later, which runs in the same sandbox as ffmpeg.
 //!
 //! Voice activity detection (VAD) is always on: without it, Whisper invents text for silence and music.
-use std::ffi::OsStr;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use super::error::TranscodeError;
 use super::probe::{invocation, open_args};
-use super::{
-    Invocation, OutputAccess, ScratchFile, TranscodeError, Transcoder, in_background, search, words,
+use super::transcoder::{
+    Invocation, OUTPUT, OutputAccess, ScratchFile, Transcoder, in_background, words,
 };
-use crate::Input;
+use crate::inspect::Input;
 use crate::sandbox::ResourceLimits;
-use crate::worker::CoverWorker;
 
 /// The names of the speech recognition model and of the VAD model in their directory.
 pub const MODEL_FILES: [&str; 2] = ["whisper.bin", "vad.bin"];
@@ -23,7 +22,7 @@ const REPEATS_MAX: usize = 4;
 const WAV_HEADER: &[u8] =
     b"RIFF\x24\x7d\0\0WAVEfmt \x10\0\0\0\x01\0\x01\0\x80\x3e\0\0\0\x7d\0\0\x02\0\x10\0data\0\x7d\0\0";
 
-/// A `whisper-cli` with its models. See [`CoverWorker::find_whisper`].
+/// A `whisper-cli` with its models. See [`crate::worker::CoverWorker::find_whisper`].
 #[derive(Clone, Debug)]
 pub struct Whisper {
     program: Transcoder,
@@ -41,47 +40,6 @@ pub struct Speech {
     pub voiced: Vec<Range<u64>>,
     /// Parts of words, Chinese characters and punctuation. One that begins a word begins with a space.
     pub tokens: Vec<(Range<u64>, String)>,
-}
-
-impl CoverWorker {
-    /// Sets `whisper`, after running the program once in its sandbox. Call [`Self::find_ffmpeg`] first; the first two
-    /// arguments are like its own. `models` is the absolute path of a directory with the [`MODEL_FILES`], and `scratch`
-    /// that of a file that may be overwritten.
-    pub async fn find_whisper(
-        &mut self,
-        configured: Option<&Path>,
-        search_path: &OsStr,
-        [models, scratch]: [&Path; 2],
-    ) {
-        let models = MODEL_FILES.map(|name| models.join(name));
-        let has_models = models.iter().all(|it| it.is_file());
-        let found = configured.map(Path::to_owned);
-        let problem = match found.or_else(|| search("whisper-cli", search_path)) {
-            Some(path) if path.as_os_str().is_empty() => "disabled by `media.whisper`",
-            Some(path) if path.is_relative() => "`media.whisper` must be an absolute path",
-            None if has_models => {
-                "whisper-cli was not found on PATH: install whisper.cpp or set `media.whisper`, and restart the node"
-            }
-            None => {
-                "whisper-cli and its models are missing: install whisper.cpp, run `yin models`, and restart the node"
-            }
-            Some(_) if !has_models => {
-                "the models are missing: run `yin models`, and restart the node"
-            }
-            Some(_) if self.transcoder().is_none() => "this node has no ffmpeg",
-            Some(path) => {
-                let whisper = Whisper {
-                    program: Transcoder::new(self, &path),
-                    models,
-                    lacks_avx2: false,
-                };
-                let checked = whisper.check(configured.is_some(), scratch).await;
-                self.whisper = checked.map_err(|problem| format!("{} {problem}", path.display()));
-                return;
-            }
-        };
-        self.whisper = Err(problem.to_owned());
-    }
 }
 
 impl Speech {
@@ -109,6 +67,14 @@ impl Speech {
 }
 
 impl Whisper {
+    pub(crate) fn new(program: Transcoder, models: [PathBuf; 2]) -> Self {
+        Self {
+            program,
+            models,
+            lacks_avx2: false,
+        }
+    }
+
     /// Returns the path of the program.
     #[must_use]
     pub fn path(&self) -> &Path {
@@ -182,7 +148,11 @@ impl Whisper {
     }
 
     /// Runs the program on silence, which loads both models. The error completes a sentence about the program.
-    async fn check(mut self, is_configured: bool, scratch: &Path) -> Result<Self, String> {
+    pub(crate) async fn check(
+        mut self,
+        is_configured: bool,
+        scratch: &Path,
+    ) -> Result<Self, String> {
         let sound = ScratchFile::beside(scratch, "wav");
         let written = tokio::fs::write(&sound.0, [WAV_HEADER, &[0; 32_000]].concat()).await;
         written.map_err(|error| format!("could not be tested ({error}): restart the node"))?;
@@ -238,8 +208,7 @@ async fn extract_sound(
     let source = open_args(&in_background(move || Input::inspect(&path)).await?, "");
     // The filter fills a late start and gaps with silence, which keeps the times of the video.
     let args = format!(
-        "{source} -map 0:a:0 -af aresample=16000:async=1:first_pts=0 -ac 1 -ss {start}ms -to {end}ms -f wav -y {}",
-        super::OUTPUT
+        "{source} -map 0:a:0 -af aresample=16000:async=1:first_pts=0 -ac 1 -ss {start}ms -to {end}ms -f wav -y {OUTPUT}"
     );
     let mut has_sound = true;
     let on_line = |line: &str| has_sound &= !line.contains("matches no streams");

@@ -1,13 +1,10 @@
-//! Selects the audio tracks that are stored.
+//! Recognizes audio codecs.
 
-use super::boxes::{ByteReader, FourCc, children, word};
-use super::track::Track;
-use crate::InvalidVideo;
-use crate::clean::unknown_audio;
+use super::boxes::{FourCc, children, word};
+use crate::byte_reader::ByteReader;
 
-const MIXED_MAX: u64 = 8;
 /// Codecs that browsers decode.
-const COMMON: [&FourCc; 4] = [b"mp4a", b"Opus", b".mp3", b"fLaC"];
+pub(super) const COMMON: [&FourCc; 4] = [b"mp4a", b"Opus", b".mp3", b"fLaC"];
 /// Codecs that only some players decode, and that ffmpeg can transcode.
 const OTHER: [&FourCc; 5] = [b"ac-3", b"ec-3", b"alac", b"samr", b"sawb"];
 /// Uncompressed audio, with the bytes per channel. 0: the description has that number.
@@ -27,40 +24,8 @@ const PCM: [(&FourCc, u32); 13] = [
     (b"fl64", 8),
 ];
 
-/// Returns the tracks that the author heard: one of each alternate group, and all enabled ones without a group. Screen
-/// recorders store system sound and microphone that way.
-///
-/// Only known codecs count, and common ones are preferred. An iPhone 16 adds a spatial audio track (`apac`) that only
-/// Apple's players decode.
-pub(super) fn select<'t, 'a>(
-    tracks: &'t [Track<'a>],
-    video: &Track<'_>,
-) -> Result<Vec<&'t Track<'a>>, InvalidVideo> {
-    let audio = tracks.iter().filter(|track| !track.is_video);
-    // An editor mutes a video by disabling its sound. Some writers enable no track at all.
-    if video.is_enabled && audio.clone().all(|track| !track.is_enabled) {
-        return Ok(Vec::new());
-    }
-    let mut audio = audio.filter_map(|track| Some((track, first_entry(track.stsd)?.0)));
-    let known = audio.clone().filter(|(_, codec)| {
-        let pcm = PCM.map(|(name, _)| name);
-        COMMON.contains(&codec) || OTHER.contains(&codec) || pcm.contains(&codec)
-    });
-    let mut known: Vec<_> = known.collect();
-    known.sort_by_key(|(track, codec)| (!track.is_enabled, !COMMON.contains(&codec)));
-    let mut heard: Vec<&Track<'_>> = Vec::new();
-    for (track, _) in known {
-        let group = track.alternate_group;
-        let is_alternative = group != 0 && heard.iter().any(|it| it.alternate_group == group);
-        if heard.is_empty() || (track.is_enabled && !is_alternative) {
-            heard.push(track);
-        }
-    }
-    InvalidVideo::at_most("the number of audio tracks", heard.len() as u64, MIXED_MAX)?;
-    match audio.next() {
-        Some((_, codec)) if heard.is_empty() => Err(unknown_audio(&codec)),
-        _ => Ok(heard),
-    }
+pub(super) fn is_known(codec: &FourCc) -> bool {
+    COMMON.contains(&codec) || OTHER.contains(&codec) || PCM.iter().any(|it| it.0 == codec)
 }
 
 /// Returns whether a track has AAC. The tag `mp4a` also stands for MP3, Vorbis and others (ISO/IEC 14496-1, 7.2.6).
@@ -97,6 +62,6 @@ pub(super) fn pcm_frame_bytes(stsd: &[u8]) -> Option<u32> {
     (bytes > 0).then_some(bytes)
 }
 
-fn first_entry(stsd: &[u8]) -> Option<(FourCc, &[u8])> {
+pub(super) fn first_entry(stsd: &[u8]) -> Option<(FourCc, &[u8])> {
     children(stsd.get(8..)?).next()?.ok()
 }

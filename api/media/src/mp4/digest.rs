@@ -2,13 +2,14 @@
 
 use std::fs::File;
 
-use super::fragment::Fragments;
+use super::fragment::{Fragments, SampleVisitor};
+use super::moov::{kept_tracks, tracks};
 use super::outline::Outline;
 use super::sample_table::Sample;
 use super::track::Track;
-use super::{SampleVisitor, kept_tracks, tracks};
-use crate::clean::{SampleCopier, TrackDigest};
-use crate::{InvalidVideo, VideoLimits};
+use crate::clip::VideoLimits;
+use crate::invalid::InvalidVideo;
+use crate::samples::{SampleCopier, TrackDigest};
 
 /// Returns the digests of the video and the audio tracks of a file that [`super::read`] has accepted.
 pub(crate) fn digests(

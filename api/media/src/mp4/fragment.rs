@@ -3,11 +3,21 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 
-use super::SampleVisitor;
-use super::boxes::{ByteReader, child, children, needed};
+use super::boxes::{child, children, needed};
 use super::outline::{Outline, body};
 use super::sample_table::Sample;
-use crate::InvalidVideo;
+use crate::byte_reader::ByteReader;
+use crate::invalid::InvalidVideo;
+
+/// Gets each sample of a file once; those of a track come in decoding order.
+pub(super) trait SampleVisitor {
+    /// Sets the decoding time of the track's next sample, in its timescale. Without a call, a sample
+    /// follows the previous one.
+    fn time(&mut self, track: u32, time: u64);
+    /// Sets the number of the sample description for the track's next samples, from 1 on.
+    fn description(&mut self, _track: u32, _number: u32) {}
+    fn sample(&mut self, track: u32, sample: Sample) -> Result<(), InvalidVideo>;
+}
 
 /// Flags of `tfhd`.
 const BASE_OFFSET: u32 = 0x01;

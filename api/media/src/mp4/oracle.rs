@@ -3,10 +3,12 @@
 use std::fs::File;
 use std::path::Path;
 
-use super::fragment::Fragments;
+use super::fragment::{Fragments, SampleVisitor};
+use super::moov::tracks;
 use super::outline::Outline;
-use super::{Sample, SampleVisitor, tracks};
-use crate::{InvalidVideo, VideoLimits};
+use super::sample_table::Sample;
+use crate::clip::VideoLimits;
+use crate::invalid::InvalidVideo;
 
 const FILES: [&str; 12] = [
     "clip1.mp4",

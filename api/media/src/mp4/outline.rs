@@ -5,7 +5,8 @@ use std::io::{BufReader, Read, Seek, SeekFrom};
 use std::ops::Range;
 
 use super::boxes::{FourCc, header, long_size};
-use crate::{InvalidVideo, VideoLimits};
+use crate::clip::VideoLimits;
+use crate::invalid::InvalidVideo;
 
 /// Positions of the top-level boxes.
 pub(super) struct Outline {

@@ -14,14 +14,14 @@ use std::io::{BufWriter, Write};
 use std::ops::Range;
 use std::path::Path;
 
+use super::box_writer::{MP4_TYPE, part};
 use super::boxes::{FourCc, children};
-use super::remux::moov_writer::{MP4_TYPE, part};
+use super::moov::{self, kept_tracks, read_moov, tracks};
 use super::sample_table::Sample;
 use super::track::Track;
-use super::{kept_tracks, read_moov, tracks};
-use crate::clean::SampleCopier;
-use crate::clip::Layout;
-use crate::{InvalidVideo, VideoLimits};
+use crate::clip::{Layout, VideoLimits};
+use crate::invalid::InvalidVideo;
+use crate::samples::SampleCopier;
 
 /// Chromium plays nothing of an incomplete fragment.
 const FRAGMENT_US: i64 = 500_000;
@@ -50,7 +50,7 @@ struct Fragment {
 pub(crate) fn frame_times_us(input: &Path) -> Result<Vec<i64>, InvalidVideo> {
     let moov = read_moov(&mut File::open(input)?)?;
     let tracks = tracks(&moov)?;
-    let video = Samples::read(super::video(&tracks)?)?;
+    let video = Samples::read(moov::video(&tracks)?)?;
     let mut times: Vec<_> = video.list.iter().map(|it| video.shown_us(it)).collect();
     times.sort_unstable();
     Ok(times)

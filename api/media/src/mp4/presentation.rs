@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
-use super::boxes::{ByteReader, child, list};
-use crate::InvalidVideo;
+use super::boxes::{child, list};
+use crate::byte_reader::ByteReader;
+use crate::invalid::InvalidVideo;
 use crate::movie::Orientation;
 
 const PAUSES_MAX: usize = 64;

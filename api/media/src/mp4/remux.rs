@@ -21,7 +21,7 @@
 mod descriptions;
 mod edits;
 mod joined;
-pub(super) mod moov_writer;
+mod moov_writer;
 mod sample_table_builder;
 #[cfg(test)]
 mod tests;
@@ -30,17 +30,16 @@ use std::fs::File;
 use std::io::Write;
 use std::ops::Range;
 
-use self::joined::JoinedFragments;
+use self::joined::{JoinedFragments, MEMORY_MAX};
 use self::moov_writer::{KeptTrack, MoovWriter};
 use super::boxes::child;
+use super::moov::{kept_tracks, tracks};
 use super::outline::Outline;
 use super::sample_table::SampleTable;
-use super::{kept_tracks, tracks};
-use crate::clean::SampleCopier;
-use crate::{Container, InvalidVideo, VideoLimits};
-
-/// For the old and the new index together.
-const MEMORY_MAX: u64 = 48_000_000;
+use crate::clip::VideoLimits;
+use crate::container::Container;
+use crate::invalid::InvalidVideo;
+use crate::samples::SampleCopier;
 
 /// Writes the cleaned form of a file that [`super::read`] has accepted.
 pub(crate) fn remux(

@@ -3,8 +3,9 @@
 
 use std::ops::Range;
 
-use super::boxes::{ByteReader, child, list, needed, word};
-use crate::InvalidVideo;
+use super::boxes::{child, list, needed, word};
+use crate::byte_reader::ByteReader;
+use crate::invalid::InvalidVideo;
 
 /// One picture or one piece of sound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,11 +3,12 @@
 use std::ops::Range;
 
 use super::audio::{is_aac, pcm_frame_bytes};
-use super::avc::Avc;
-use super::boxes::{ByteReader, FourCc, child, children, needed, word};
+use super::boxes::{FourCc, child, children, needed, word};
 use super::presentation::{EditList, Matrix, MovieHeader, ms};
 use super::sample_table::{SampleTable, Samples};
-use crate::InvalidVideo;
+use crate::avc::Avc;
+use crate::byte_reader::ByteReader;
+use crate::invalid::InvalidVideo;
 use crate::movie::{ColorSpace, Orientation};
 use crate::sei::NalFormat;
 use crate::sps::Sps;

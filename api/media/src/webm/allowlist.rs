@@ -7,8 +7,8 @@ use super::track::VideoTrack;
 use super::track::id::{
     AUDIO, CODEC, CODEC_PRIVATE, COLOR, ENCODINGS, NUMBER, PROJECTION, TYPE, VIDEO,
 };
-use crate::InvalidVideo;
-use crate::clean::{flac_without_tags, unknown_audio};
+use crate::invalid::InvalidVideo;
+use crate::samples::{flac_without_tags, unknown_audio};
 use crate::sei::NalFormat;
 
 const UID: u32 = 0x73C5;

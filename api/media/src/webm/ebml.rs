@@ -3,7 +3,8 @@
 use std::fs::File;
 use std::io::{BufReader, Read, Seek, SeekFrom};
 
-use crate::{InvalidVideo, VideoLimits};
+use crate::clip::VideoLimits;
+use crate::invalid::InvalidVideo;
 
 /// Walks through a file from one element to the next.
 pub(super) struct Elements<'f> {

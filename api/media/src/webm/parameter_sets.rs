@@ -5,9 +5,9 @@
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 
-use crate::InvalidVideo;
+use crate::avc::{Avc, units_between_start_codes};
+use crate::invalid::InvalidVideo;
 use crate::movie::CodedPicture;
-use crate::mp4::{Avc, units_between_start_codes};
 
 const SEQUENCE: u8 = 7;
 const PICTURE: u8 = 8;

@@ -6,15 +6,17 @@
 use std::fs::File;
 use std::io::Write;
 
-use super::SegmentScan;
 use super::allowlist::{KeptTrack, filtered, kept_tracks};
 use super::ebml::{Block, Elements, element, element_header, number, uint};
 use super::id::{
     BLOCK, BLOCK_GROUP, CLUSTER, CLUSTER_TIME, DOC_TYPE, DURATION, HEADER, INFO, REFERENCE,
     SEGMENT, SIMPLE_BLOCK, TICK_NS, TRACKS,
 };
-use crate::clean::{SampleCopier, TrackDigest};
-use crate::{Container, InvalidVideo, VideoLimits};
+use super::scan::SegmentScan;
+use crate::clip::VideoLimits;
+use crate::container::Container;
+use crate::invalid::InvalidVideo;
+use crate::samples::{SampleCopier, TrackDigest};
 
 const DOC_TYPE_VERSION: u32 = 0x4287;
 const DOC_TYPE_READ_VERSION: u32 = 0x4285;

@@ -4,8 +4,11 @@ use std::io::Write;
 
 use super::ebml::{number, parts};
 use super::read;
+use crate::clean::clean_file;
+use crate::clip::VideoLimits;
+use crate::container::Container;
+use crate::invalid::InvalidVideo;
 use crate::movie::{CodedPicture, ColorSpace, Movie, Orientation};
-use crate::{Container, InvalidVideo, VideoLimits, clean_file};
 
 const SEGMENT: &[u8] = &[0x18, 0x53, 0x80, 0x67];
 const CLUSTER: &[u8] = &[0x1F, 0x43, 0xB6, 0x75];

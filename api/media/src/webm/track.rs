@@ -4,7 +4,7 @@
 //! player's first frame.
 
 use super::ebml::{float, letters, number, parts};
-use crate::InvalidVideo;
+use crate::invalid::InvalidVideo;
 use crate::movie::{ColorSpace, Orientation};
 
 pub(super) mod id {

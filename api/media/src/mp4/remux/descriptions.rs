@@ -1,11 +1,12 @@
 //! Writes the sample descriptions (`stsd`) of a cleaned track: what decoders need, without vendor codes and
 //! compressor names.
 
-use super::moov_writer::part;
-use crate::InvalidVideo;
-use crate::clean::flac_without_tags;
-use crate::mp4::boxes::{ByteReader, FourCc, children};
+use crate::byte_reader::ByteReader;
+use crate::invalid::InvalidVideo;
+use crate::mp4::box_writer::part;
+use crate::mp4::boxes::{FourCc, children};
 use crate::mp4::track::{Track, nal_format};
+use crate::samples::flac_without_tags;
 use crate::sei::NalFormat;
 
 /// Appends the `stsd` box of `track`, whose old body is `stsd`.

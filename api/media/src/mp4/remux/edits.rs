@@ -1,8 +1,9 @@
 //! Edit lists, which say when a track begins: read from a fragmented file, written for a plain one.
 
-use super::moov_writer::{number, part};
-use crate::InvalidVideo;
-use crate::mp4::boxes::{ByteReader, child};
+use crate::byte_reader::ByteReader;
+use crate::invalid::InvalidVideo;
+use crate::mp4::box_writer::{number, part};
+use crate::mp4::boxes::child;
 
 /// Normal speed.
 const ONE: u32 = 0x0001_0000;

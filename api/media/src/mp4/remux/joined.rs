@@ -3,16 +3,18 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 
-use super::MEMORY_MAX;
 use super::edits::Edit;
-use super::moov_writer::Header;
 use super::sample_table_builder::{MemoryBudget, SampleTableBuilder};
-use crate::mp4::SampleVisitor;
-use crate::mp4::fragment::Fragments;
+use crate::clip::VideoLimits;
+use crate::invalid::InvalidVideo;
+use crate::mp4::box_writer::Header;
+use crate::mp4::fragment::{Fragments, SampleVisitor};
 use crate::mp4::outline::Outline;
 use crate::mp4::sample_table::Sample;
 use crate::mp4::track::Track;
-use crate::{InvalidVideo, VideoLimits};
+
+/// For the old and the new index together.
+pub(super) const MEMORY_MAX: u64 = 48_000_000;
 
 /// What only the index of a plain file contains.
 pub(super) struct JoinedFragments {

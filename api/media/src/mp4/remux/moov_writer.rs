@@ -7,13 +7,13 @@ use std::ops::Range;
 
 use super::descriptions;
 use super::joined::{JoinedFragments, JoinedTrack};
-use crate::InvalidVideo;
-use crate::mp4::boxes::{ByteReader, FourCc, child, children, list, needed};
+use crate::byte_reader::ByteReader;
+use crate::invalid::InvalidVideo;
+use crate::mp4::box_writer::{Header, MP4_TYPE, part, size};
+use crate::mp4::boxes::{FourCc, child, children, list, needed};
 use crate::mp4::sample_table::SampleTable;
 use crate::mp4::track::Track;
 
-/// `iso4` allows a frame to be shown before its decoding time (`ctts` of version 1).
-pub(in crate::mp4) const MP4_TYPE: &[u8] = b"\0\0\0\x20ftypisom\0\0\x02\0isomiso2iso4mp41";
 const QUICKTIME_TYPE: &[u8] = b"\0\0\0\x14ftypqt  \0\0\x02\0qt  ";
 /// The language `und` and an empty field.
 const NO_LANGUAGE: [u8; 4] = [0x55, 0xc4, 0, 0];
@@ -258,65 +258,6 @@ impl KeptTrack<'_> {
         }
         Ok(header)
     }
-}
-
-/// `mvhd`, `tkhd` or `mdhd`, without the creation and modification times.
-pub(super) struct Header<'a> {
-    flags: u32,
-    /// The track number in `tkhd`, the timescale in the others.
-    pub(super) number: u32,
-    /// `u64::MAX` if it is unknown.
-    duration: u64,
-    rest: &'a [u8],
-}
-
-impl<'a> Header<'a> {
-    pub(super) fn parse(parent: &'a [u8], name: &FourCc) -> Result<Self, InvalidVideo> {
-        let mut reader = ByteReader::new(needed(parent, name)?);
-        let (version, flags) = reader.version_and_flags()?;
-        reader.take(if version == 0 { 8 } else { 16 })?;
-        let number = reader.u32()?;
-        reader.take(if name == b"tkhd" { 4 } else { 0 })?;
-        let duration = reader.u32_or_u64(version)?;
-        let is_unknown = version == 0 && duration == u64::from(u32::MAX);
-        Ok(Self {
-            flags,
-            number,
-            duration: if is_unknown { u64::MAX } else { duration },
-            rest: reader.rest(),
-        })
-    }
-
-    fn write(&self, out: &mut Vec<u8>, name: &FourCc, rest: &[u8]) {
-        let is_long = (u64::from(u32::MAX)..u64::MAX).contains(&self.duration);
-        let mut body = vec![0; if is_long { 16 } else { 8 }];
-        body.extend(self.number.to_be_bytes());
-        if name == b"tkhd" {
-            body.extend([0; 4]);
-        }
-        number(&mut body, self.duration, is_long);
-        body.extend(rest);
-        part(out, name, &[u32::from(is_long) << 24 | self.flags], &body);
-    }
-}
-
-/// Writes a box with some numbers and a list.
-pub(in crate::mp4) fn part(out: &mut Vec<u8>, name: &FourCc, numbers: &[u32], list: &[u8]) {
-    out.extend(size(8 + numbers.len() * 4 + list.len()));
-    out.extend(name);
-    out.extend(numbers.iter().flat_map(|number| number.to_be_bytes()));
-    out.extend(list);
-}
-
-/// Writes a number with 64 or 32 bits.
-pub(super) fn number(out: &mut Vec<u8>, number: u64, is_long: bool) {
-    let skipped = if is_long { 0 } else { 4 };
-    out.extend(&number.to_be_bytes()[skipped..]);
-}
-
-/// Returns the size of a box. The whole index is far below 4 GiB.
-fn size(bytes: usize) -> [u8; 4] {
-    u32::try_from(bytes).unwrap_or(u32::MAX).to_be_bytes()
 }
 
 /// Returns a box's body up to the end of its list, whose counter is at `count_at`.

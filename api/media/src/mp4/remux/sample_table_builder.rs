@@ -3,8 +3,8 @@
 use std::mem::take;
 use std::ops::Range;
 
-use super::moov_writer::part;
-use crate::InvalidVideo;
+use crate::invalid::InvalidVideo;
+use crate::mp4::box_writer::part;
 use crate::mp4::sample_table::Sample;
 
 /// The memory that is left for lists.

@@ -4,9 +4,10 @@
 use std::io::Write;
 
 use super::edits::Edit;
+use crate::clean::{Cleaned, clean_file, compare_samples};
+use crate::inspect::inspect;
 use crate::mp4::boxes::{FourCc, children, needed};
 use crate::mp4::sample_table::SampleTable;
-use crate::{Cleaned, clean_file, compare_samples, inspect};
 
 fn words(words: &[u32]) -> Vec<u8> {
     words.iter().flat_map(|word| word.to_be_bytes()).collect()

@@ -1,7 +1,7 @@
 //! Converts H.264 from length-prefixed NAL units, as in MP4, to the start codes (Annex B) that decoders read.
 
-use super::boxes::ByteReader;
-use crate::InvalidVideo;
+use crate::byte_reader::ByteReader;
+use crate::invalid::InvalidVideo;
 use crate::sps::Sps;
 
 const START_CODE: [u8; 4] = [0, 0, 0, 1];
@@ -74,7 +74,7 @@ impl Avc {
 
     /// Some files have their parameter sets in front of the pictures only. Finds the first in a sample, or
     /// in the beginning of one.
-    pub(super) fn learn(&mut self, sample: &[u8]) {
+    pub(crate) fn learn(&mut self, sample: &[u8]) {
         self.sps = units(sample, self.length_bytes)
             .map_while(Result::ok)
             .find_map(Sps::parse);
