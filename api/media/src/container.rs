@@ -24,7 +24,7 @@ impl Container {
         content_type: "video/webm",
         extension: "webm",
     };
-    /// Chromium records this when it is requested H.264 in WebM.
+    /// Chromium records this when a page requests H.264 in WebM.
     pub const MATROSKA: Container = Container {
         content_type: "video/x-matroska",
         extension: "mkv",

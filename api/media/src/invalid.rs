@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 
 use serde::{Deserialize, Serialize};
 
-/// Why a file is rejected. Each text reports what the sender can do.
+/// Why a file is rejected. Each text says what the sender can do.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum InvalidVideo {
@@ -178,7 +178,7 @@ mod tests {
     use super::{CODECS, InvalidVideo};
 
     #[test]
-    fn a_rejection_reports_what_to_do() {
+    fn a_rejection_says_what_to_do() {
         for (codec, words) in [
             (
                 "mjpa",

@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn matroska_reports_what_it_is_for_somewhere_in_its_header() {
+    fn the_document_type_may_be_anywhere_in_the_matroska_header() {
         let doc_type = |name: &[u8]| {
             let size = 0x80 | u8::try_from(name.len()).unwrap();
             // A Void element, which may have any length, and a version come first.

@@ -352,7 +352,7 @@ mod tests {
             .bits("0")
             .numbers(&[79, 44])
             .bits("110");
-        // Pixels of 3:2 in their own words, no overscan, full range, BT.709.
+        // Pixels of 3:2 as explicit numbers, no overscan, full range, BT.709.
         let unit = sizes
             .bits("1111111111")
             .bits("0000000000000011")
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn corruption_is_no_parameter_set_and_no_panic() {
+    fn a_corrupt_parameter_set_is_rejected_without_a_panic() {
         assert_eq!(Sps::parse(&[]), None);
         assert_eq!(Sps::parse(&[0x68, 1, 2, 3]), None, "another kind");
         for end in 0..11 {

@@ -44,8 +44,8 @@ struct Inner {
     rng: Rng,
     disk_profile: DiskProfile,
     /// Number of writes until the power is cut, in the middle of whatever is going on.
-    fuse: Option<u64>,
-    is_blown: bool,
+    writes_until_power_cut: Option<u64>,
+    has_lost_power: bool,
     fails_next_sync: bool,
 }
 
@@ -66,11 +66,11 @@ impl DiskState {
     /// Counts one more write. Fails if the power is gone.
     pub(crate) fn step(&self) -> Result<(), String> {
         let mut inner = self.lock();
-        if let Some(left) = inner.fuse {
-            inner.fuse = left.checked_sub(1);
-            inner.is_blown |= inner.fuse.is_none();
+        if let Some(left) = inner.writes_until_power_cut {
+            inner.writes_until_power_cut = left.checked_sub(1);
+            inner.has_lost_power |= inner.writes_until_power_cut.is_none();
         }
-        if inner.is_blown {
+        if inner.has_lost_power {
             return Err("simulated power failure".to_owned());
         }
         Ok(())
@@ -117,8 +117,8 @@ impl DiskState {
     }
 
     /// Cuts the power after this many more writes.
-    pub(crate) fn light_fuse(&self, writes: u64) {
-        self.lock().fuse = Some(writes);
+    pub(crate) fn cut_power_after(&self, writes: u64) {
+        self.lock().writes_until_power_cut = Some(writes);
     }
 
     pub(crate) fn fail_next_sync(&self) {
@@ -128,13 +128,13 @@ impl DiskState {
     /// Cancels a planned power cut and a planned sync error.
     pub(crate) fn clear_faults(&self) {
         let mut inner = self.lock();
-        inner.fuse = None;
+        inner.writes_until_power_cut = None;
         inner.fails_next_sync = false;
     }
 
     /// Returns whether the power is cut. Nothing more may come out of this node then.
-    pub(crate) fn is_blown(&self) -> bool {
-        self.lock().is_blown
+    pub(crate) fn has_lost_power(&self) -> bool {
+        self.lock().has_lost_power
     }
 
     /// Returns the same settings for the next process.
@@ -147,8 +147,8 @@ impl DiskState {
             inner: Arc::new(Mutex::new(Inner {
                 rng: inner.rng.clone(),
                 disk_profile: inner.disk_profile,
-                fuse: None,
-                is_blown: false,
+                writes_until_power_cut: None,
+                has_lost_power: false,
                 fails_next_sync: false,
             })),
         }
@@ -164,8 +164,8 @@ impl Disk {
             inner: Arc::new(Mutex::new(Inner {
                 rng,
                 disk_profile,
-                fuse: None,
-                is_blown: false,
+                writes_until_power_cut: None,
+                has_lost_power: false,
                 fails_next_sync: false,
             })),
         };

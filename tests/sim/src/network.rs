@@ -43,7 +43,7 @@ enum Load {
     HttpResponse {
         call: u64,
         outcome: Outcome,
-        /// The vote that was requested, if the request requested one.
+        /// The vote that was requested, if this is a vote request.
         vote: Option<wire::Vote>,
     },
     Head {

@@ -353,13 +353,13 @@ impl World {
 
     /// Handles power cuts, panics and stopped replicas; sometimes recounts a state.
     fn look_after(&mut self, now: u64) -> StepResult {
-        let blown: Vec<u64> = self
+        let unpowered: Vec<u64> = self
             .hosts
             .values()
-            .filter(|host| host.is_up() && host.disk.disk_state.is_blown())
+            .filter(|host| host.is_up() && host.disk.disk_state.has_lost_power())
             .map(|host| host.id)
             .collect();
-        for id in blown {
+        for id in unpowered {
             self.kill(id, true)?;
         }
         for panic in panics::take() {

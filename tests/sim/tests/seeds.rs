@@ -30,17 +30,17 @@ fn sim(arguments: &[&str]) -> Output {
 /// Returns the output of a run that passed.
 #[track_caller]
 fn passed(output: &Output) -> String {
-    let reported = String::from_utf8_lossy(&output.stdout).into_owned();
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     let errors = String::from_utf8_lossy(&output.stderr);
     // Omit the seeds that passed, so that a truncated CI log still shows the cause.
-    let failures = reported.lines().filter(|line| !line.contains(" pass: "));
+    let failures = stdout.lines().filter(|line| !line.contains(" pass: "));
     assert!(
         output.status.success(),
         "{}\n{}\n{errors}",
         output.status,
         failures.collect::<Vec<_>>().join("\n")
     );
-    reported
+    stdout
 }
 
 fn traced(seed: u64, file: &Path) -> Vec<u8> {
@@ -51,9 +51,9 @@ fn traced(seed: u64, file: &Path) -> Vec<u8> {
 }
 
 /// Returns the sum of a count of `Coverage` over all runs.
-fn total(reported: &str, name: &str) -> u64 {
+fn total(stdout: &str, name: &str) -> u64 {
     let label = format!(" {name}: ");
-    let counts = reported.split(&label).skip(1);
+    let counts = stdout.split(&label).skip(1);
     let counts = counts.filter_map(|rest| rest.split([',', ' ']).next()?.parse::<u64>().ok());
     counts.sum()
 }
@@ -85,28 +85,25 @@ fn seeds_with_learners_pass() {
 #[test]
 fn fixed_seeds_pass() {
     let (first, count) = FIXED;
-    let reported = passed(&sim(&[
+    let stdout = passed(&sim(&[
         "--seed",
         &first.to_string(),
         "--count",
         &count.to_string(),
     ]));
-    println!("{reported}");
+    println!("{stdout}");
     // Registrations read a setting, so nodes that applied one by different settings would differ.
     assert!(
-        total(&reported, "settings") > count,
+        total(&stdout, "settings") > count,
         "settings hardly changed"
     );
     assert!(
-        total(&reported, "transcodes") > count,
+        total(&stdout, "transcodes") > count,
         "hardly any job finished"
     );
-    assert!(
-        total(&reported, "deletions") > count,
-        "hardly any deletions"
-    );
-    assert!(total(&reported, "views") > count, "hardly any views");
-    assert!(total(&reported, "uploads") > count, "hardly any uploads");
+    assert!(total(&stdout, "deletions") > count, "hardly any deletions");
+    assert!(total(&stdout, "views") > count, "hardly any views");
+    assert!(total(&stdout, "uploads") > count, "hardly any uploads");
     let machines = passed(&sim(&[
         "--seed",
         "1",
@@ -127,9 +124,9 @@ fn fixed_seeds_pass() {
 fn new_seeds_pass() {
     let first = (tier::seed() * 1_000).to_string();
     let count = if tier::is_long() { NEW_LONG } else { NEW };
-    let reported = passed(&sim(&["--seed", &first, "--count", &count.to_string()]));
-    println!("{reported}");
-    let runs = reported.lines().filter(|line| line.starts_with("seed "));
+    let stdout = passed(&sim(&["--seed", &first, "--count", &count.to_string()]));
+    println!("{stdout}");
+    let runs = stdout.lines().filter(|line| line.starts_with("seed "));
     assert_eq!(runs.count(), count);
 }
 
@@ -139,11 +136,11 @@ fn faults_continue_until_coverage_is_sufficient() {
     passed(&sim(&["--seed", "1", "--count", "6", "--seconds", "0"]));
 }
 
-/// A check that cannot fail proves nothing, so the history is corrupt first.
+/// A check that cannot fail proves nothing, so the history is corrupted first.
 #[test]
 fn checker_detects_corrupted_history() {
     let output = sim(&["--seed", "7", "--seconds", "5", "--canary"]);
-    let reported = String::from_utf8_lossy(&output.stdout);
-    assert_eq!(output.status.code(), Some(1), "{reported}");
-    assert!(reported.contains("reproduce: sim --seed 7"), "{reported}");
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{stdout}");
+    assert!(stdout.contains("reproduce: sim --seed 7"), "{stdout}");
 }

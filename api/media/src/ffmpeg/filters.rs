@@ -58,19 +58,20 @@ impl CoverFilters<'_> {
         match self {
             Self::First => format!("{},{light}", fit(JPEG)),
             Self::Recolored(colors) => {
-                let reported = [
+                let input_colors = [
                     colors
                         .matrix
                         .map(|matrix| format!("in_color_matrix={matrix}:")),
                     colors.range.map(|range| format!("in_range={range}:")),
                 ];
-                let reported: String = reported.into_iter().flatten().collect();
+                let input_colors: String = input_colors.into_iter().flatten().collect();
                 let Some(primaries) = colors.primaries else {
-                    return format!("{},{light}", fit(&format!("{reported}{JPEG}")));
+                    return format!("{},{light}", fit(&format!("{input_colors}{JPEG}")));
                 };
                 // `zscale` needs even sides.
-                let small =
-                    format!("{reported}out_color_matrix=bt709:out_range=tv:force_divisible_by=2");
+                let small = format!(
+                    "{input_colors}out_color_matrix=bt709:out_range=tv:force_divisible_by=2"
+                );
                 format!(
                     "{},{},scale={JPEG},{light}",
                     fit(&small),
@@ -148,10 +149,10 @@ impl ColorCorrection {
         let primaries = others.split('/').next().unwrap_or(others);
         let primaries = OTHERS.into_iter().find(|other| *other == primaries);
         // VP8 contains no colours, and ffmpeg's decoder replaces those of the container.
-        let is_reported_by_file = video.starts_with("vp8");
+        let is_declared_by_file = video.starts_with("vp8");
         let (matrix, range) = declared(video);
         let is_usual = (matrix, range) == ("bt601", "tv");
-        let is_other = is_reported_by_file && !is_usual;
+        let is_other = is_declared_by_file && !is_usual;
         Self {
             matrix: is_other.then_some(matrix),
             range: is_other.then_some(range),
@@ -192,7 +193,7 @@ mod tests {
     use super::{ColorCorrection, video_stream};
 
     #[test]
-    fn another_look_where_browsers_see_other_colours() {
+    fn colours_are_corrected_where_browsers_differ_from_ffmpeg() {
         let better = |video: &str, lines| {
             let words = format!(
                 "Input #0, mov, from 'file:x':\n  Stream #0:0: Video: mjpeg (jpeg), yuvj420p(pc), 8x8\n  \
@@ -222,8 +223,8 @@ mod tests {
         assert_eq!(better("hevc, yuv420p(tv, bt709), 8x8", 180), None);
         assert_eq!(better("vp9 (Profile 0), yuv420p(tv), 8x8", 720), None);
         let recorder = "vp8, yuv420p(pc, bt709/bt709/iec61966-2-1, progressive), 8x8";
-        let reported = recolored(Some("bt709"), Some("pc"), None);
-        assert_eq!(better(recorder, 180), reported, "Chromium's recorder");
+        let input_colors = recolored(Some("bt709"), Some("pc"), None);
+        assert_eq!(better(recorder, 180), input_colors, "Chromium's recorder");
         let pal = "hevc (Main), yuv420p(tv, smpte170m/bt470bg/bt709), 8x8";
         assert_eq!(better(pal, 720), recolored(None, None, Some("bt470bg")));
     }

@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_that_lie_are_corruption_and_end_the_walk() {
+    fn a_wrong_size_ends_the_iteration_with_an_error() {
         for size in [2_u32, 7, 10, u32::MAX] {
             let mut body = boxed(b"aaaa", b"1");
             body[..4].copy_from_slice(&size.to_be_bytes());

@@ -247,7 +247,7 @@ impl SampleDescription<'_> {
 
     fn color(&self) -> Option<ColorSpace> {
         self.parts(b"colr").find_map(|colr| {
-            // MP4 (`nclx`) also reports whether the range is full, QuickTime (`nclc`) does not.
+            // MP4 (`nclx`) also declares whether the range is full, QuickTime (`nclc`) does not.
             let (kind, codes) = colr.split_at_checked(4)?;
             let [0, primaries, 0, transfer, 0, matrix, range @ ..] = codes else {
                 return None;

@@ -1,6 +1,6 @@
 //! Lists the system calls that a sandboxed process may make, for a seccomp filter.
 //!
-//! The list reports what is allowed: a list of forbidden calls would miss those of the next kernel. All
+//! The list names what is allowed: a list of forbidden calls would miss those of the next kernel. All
 //! other calls fail with `ENOSYS`, as on a kernel without them, and libraries can handle that. For
 //! example, glibc starts a thread by `clone3`, which a filter can't check, and falls back to `clone`.
 

@@ -269,7 +269,7 @@ fn pictures_are_shown_as_browsers_show_them() {
 }
 
 #[test]
-fn colors_count_if_they_are_reported_in_full() {
+fn only_completely_declared_colors_are_used() {
     // Matrix, range, transfer, primaries.
     let color = |codes: &[(u8, u8)]| {
         let codes = codes

@@ -24,7 +24,7 @@ const REQUEST_BYTES_MAX: usize = 8 << 20;
 ///
 /// # Panics
 /// When Chromium is not installed, or stops responding.
-pub(crate) async fn send_request(page: String, folder: &Path, count: usize) -> Vec<String> {
+pub(crate) async fn run_page(page: String, folder: &Path, count: usize) -> Vec<String> {
     let listener = TcpListener::bind("127.0.0.1:0").await;
     let listener = listener.expect("a free port");
     let address = listener.local_addr().expect("it is bound");

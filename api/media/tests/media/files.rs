@@ -283,7 +283,7 @@ fn a_clip_that_begins_dark_gets_its_first_light_picture() {
 }
 
 #[test]
-fn videos_we_do_not_decode_report_it() {
+fn a_codec_without_a_decoder_is_reported() {
     for (name, codec) in [("hevc.mp4", "hvc1"), ("vp9.webm", "vp09")] {
         assert_eq!(
             cover(&fixture(name)),
@@ -334,7 +334,7 @@ fn a_name_proves_nothing() {
 }
 
 #[test]
-fn a_missing_file_is_our_fault_and_reports_it() {
+fn a_missing_file_is_a_fault_of_the_server() {
     let (dir, _) = file_of(b"");
     let result = inspect(&dir.path().join("nowhere"));
     assert!(

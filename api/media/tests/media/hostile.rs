@@ -215,7 +215,7 @@ proptest! {
 
     /// Random changes in the index: there is always a response, without a panic, an overflow or a long wait.
     #[test]
-    fn bent_files_get_a_response(
+    fn mutated_files_cause_no_panic(
         name in prop::sample::select(BENT.as_slice()),
         bends in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..24),
         cut in prop::option::of(any::<prop::sample::Index>()),

@@ -53,9 +53,9 @@ fn every_cover_shows_what_chromium_shows() {
     }
     let folder = tempfile::tempdir().unwrap();
     let mut videos = make_all(&recipes, &ffmpeg, folder.path());
-    let requested = browser::send_request(page(&recipes), folder.path(), recipes.len());
+    let playing = browser::run_page(page(&recipes), folder.path(), recipes.len());
     let mut played = 0;
-    for response in Runtime::new().unwrap().block_on(requested) {
+    for response in Runtime::new().unwrap().block_on(playing) {
         let seen: PlaybackResult = serde_json::from_str(&response).unwrap();
         let mut videos = videos.iter_mut();
         let video = videos.find(|video| video.recipe.name == seen.name).unwrap();
@@ -128,7 +128,7 @@ fn all_are_right(videos: &[MadeVideo<'_>]) {
     let violations: Vec<String> = violations.collect();
     assert!(
         violations.is_empty(),
-        "{} complaints of {} videos\n  {}",
+        "{} violations in {} videos\n  {}",
         violations.len(),
         videos.len(),
         violations.join("\n  ")
@@ -141,8 +141,8 @@ impl MadeVideo<'_> {
         let shown = match (&self.recipe.outcome, media::inspect(path)) {
             (Outcome::Rejected(words), Err(reason)) => {
                 let reason = reason.to_string();
-                let is_reported = words.iter().all(|word| reason.contains(word.as_str()));
-                return is_reported
+                let has_words = words.iter().all(|word| reason.contains(word.as_str()));
+                return has_words
                     .then_some(())
                     .ok_or_else(|| format!("refused without {words:?}: {reason}"));
             }

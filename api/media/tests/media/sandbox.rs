@@ -170,17 +170,17 @@ fn a_decoder_that_is_compromised_can_do_nothing() {
         ],
         false => &[(&[LANDLOCK], "cover: without Landlock")],
     };
-    for (rejected, violation) in rounds {
+    for (rejected, warning) in rounds {
         let folder = tempfile::tempdir().unwrap();
         for name in ["upload", "kept"] {
             fs::write(folder.path().join(name), name).unwrap();
         }
         let test = "sandbox::a_decoder_that_is_compromised_can_do_nothing";
         let done = without_syscalls(rejected, || run_again(test, folder.path()));
-        let (output, complained) = (text(&done.stdout), text(&done.stderr));
-        assert!(output.contains("could []"), "{violation}: {output}");
-        assert!(complained.starts_with(violation), "{complained}");
-        assert_eq!(complained.is_empty(), violation.is_empty(), "{complained}");
+        let (output, stderr) = (text(&done.stdout), text(&done.stderr));
+        assert!(output.contains("could []"), "{warning}: {output}");
+        assert!(stderr.starts_with(warning), "{stderr}");
+        assert_eq!(stderr.is_empty(), warning.is_empty(), "{stderr}");
         let files = [("cover", ""), ("kept", "kept"), ("upload", "upload")];
         let files = files.map(|(name, text)| (name.to_owned(), text.to_owned()));
         assert_eq!(contents(folder.path()), BTreeMap::from(files));
@@ -194,9 +194,9 @@ fn a_system_that_rejects_every_protection_gets_its_covers() {
     let done = without_syscalls(&[LANDLOCK, SECCOMP], || decode(&output));
     assert!(done.status.success(), "{done:?}");
     assert!(text(&done.stdout).contains("\"made\""), "{done:?}");
-    let complained = text(&done.stderr);
+    let stderr = text(&done.stderr);
     for missing in ["without Landlock", "without seccomp"] {
-        assert!(complained.contains(missing), "{complained}");
+        assert!(stderr.contains(missing), "{stderr}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Tests the decoder's child process: its responses and how it ends.
+//! Tests the decoder's child process: its reports and how it ends.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -201,7 +201,7 @@ async fn a_codec_we_do_not_decode_waits_for_ffmpeg() {
 }
 
 #[tokio::test]
-async fn bent_pictures_never_hang_or_kill_the_caller() {
+async fn corrupt_frames_never_hang_or_kill_the_caller() {
     let (_dir, output) = output();
     let good = std::fs::read(fixture("clip4.mp4")).unwrap();
     for seed in 0..16_usize {
@@ -213,14 +213,14 @@ async fn bent_pictures_never_hang_or_kill_the_caller() {
         }
         let (_input, path) = file_of(&bytes);
         let start = Instant::now();
-        // Any response is fine, even a crash of the child. Only this process must survive.
-        let response = cover_worker().make_cover(&path, &output).await;
+        // Any result is fine, even a crash of the child. Only this process must survive.
+        let result = cover_worker().make_cover(&path, &output).await;
         assert!(
             !matches!(
-                response,
+                result,
                 Err(CoverWorkerError::TimedOut { .. } | CoverWorkerError::Start { .. })
             ),
-            "{response:?}"
+            "{result:?}"
         );
         assert!(start.elapsed() < TIMEOUT);
     }

@@ -13,7 +13,7 @@ use super::super::clock;
 use super::super::endpoints::CallResult;
 use super::stage::{proposal, token_hash};
 use super::{
-    CONSISTENCY, Client, Freshness, Reply, STALENESS, column, header, request, understand,
+    CONSISTENCY, Client, Freshness, Reply, STALENESS, column, header, parse_reply, request,
 };
 
 fn key_of(one: u64, other: u64) -> String {
@@ -58,8 +58,8 @@ impl Client {
         match self.post(node, &path).await {
             Reply::Done(_) => {
                 self.context.record.ok(begun);
-                let output = self.output.entry(peer).or_default();
-                output.insert(text, clock::now_ms());
+                let sent = self.sent.entry(peer).or_default();
+                sent.insert(text, clock::now_ms());
             }
             Reply::No(_) => self.context.record.fail(begun),
             Reply::Unknown => self.context.record.unknown(begun),
@@ -116,7 +116,7 @@ impl Client {
     }
 
     /// Reads what may be old, and checks that it is no older than requested, and than the node says.
-    pub(super) async fn glance(&mut self, node: u64) {
+    pub(super) async fn read_stale(&mut self, node: u64) {
         let Some(peer) = self.peer() else {
             return;
         };
@@ -137,19 +137,19 @@ impl Client {
             .endpoints
             .send_request(node, request, timeout)
             .await;
-        let reported = match &heard {
+        let staleness = match &heard {
             CallResult::HttpResponse(response) => header(&response.headers, STALENESS),
             CallResult::Rejected | CallResult::Nothing => None,
         };
         // `unknown` promises nothing.
-        let reported: Option<u64> = reported.and_then(|age| age.parse().ok());
-        let Reply::Done(body) = understand(heard) else {
+        let staleness: Option<u64> = staleness.and_then(|age| age.parse().ok());
+        let Reply::Done(body) = parse_reply(heard) else {
             return;
         };
         let texts = texts(&body);
-        for age in [reported, bound].into_iter().flatten() {
-            let mut output = self.output.get(&peer).into_iter().flatten();
-            let missing = output.find(|(text, at)| **at + age < began && !texts.contains(text));
+        for age in [staleness, bound].into_iter().flatten() {
+            let mut sent = self.sent.get(&peer).into_iter().flatten();
+            let missing = sent.find(|(text, at)| **at + age < began && !texts.contains(text));
             let evaluated = match missing {
                 Some((text, at)) => Err(format!(
                     "node {node} lacks {text} (written at {at} ms) in a read at {began} ms, \
@@ -174,8 +174,8 @@ impl Client {
             ))
         };
         self.evaluate("monotonic reads", evaluated);
-        let mut output = self.output.get(&peer).into_iter().flatten();
-        let evaluated = match output.find(|(text, _)| !texts.contains(text)) {
+        let mut sent = self.sent.get(&peer).into_iter().flatten();
+        let evaluated = match sent.find(|(text, _)| !texts.contains(text)) {
             Some((text, _)) => Err(format!("{text} was sent to {peer} but is missing")),
             None => Ok(()),
         };

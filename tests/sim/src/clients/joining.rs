@@ -42,7 +42,7 @@ impl ClientContext {
     /// Admits a new node and returns its id, or `None` if no node responds for a long time.
     pub(crate) async fn admit(&self, mut rng: Rng) -> Option<u64> {
         let proposal = proposal(&mut rng, admission());
-        match self.insist(proposal, &mut rng).await? {
+        match self.propose_until_applied(proposal, &mut rng).await? {
             Reply::Admitted { node } => Some(node.0),
             _ => None,
         }
@@ -52,11 +52,11 @@ impl ClientContext {
     pub(crate) async fn retire(&self, node: u64, mut rng: Rng) -> bool {
         let node = NodeId(node);
         let proposal = proposal(&mut rng, Operation::RetireNode(RetireNode { node }));
-        self.insist(proposal, &mut rng).await == Some(Reply::Done)
+        self.propose_until_applied(proposal, &mut rng).await == Some(Reply::Done)
     }
 
     /// Proposes at one random node after another until one returns a result.
-    async fn insist(&self, proposal: Proposal, rng: &mut Rng) -> Option<Reply> {
+    async fn propose_until_applied(&self, proposal: Proposal, rng: &mut Rng) -> Option<Reply> {
         for _ in 0..TRIES {
             if let Some(node) = rng.pick(&self.endpoints.nodes()).copied() {
                 let proposal = proposal.clone();

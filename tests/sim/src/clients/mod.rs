@@ -87,7 +87,7 @@ pub(crate) struct Client {
     /// By peer: the messages read so far.
     heard: BTreeMap<u64, Vec<String>>,
     /// By peer: its own messages, and when each was acknowledged.
-    output: BTreeMap<u64, BTreeMap<String, u64>>,
+    sent: BTreeMap<u64, BTreeMap<String, u64>>,
     /// It does not know its user's earlier writes.
     is_guest: bool,
     /// It sends only its token, as existing apps do.
@@ -124,7 +124,7 @@ impl Client {
             follows: BTreeMap::new(),
             mine: comments::OwnComments::default(),
             heard: BTreeMap::new(),
-            output: BTreeMap::new(),
+            sent: BTreeMap::new(),
             is_guest: false,
             is_app: number % 2 == 1,
             stay: (0, 0, 0),
@@ -168,7 +168,7 @@ impl Client {
                 23 => self.restrict(node).await,
                 24 => self.read_subject(node).await,
                 _ if self.is_app => self.write_elsewhere(node).await,
-                _ => self.glance(node).await,
+                _ => self.read_stale(node).await,
             }
         }
     }
@@ -246,13 +246,13 @@ impl Client {
             .endpoints
             .send_request(node, request, timeout)
             .await;
-        let reported = match &heard {
+        let returned = match &heard {
             CallResult::HttpResponse(response) => {
                 header(&response.headers, POSITION).map(str::to_owned)
             }
             CallResult::Rejected | CallResult::Nothing => None,
         };
-        let reply = understand(heard);
+        let reply = parse_reply(heard);
         if let Reply::No(code) = &reply {
             self.evaluate(
                 "clock skew never causes a rejection",
@@ -262,8 +262,8 @@ impl Client {
         self.evaluate_position(node, position.as_deref(), &reply);
         // After a failure without a position, the node returns its own, which may be older.
         let is_new = position.is_some() || matches!(reply, Reply::Done(_));
-        if reported.is_some() && is_new && !self.is_app {
-            self.position = reported;
+        if returned.is_some() && is_new && !self.is_app {
+            self.position = returned;
         }
         reply
     }
@@ -331,7 +331,7 @@ pub(crate) fn request(method: Method, uri: &str, position: Option<&str>) -> Requ
         .expect("a request of our own making is well formed")
 }
 
-pub(crate) fn understand(heard: CallResult) -> Reply {
+pub(crate) fn parse_reply(heard: CallResult) -> Reply {
     let response = match heard {
         CallResult::HttpResponse(response) => response,
         CallResult::Rejected => return Reply::No(-1),

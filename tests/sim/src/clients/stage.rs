@@ -20,7 +20,7 @@ use tokio::time::sleep;
 use transport::memory::address_of;
 use transport::network::PeerId;
 
-use super::{ClientContext, Reply, request, understand};
+use super::{ClientContext, Reply, parse_reply, request};
 
 /// A user with a token.
 #[derive(Clone, Debug)]
@@ -131,7 +131,7 @@ impl ClientContext {
             let heard = self
                 .endpoints
                 .send_request(1, request(Method::POST, &uri, None), TIMEOUT);
-            if let Reply::Done(body) = understand(heard.await) {
+            if let Reply::Done(body) = parse_reply(heard.await) {
                 return Ok(User {
                     id: body["user_id"].as_u64().ok_or("no user id")?,
                     token: body["token"].as_str().ok_or("no token")?.to_owned(),

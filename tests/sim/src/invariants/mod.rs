@@ -87,7 +87,7 @@ struct Inner {
     once: once::Once,
     jobs: jobs::Jobs,
     /// When a node last told another of its start.
-    reported: BTreeMap<(u64, u64), u64>,
+    announced_starts: BTreeMap<(u64, u64), u64>,
 }
 
 type Checked = Result<(), String>;
@@ -290,14 +290,16 @@ impl Monitor {
 
     /// Node `by` has told node `to` that it started.
     pub(crate) fn start_announced(&self, by: u64, to: u64) {
-        self.lock().reported.insert((by, to), clock::now_ms());
+        self.lock()
+            .announced_starts
+            .insert((by, to), clock::now_ms());
     }
 
     /// Returns whether all of these know of a start of `node` after `since_ms`.
     pub(crate) fn know_a_start(&self, by: &BTreeSet<u64>, node: u64, since_ms: u64) -> bool {
         let inner = self.lock();
         let mut others = by.iter().filter(|other| **other != node);
-        others.all(|other| inner.reported.get(&(node, *other)) > Some(&since_ms))
+        others.all(|other| inner.announced_starts.get(&(node, *other)) > Some(&since_ms))
     }
 
     /// Returns whether exactly these nodes vote, according to their disks.

@@ -40,16 +40,16 @@ impl Votes {
 }
 
 /// Checks that the granted vote, or something newer, is on the voter's disk.
-pub(super) fn is_durable(voter: u64, reported: Vote, durable: Option<Vote>) -> Result<(), String> {
+pub(super) fn is_durable(voter: u64, announced: Vote, durable: Option<Vote>) -> Result<(), String> {
     let is_there = durable.is_some_and(|durable| {
-        let is_it = durable.node == reported.node || durable.committed;
-        durable.term > reported.term || durable.term == reported.term && is_it
+        let is_it = durable.node == announced.node || durable.committed;
+        durable.term > announced.term || durable.term == announced.term && is_it
     });
     if is_there {
         return Ok(());
     }
     Err(format!(
-        "node {voter} announced the vote {reported:?}, but has {durable:?} on its disk"
+        "node {voter} announced the vote {announced:?}, but has {durable:?} on its disk"
     ))
 }
 
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_vote_that_is_reported_too_early_is_found() {
+    fn a_vote_that_is_announced_too_early_is_found() {
         assert!(is_durable(1, vote(3, 2), Some(vote(3, 2))).is_ok());
         assert!(is_durable(1, vote(3, 2), Some(vote(4, 1))).is_ok());
         assert!(is_durable(1, vote(3, 2), Some(vote(2, 2))).is_err());

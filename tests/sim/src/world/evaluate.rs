@@ -65,11 +65,11 @@ impl World {
                 return Ok(());
             }
         }
-        let stands: Vec<String> = self.hosts.values().map(stand).collect();
+        let states: Vec<String> = self.hosts.values().map(describe_host).collect();
         let wanted = self.run_config.is_planned.then(|| self.is_as_wanted());
         let reason = format!(
             "no convergence after {CONVERGE_TIMEOUT_MS} ms: {}; {wanted:?}",
-            stands.join("; ")
+            states.join("; ")
         );
         self.watch.evaluate("liveness", Err(reason));
         Err(Stop::Violated)
@@ -189,8 +189,8 @@ impl World {
                 return Ok(());
             }
             if clock::now_ms() > until {
-                let stands: Vec<String> = self.hosts.values().map(stand).collect();
-                let reason = format!("the members did not converge: {}", stands.join("; "));
+                let states: Vec<String> = self.hosts.values().map(describe_host).collect();
+                let reason = format!("the members did not converge: {}", states.join("; "));
                 self.watch.evaluate("liveness", Err(reason));
                 return Err(Stop::Violated);
             }
@@ -279,7 +279,7 @@ fn corrupt(events: &mut [Event]) {
     }
 }
 
-fn stand(host: &super::Host) -> String {
+fn describe_host(host: &super::Host) -> String {
     match host.running() {
         None => format!("n{} up {} not booted", host.id, host.is_up()),
         Some(running) => {

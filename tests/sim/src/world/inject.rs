@@ -31,7 +31,7 @@ impl World {
     }
 
     fn perform(&mut self, action: FaultAction) -> StepResult {
-        note!(self.trace, "deed {action:?}");
+        note!(self.trace, "action {action:?}");
         match action {
             FaultAction::Inject => {
                 if self.has_faults {
@@ -92,7 +92,7 @@ impl World {
             }
             Kind::CutAtWrite => {
                 let writes = self.faults.below(30);
-                self.hosts[&node].disk.disk_state.light_fuse(writes);
+                self.hosts[&node].disk.disk_state.cut_power_after(writes);
             }
             Kind::SyncError => self.hosts[&node].disk.disk_state.fail_next_sync(),
             Kind::Pause => self.pause(node),
@@ -226,11 +226,11 @@ impl World {
             _ => None,
         };
         self.outside.spawn(async move {
-            let reported = order.clone();
+            let sent = order.clone();
             let done = endpoints.on(node, move |replica| async move {
                 let timeout = Duration::from_secs(15);
                 let doing = async {
-                    match reported {
+                    match sent {
                         Order::HandOver => replica.transfer_leader(None).await,
                         Order::Snapshot => replica.snapshot_now().await,
                         Order::Learner(id) => {

@@ -269,14 +269,14 @@ impl World {
                 continue;
             }
             let others: Vec<u64> = awake.iter().copied().filter(|it| *it != node).collect();
-            let requested = match status.role {
+            let contact = match status.role {
                 Role::Leader => Some(node),
                 _ => self.turns.pick(&others).copied(),
             };
-            if let Some(requested) = requested {
-                self.net.correct_address(node, requested);
+            if let Some(contact) = contact {
+                self.net.correct_address(node, contact);
                 let endpoints = self.context.endpoints.clone();
-                let greeting = greeting(endpoints, requested, NodeId(node), address);
+                let greeting = greeting(endpoints, contact, NodeId(node), address);
                 let greeting = self.outside.spawn(greeting);
                 self.machines.greetings.insert(node, greeting);
                 self.machines.greeted.insert(node, now);
@@ -367,9 +367,9 @@ fn stand(host: &Host) -> Option<(raft::interface::Status, SocketAddr)> {
     Some((host.running()?.replica.status(), host.address))
 }
 
-/// Lets `requested` record the address of `node`. Returns whether `node` was retired.
-async fn greeting(endpoints: Endpoints, requested: u64, node: NodeId, address: SocketAddr) -> bool {
-    let response = endpoints.on(requested, move |replica| async move {
+/// Lets `contact` record the address of `node`. Returns whether `node` was retired.
+async fn greeting(endpoints: Endpoints, contact: u64, node: NodeId, address: SocketAddr) -> bool {
+    let response = endpoints.on(contact, move |replica| async move {
         let reading = replica.read(Consistency::Linearizable, READ_TIMEOUT).await;
         let nodes = model::cluster::nodes(&reading.ok()?.view).ok()?;
         if nodes.get(&node)?.is_retired {

@@ -274,7 +274,7 @@ fn edit_list(trak: &[u8]) -> Option<&[u8]> {
     counted(elst, 4, if *elst.first()? == 0 { 12 } else { 20 }).ok()
 }
 
-/// Whether a track's samples are in this file: a flag requests it, or an empty address.
+/// Whether a track's samples are in this file: a flag says so, or an empty address.
 fn is_in_this_file(dinf: &[u8]) -> Result<bool, InvalidVideo> {
     let dref = child(dinf, b"dref")?.unwrap_or_default();
     for part in children(dref.get(8..).unwrap_or_default()) {

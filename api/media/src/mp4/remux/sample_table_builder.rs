@@ -41,7 +41,7 @@ pub(super) struct SampleTableBuilder {
     /// From the decoding time of the last sample to its end.
     last: Range<u64>,
     /// The time that a fragment gives for its first sample.
-    reported: Option<u64>,
+    declared_time: Option<u64>,
     /// When the first picture is shown and when the last one ends, in the plain file.
     pub(super) shown: Range<i64>,
     durations: RunLengthList,
@@ -58,7 +58,7 @@ pub(super) struct SampleTableBuilder {
 impl SampleTableBuilder {
     /// Sets the decoding time of the next sample.
     pub(super) fn time(&mut self, time: u64) {
-        self.reported = Some(time);
+        self.declared_time = Some(time);
     }
 
     pub(super) fn push(
@@ -66,7 +66,7 @@ impl SampleTableBuilder {
         sample: &Sample,
         budget: &mut MemoryBudget,
     ) -> Result<(), InvalidVideo> {
-        let at = self.reported.take().unwrap_or(self.last.end);
+        let at = self.declared_time.take().unwrap_or(self.last.end);
         if self.samples == 0 {
             self.begins = at;
         } else {

@@ -194,10 +194,10 @@ fn in_full(word: &str, input: &str) -> String {
                      matrix_coefficients=6"
                 );
             }
-            let reported = word.split_once("-says-");
-            let reported =
-                reported.and_then(|(codec, coding)| Some((codec, Coding::named(coding)?)));
-            return reported.map_or_else(
+            let declared = word.split_once("-says-");
+            let declared =
+                declared.and_then(|(codec, coding)| Some((codec, Coding::named(coding)?)));
+            return declared.map_or_else(
                 || word.to_owned(),
                 |(codec, coding)| color_flags(codec, coding),
             );

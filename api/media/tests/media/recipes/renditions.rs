@@ -45,7 +45,7 @@ pub(crate) async fn check_phone_videos(transcoding: &Path) {
         );
     }
     let page = page(&recipes).replace("PLAYS = false", "PLAYS = true");
-    let responses = browser::send_request(page, renditions.path(), recipes.len()).await;
+    let responses = browser::run_page(page, renditions.path(), recipes.len()).await;
     let violations = recipes
         .iter()
         .zip(responses)

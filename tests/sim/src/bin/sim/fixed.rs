@@ -82,11 +82,11 @@ pub(crate) unsafe extern "C" fn clock_gettime(id: clockid_t, time: *mut timespec
     } else {
         clock::now_ms()
     };
-    let reported = timespec {
+    let simulated = timespec {
         tv_sec: (base + now / 1_000).try_into().unwrap_or(0),
         tv_nsec: (now % 1_000 * 1_000_000).try_into().unwrap_or(0),
     };
     // SAFETY: the caller promises that it may be written.
-    unsafe { time.write(reported) };
+    unsafe { time.write(simulated) };
     0
 }

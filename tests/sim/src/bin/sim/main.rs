@@ -99,9 +99,9 @@ fn seconds(flags: &Flags) -> u64 {
 }
 
 fn one(flags: &Flags) -> Result<Outcome, String> {
-    let in_words = |error: std::io::Error| error.to_string();
+    let to_text = |error: std::io::Error| error.to_string();
     let trace = match &flags.trace {
-        Some(path) => Trace::to_file(path).map_err(in_words)?,
+        Some(path) => Trace::to_file(path).map_err(to_text)?,
         None => Trace::default(),
     };
     let spool = std::env::temp_dir().join(format!("yin-sim-{}", std::process::id()));
@@ -114,9 +114,9 @@ fn one(flags: &Flags) -> Result<Outcome, String> {
         learners: flags.learners,
         spool: spool.clone(),
     });
-    trace.finish().map_err(in_words)?;
+    trace.finish().map_err(to_text)?;
     if spool.exists() {
-        std::fs::remove_dir_all(&spool).map_err(in_words)?;
+        std::fs::remove_dir_all(&spool).map_err(to_text)?;
     }
     outcome
 }

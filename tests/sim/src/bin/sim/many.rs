@@ -87,9 +87,9 @@ impl Tally {
             }
         };
         *count += 1;
-        let reported = String::from_utf8_lossy(&output.stdout);
-        self.lost_writes += counted(&reported, "lost_writes: ");
-        print!("{reported}");
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        self.lost_writes += counted(&stdout, "lost_writes: ");
+        print!("{stdout}");
     }
 
     fn report(&self, took: Duration) -> ExitCode {
@@ -118,8 +118,8 @@ impl Tally {
 }
 
 /// Returns the number after `name` in the output of a run.
-fn counted(reported: &str, name: &str) -> u64 {
-    let rest = reported.split_once(name).map_or("", |(_, rest)| rest);
+fn counted(stdout: &str, name: &str) -> u64 {
+    let rest = stdout.split_once(name).map_or("", |(_, rest)| rest);
     let digits = rest.find(|it: char| !it.is_ascii_digit());
     rest[..digits.unwrap_or(rest.len())].parse().unwrap_or(0)
 }
