@@ -33,6 +33,7 @@ use super::network::Net;
 use super::panics;
 use super::record::Record;
 use super::run_config::{Profile, RunConfig};
+use super::script::{self, Script};
 use super::trace::{Trace, note};
 
 /// Time limit for the preparation, and for the clients' last requests.
@@ -51,6 +52,8 @@ pub struct Options {
     /// Minimum duration of the fault phase, in simulated seconds.
     pub seconds: u64,
     pub profile: Profile,
+    /// Replaces the random faults.
+    pub script: Option<&'static Script>,
     pub trace: Trace,
     /// Corrupts the history before the check. The checkers must find that.
     pub is_canary: bool,
@@ -168,6 +171,9 @@ impl World {
         };
         if let Some(learners) = options.learners {
             (run_config.voters, run_config.nodes) = (3, 3 + learners);
+        }
+        if options.script.is_some() {
+            script::configure(&mut run_config);
         }
         let run_config = Arc::new(run_config);
         let trace = options.trace.clone();

@@ -1,5 +1,5 @@
-//! Runs the simulator in CI: fixed seeds, seeds derived from `YIN_SEED`, and one seed twice to
-//! check determinism. `make sim` runs more.
+//! Runs the simulator in CI: fixed seeds, scripts, and one seed twice to check determinism.
+//! `make explore` and `make sim` run new seeds.
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -9,16 +9,9 @@ use harness::tier;
 const FIXED: (u64, u64) = (1, 50);
 /// Number of seeds with the profile `machines`.
 const MACHINES: &str = "8";
-/// Number of seeds that depend on `YIN_SEED`, normally and in long runs.
+/// Number of seeds that depend on `YIN_SEED`, in `make explore` and in long runs.
 const NEW: usize = 100;
 const NEW_LONG: usize = 1_000;
-
-/// Seeds that once showed a bug, with their profile: see `tests/TRACK-RECORD.md`.
-const FOUND: &[(u64, &str)] = &[
-    (1_795_478_002_133, "mixed"),
-    (1_795_493_289_043, "mixed"),
-    (2_273_428_130_455, "mixed"),
-];
 
 fn sim(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_sim"))
@@ -115,12 +108,25 @@ fn fixed_seeds_pass() {
         "machines",
     ]));
     println!("{machines}");
-    for (seed, profile) in FOUND {
-        passed(&sim(&["--seed", &seed.to_string(), "--profile", profile]));
+}
+
+#[test]
+fn scripts_reach_their_situations_and_pass() {
+    for script in sim::script::SCRIPTS {
+        let seed = tier::seed().to_string();
+        passed(&sim(&[
+            "--seed",
+            &seed,
+            "--seconds",
+            "1",
+            "--script",
+            script.name,
+        ]));
     }
 }
 
 #[test]
+#[ignore = "long: with a constant seed, these are only more fixed seeds; `make explore` varies it"]
 fn new_seeds_pass() {
     let first = (tier::seed() * 1_000).to_string();
     let count = if tier::is_long() { NEW_LONG } else { NEW };

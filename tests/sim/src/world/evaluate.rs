@@ -255,6 +255,12 @@ impl World {
         if ok_operations < 20 {
             return Verdict::Unknown(format!("only {ok_operations} operations succeeded"));
         }
+        if let Some(script) = self.options.script {
+            return match (script.is_reached)(&self.watch.coverage()) {
+                true => Verdict::Pass,
+                false => Verdict::Unknown(format!("{} was not reached", script.name)),
+            };
+        }
         if self.options.profile != Profile::Calm && (faults == 0 || elections < 2) {
             return Verdict::Unknown(format!("{faults} faults, {elections} elections"));
         }

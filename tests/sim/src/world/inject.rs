@@ -64,20 +64,27 @@ impl World {
         Ok(())
     }
 
-    fn inject(&mut self) -> StepResult {
+    /// Returns the next fault and its node.
+    fn next_fault(&mut self, nodes: &[u64], leader: Option<u64>) -> Option<(Kind, u64)> {
+        if let Some(script) = self.options.script {
+            let injected = usize::try_from(self.watch.coverage().faults).expect("a few faults");
+            return Some(script.faults[injected % script.faults.len()]);
+        }
         let kinds = Kind::of(self.options.profile);
-        let Some(kind) = self.faults.pick(&kinds).copied() else {
-            return Ok(());
-        };
+        let kind = self.faults.pick(&kinds).copied()?;
         let kind = match kind {
             other if self.run_config.is_planned => other,
             Kind::Members | Kind::Wipe if self.run_config.is_resized => Kind::Members,
             Kind::Members | Kind::Wipe => Kind::Wipe,
             other => other,
         };
+        Some((kind, self.target(nodes, leader)?))
+    }
+
+    fn inject(&mut self) -> StepResult {
         let nodes: Vec<u64> = self.hosts.keys().copied().collect();
         let leader = self.leader();
-        let Some(node) = self.target(&nodes, leader) else {
+        let Some((kind, node)) = self.next_fault(&nodes, leader) else {
             return Ok(());
         };
         note!(self.trace, "inject {kind:?} at n{node}, leader {leader:?}");

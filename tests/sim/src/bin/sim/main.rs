@@ -17,6 +17,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use sim::panics;
 use sim::run_config::Profile;
+use sim::script::{SCRIPTS, Script};
 use sim::trace::Trace;
 use sim::world::{self, Options, Outcome, Verdict};
 
@@ -46,6 +47,9 @@ pub(crate) struct Flags {
     /// Start with three voters and this many learners. By default, the seed chooses 3 to 7 voters.
     #[arg(long)]
     learners: Option<u64>,
+    /// Inject the faults of this script instead of random ones.
+    #[arg(long, value_parser = script, conflicts_with_all = ["profile", "learners"])]
+    script: Option<&'static Script>,
     /// Corrupt the recorded history before checking it. The checkers must detect that.
     #[arg(long)]
     canary: bool,
@@ -54,6 +58,20 @@ pub(crate) struct Flags {
 fn profile(name: &str) -> Result<Profile, String> {
     Profile::of(name)
         .ok_or_else(|| "mixed, calm, crashes, partitions, clocks, copies or machines".to_owned())
+}
+
+fn script(name: &str) -> Result<&'static Script, String> {
+    let names: Vec<_> = SCRIPTS.iter().map(|it| it.name).collect();
+    let found = SCRIPTS.iter().find(|it| it.name == name);
+    found.ok_or_else(|| names.join(", "))
+}
+
+/// Returns the argument that selects the faults.
+fn faults_argument(flags: &Flags) -> [&'static str; 2] {
+    match flags.script {
+        Some(script) => ["--script", script.name],
+        None => ["--profile", flags.profile.name()],
+    }
 }
 
 fn main() -> ExitCode {
@@ -109,6 +127,7 @@ fn one(flags: &Flags) -> Result<Outcome, String> {
         seed: flags.seed,
         seconds: seconds(flags),
         profile: flags.profile,
+        script: flags.script,
         trace: trace.clone(),
         is_canary: flags.canary,
         learners: flags.learners,
@@ -123,10 +142,10 @@ fn one(flags: &Flags) -> Result<Outcome, String> {
 
 fn again(flags: &Flags) -> String {
     format!(
-        "sim --seed {} --seconds {} --profile {}{}",
+        "sim --seed {} --seconds {} {}{}",
         flags.seed,
         seconds(flags),
-        flags.profile.name(),
+        faults_argument(flags).join(" "),
         flags
             .learners
             .map(|it| format!(" --learners {it}"))

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use sim::run_config::Profile;
 
-use crate::Flags;
+use crate::{Flags, faults_argument};
 
 /// The number of seeds by exit code.
 #[derive(Default)]
@@ -41,7 +41,8 @@ pub(crate) fn run(flags: &Flags) -> ExitCode {
         }
     };
     let mut tally = Tally {
-        has_power_cuts: matches!(flags.profile, Profile::Mixed | Profile::Crashes),
+        has_power_cuts: flags.script.is_none()
+            && matches!(flags.profile, Profile::Mixed | Profile::Crashes),
         ..Tally::default()
     };
     std::thread::scope(|scope| {
@@ -58,7 +59,7 @@ pub(crate) fn run(flags: &Flags) -> ExitCode {
 fn run_one(flags: &Flags, seed: u64) -> std::io::Result<Output> {
     let mut command = Command::new(std::env::current_exe()?);
     command.args(["--seed", &seed.to_string()]);
-    command.args(["--profile", flags.profile.name()]);
+    command.args(faults_argument(flags));
     command.args(flags.learners.map(|it| format!("--learners={it}")));
     if let Some(seconds) = flags.seconds {
         command.args(["--seconds", &seconds.to_string()]);
