@@ -9,7 +9,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use landlock::{CompatLevel, Compatible, Ruleset, RulesetAttr, Scope};
+use landlock::{AccessFs, CompatLevel, Compatible, Ruleset, RulesetAttr, Scope};
 use media::worker::enter_sandbox;
 use media::{ResourceLimits, limit_process};
 use seccompiler::{BpfProgram, SeccompAction, SeccompFilter, TargetArch, apply_filter};
@@ -66,15 +66,27 @@ fn decode(output: &Path) -> Output {
         .unwrap()
 }
 
-/// Whether Landlock on this machine forbids everything that is tried here, as it does since Linux
-/// 6.12.
+fn required_rules() -> Ruleset {
+    Ruleset::default().set_compatibility(CompatLevel::HardRequirement)
+}
+
+/// Whether this kernel has any version of Landlock.
 pub(crate) fn has_landlock() -> bool {
-    let all = Ruleset::default().set_compatibility(CompatLevel::HardRequirement);
-    let has = all.scope(Scope::Signal).is_ok();
-    if !has {
-        harness::tier::skip("needs Landlock as in Linux 6.12");
-    }
-    has
+    required_rules().handle_access(AccessFs::ReadFile).is_ok()
+}
+
+/// Returns the [`actions`] that this kernel's Landlock cannot forbid: signals before Linux 6.12, and truncation
+/// before 6.2.
+fn beyond_landlock() -> Vec<&'static str> {
+    let rules = [
+        ("signal", required_rules().scope(Scope::Signal)),
+        (
+            "truncate",
+            required_rules().handle_access(AccessFs::Truncate),
+        ),
+    ];
+    let unsupported = rules.into_iter().filter(|(_, rule)| rule.is_err());
+    unsupported.map(|(action, _)| action).collect()
 }
 
 #[test]
@@ -154,7 +166,7 @@ fn contents(folder: &Path) -> BTreeMap<String, String> {
     entries.map(read).collect()
 }
 
-/// Landlock alone is enough, and so is the filter of system calls. So each is also tried without
+/// The filter of system calls alone is enough, and so is a current Landlock. So each is also tried without
 /// the other.
 #[test]
 fn a_decoder_that_is_compromised_can_do_nothing() {
@@ -178,10 +190,23 @@ fn a_decoder_that_is_compromised_can_do_nothing() {
         let test = "sandbox::a_decoder_that_is_compromised_can_do_nothing";
         let done = without_syscalls(rejected, || run_again(test, folder.path()));
         let (output, stderr) = (text(&done.stdout), text(&done.stderr));
-        assert!(output.contains("could []"), "{warning}: {output}");
+        let possible = if rejected.contains(&SECCOMP) {
+            beyond_landlock()
+        } else {
+            Vec::new()
+        };
+        assert!(
+            output.contains(&format!("could {possible:?}")),
+            "{warning}: {output}"
+        );
         assert!(stderr.starts_with(warning), "{stderr}");
         assert_eq!(stderr.is_empty(), warning.is_empty(), "{stderr}");
-        let files = [("cover", ""), ("kept", "kept"), ("upload", "upload")];
+        let kept = if possible.contains(&"truncate") {
+            ""
+        } else {
+            "kept"
+        };
+        let files = [("cover", ""), ("kept", kept), ("upload", "upload")];
         let files = files.map(|(name, text)| (name.to_owned(), text.to_owned()));
         assert_eq!(contents(folder.path()), BTreeMap::from(files));
     }
@@ -213,8 +238,12 @@ async fn an_ffmpeg_that_is_compromised_reads_its_upload_and_changes_nothing() {
         .await
         .unwrap_err();
     let could = fs::read_to_string(file("cover")).unwrap();
-    let is_less = !has_landlock() && could == "read the upload\nread another file\nended\n";
-    assert!(could == "read the upload\nended\n" || is_less, "{could}");
+    let other = if has_landlock() {
+        ""
+    } else {
+        "read another file\n"
+    };
+    assert_eq!(could, format!("read the upload\n{other}ended\n"));
     if has_landlock() {
         // Now it may open files for writing, and only Landlock decides which. A second name outlasts the temporary file.
         fs::write(file("rendition"), "").unwrap();

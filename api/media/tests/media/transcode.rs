@@ -314,8 +314,11 @@ async fn ffmpeg_dies_with_the_server() {
 #[test]
 fn ffmpeg_on_the_path_is_used_only_in_a_sandbox() {
     use crate::sandbox::{LANDLOCK, SECCOMP, has_landlock, without_syscalls};
-    let (Some(ffmpeg), true) = (ffmpeg(), has_landlock()) else {
-        return;
+    let Some(ffmpeg) = ffmpeg() else { return };
+    let usual = if has_landlock() {
+        ""
+    } else {
+        "the sandbox lacks Landlock"
     };
     let folder = tempfile::tempdir().unwrap();
     let no_x264 = script(
@@ -324,9 +327,9 @@ fn ffmpeg_on_the_path_is_used_only_in_a_sandbox() {
     );
     let (path, nowhere) = (ffmpeg.parent().unwrap().as_os_str(), OsStr::new("/nowhere"));
     for (rejected, configured, path, makes_covers, problem) in [
-        (&[][..], None, path, true, ""),
+        (&[][..], None, path, has_landlock(), usual),
         (&[LANDLOCK], None, path, false, "the sandbox lacks Landlock"),
-        (&[SECCOMP], None, path, false, "the sandbox lacks seccomp"),
+        (&[SECCOMP], None, path, false, "seccomp ("),
         (&[LANDLOCK, SECCOMP], Some(&*ffmpeg), nowhere, true, ""),
         (&[], None, nowhere, false, "not found on PATH"),
         (&[], Some(Path::new("")), path, false, "disabled"),
