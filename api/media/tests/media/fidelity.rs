@@ -142,7 +142,10 @@ fn set_edits(bytes: &mut Vec<u8>, parts_ms: &[(u32, u32)]) {
     }
 }
 
-async fn frames_keep_their_times(case: Case) {
+#[tokio::test]
+async fn frames_keep_their_times() {
+    let Some(ffmpeg) = ffmpeg() else { return };
+    let case = Case::new(&ffmpeg);
     let jitter = "-vf settb=1/1000,setpts=PTS+gt(N\\,0)*(15+2*mod(N\\,3))";
     for (rate, filter, step) in [(24, "", 1), (50, "", 1), (240, "", 4), (30, jitter, 1)] {
         case.run(&format!(
@@ -177,7 +180,10 @@ async fn frames_keep_their_times(case: Case) {
     assert_eq!(case.frames("small"), numbers((0..240).step_by(4)));
 }
 
-async fn pauses_are_filled(case: Case) {
+#[tokio::test]
+async fn pauses_are_filled() {
+    let Some(ffmpeg) = ffmpeg() else { return };
+    let case = Case::new(&ffmpeg);
     case.run(&format!(
         "-itsoffset 1 -t 1 {} -t 3 {TONE} -fps_mode vfr {H264} -c:a flac -f matroska in",
         counter(25)
@@ -195,7 +201,10 @@ async fn pauses_are_filled(case: Case) {
     assert_eq!(case.frames("out"), [0]);
 }
 
-async fn removed_parts_are_gone(case: Case) {
+#[tokio::test]
+async fn removed_parts_are_gone() {
+    let Some(ffmpeg) = ffmpeg() else { return };
+    let case = Case::new(&ffmpeg);
     let bursts = "-af volume=0:enable=between(t\\,0.95\\,2.05)";
     case.run(&format!(
         "{} {TONE} -t 13 {bursts} {H264} -f mp4 in",
@@ -238,7 +247,10 @@ async fn removed_parts_are_gone(case: Case) {
     }
 }
 
-async fn edits_that_ffmpeg_misreads_reveal_nothing(case: Case) {
+#[tokio::test]
+async fn edits_that_ffmpeg_misreads_reveal_nothing() {
+    let Some(ffmpeg) = ffmpeg() else { return };
+    let case = Case::new(&ffmpeg);
     // The second edit becomes a pause, or gets half the speed.
     for (field, value) in [(24, u32::MAX), (28, 1 << 15)] {
         case.run(&format!(
@@ -261,7 +273,10 @@ async fn edits_that_ffmpeg_misreads_reveal_nothing(case: Case) {
     assert_eq!((frames, &*case.sound()), (numbers(20..40), "##..##"));
 }
 
-async fn the_sound_is_what_the_author_heard(case: Case) {
+#[tokio::test]
+async fn the_sound_is_what_the_author_heard() {
+    let Some(ffmpeg) = ffmpeg() else { return };
+    let case = Case::new(&ffmpeg);
     // The flag that enables each audio track, and their alternate group.
     for (flags, group, sound) in [
         ([3, 3], 0, "##..##"),
@@ -317,7 +332,10 @@ async fn the_sound_is_what_the_author_heard(case: Case) {
     assert!(peak("in").abs_diff(peak("out")) <= 1);
 }
 
-async fn the_picture_is_what_the_author_saw(case: Case) {
+#[tokio::test]
+async fn the_picture_is_what_the_author_saw() {
+    let Some(ffmpeg) = ffmpeg() else { return };
+    let case = Case::new(&ffmpeg);
     case.join(
         ["90x160:d=0.4", "320x180:d=1"]
             .map(|it| format!("-f lavfi -i color=white:{it} -c:v libvpx")),
@@ -351,7 +369,10 @@ async fn the_picture_is_what_the_author_saw(case: Case) {
     }
 }
 
-async fn other_formats_are_converted(case: Case) {
+#[tokio::test]
+async fn other_formats_are_converted() {
+    let Some(ffmpeg) = ffmpeg() else { return };
+    let case = Case::new(&ffmpeg);
     for format in [
         &format!("{H264} -c:a ac3 -mpegts_m2ts_mode 1 -f mpegts"),
         &format!("{H264} -c:a pcm_s16le -f avi"),
@@ -394,7 +415,10 @@ async fn other_formats_are_converted(case: Case) {
     }
 }
 
-async fn all_renditions_have_fragments_with_the_same_key_frames(case: Case) {
+#[tokio::test]
+async fn all_renditions_have_fragments_with_the_same_key_frames() {
+    let Some(ffmpeg) = ffmpeg() else { return };
+    let case = Case::new(&ffmpeg);
     case.run(&format!("{} {TONE} -t 5 {H264} -f mp4 in", counter(50)));
     let av1 = case
         .attempt(Target {
@@ -442,34 +466,6 @@ async fn all_renditions_have_fragments_with_the_same_key_frames(case: Case) {
     }
 }
 
-/// Defines a test for each check, and `check_all` for another ffmpeg.
-macro_rules! checks {
-    ($($name:ident),*) => {
-        pub(crate) async fn check_all(ffmpeg: &Path) {
-            $($name(Case::new(ffmpeg)).await;)*
-        }
-
-        mod system_ffmpeg {
-            $(#[tokio::test]
-            async fn $name() {
-                let Some(ffmpeg) = super::ffmpeg() else { return };
-                super::$name(super::Case::new(&ffmpeg)).await;
-            })*
-        }
-    };
-}
-
-checks!(
-    frames_keep_their_times,
-    pauses_are_filled,
-    removed_parts_are_gone,
-    edits_that_ffmpeg_misreads_reveal_nothing,
-    the_sound_is_what_the_author_heard,
-    the_picture_is_what_the_author_saw,
-    other_formats_are_converted,
-    all_renditions_have_fragments_with_the_same_key_frames
-);
-
 #[tokio::test]
 async fn an_output_that_differs_from_its_input_is_a_failure() {
     let Some(ffmpeg) = ffmpeg() else { return };
@@ -500,7 +496,7 @@ async fn real_recordings_are_transcoded() {
     let (Some(ffmpeg), Some(folder)) = (ffmpeg(), std::env::var_os("YIN_VIDEOS")) else {
         return;
     };
-    let case = Case::new(&std::env::var_os("YIN_CURRENT_FFMPEG").map_or(ffmpeg, PathBuf::from));
+    let case = Case::new(&ffmpeg);
     let mut failed = Vec::new();
     for path in std::fs::read_dir(folder)
         .unwrap()

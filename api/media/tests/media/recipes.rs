@@ -7,7 +7,7 @@
 mod edit;
 mod picture;
 mod recipe;
-pub(crate) mod renditions;
+mod renditions;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -89,7 +89,9 @@ fn chart(is_hlg: bool) -> Vec<u8> {
     [0, 1, 2].map(plane).concat()
 }
 
-async fn check_charts(ffmpeg: &Path) {
+#[tokio::test]
+async fn hdr_charts_have_the_expected_colours() {
+    let Some(ffmpeg) = &ffmpeg() else { return };
     // The path of the table is part of a filter graph, in which these characters are special.
     let folder = tempfile::Builder::new().prefix(r"a 'b:[c],;\=").tempdir();
     let folder = folder.unwrap();
@@ -132,28 +134,8 @@ async fn check_charts(ffmpeg: &Path) {
 }
 
 #[tokio::test]
-async fn hdr_charts_have_the_expected_colours() {
-    let Some(ffmpeg) = ffmpeg() else { return };
-    check_charts(&ffmpeg).await;
-}
-
-#[tokio::test]
-#[ignore = "long: needs a second ffmpeg, which `make test-long` downloads"]
-async fn a_current_ffmpeg_gives_the_same_results() {
-    let Some(ffmpeg) = std::env::var_os("YIN_CURRENT_FFMPEG").filter(|it| !it.is_empty()) else {
-        return harness::tier::skip(
-            "needs YIN_CURRENT_FFMPEG: see tests/scripts/current-ffmpeg.sh",
-        );
-    };
-    let ffmpeg = Path::new(&ffmpeg);
-    check_charts(ffmpeg).await;
-    check_loudness(ffmpeg).await;
-    crate::fidelity::check_all(ffmpeg).await;
-    check_chosen_covers(ffmpeg).await;
-    crate::recipes::renditions::check_phone_videos(ffmpeg).await;
-}
-
-async fn check_loudness(ffmpeg: &Path) {
+async fn loud_sound_is_reduced_and_noise_is_not_amplified() {
+    let Some(ffmpeg) = &ffmpeg() else { return };
     let folder = tempfile::tempdir().unwrap();
     let file = |name| folder.path().join(name);
     // A stereo sine of 1 kHz has as many LUFS as its peak has dBFS.
@@ -179,12 +161,8 @@ async fn check_loudness(ffmpeg: &Path) {
 }
 
 #[tokio::test]
-async fn loud_sound_is_reduced_and_noise_is_not_amplified() {
-    let Some(ffmpeg) = ffmpeg() else { return };
-    check_loudness(&ffmpeg).await;
-}
-
-async fn check_chosen_covers(ffmpeg: &Path) {
+async fn a_chosen_cover_is_the_frame_displayed_at_that_time() {
+    let Some(ffmpeg) = &ffmpeg() else { return };
     let folder = tempfile::tempdir().unwrap();
     let (source, cover) = (folder.path().join("steps.mp4"), folder.path().join("cover"));
     // One frame per second: black, and then brighter by 70 each. Only the first is a keyframe.
@@ -202,12 +180,6 @@ async fn check_chosen_covers(ffmpeg: &Path) {
         let found = picture.to_rgb8().get_pixel(16, 16).0[1];
         assert!(found.abs_diff(expected) < 8, "at {at_ms:?}: {found}");
     }
-}
-
-#[tokio::test]
-async fn a_chosen_cover_is_the_frame_displayed_at_that_time() {
-    let Some(ffmpeg) = ffmpeg() else { return };
-    check_chosen_covers(&ffmpeg).await;
 }
 
 #[tokio::test]

@@ -168,11 +168,9 @@ async fn a_codec_we_do_not_decode_waits_for_ffmpeg() {
     assert_eq!(same, clip);
     assert!(cause.contains("No such file"), "{cause}");
 
-    let ffmpeg = PathBuf::from("/usr/bin/ffmpeg");
-    if !ffmpeg.exists() {
-        harness::tier::skip("needs /usr/bin/ffmpeg");
+    let Some(ffmpeg) = crate::recipes::ffmpeg() else {
         return;
-    }
+    };
     for name in ["hevc.mp4", "vp9.webm"] {
         let with = CoverWorker {
             ffmpeg: Some(ffmpeg.clone()),

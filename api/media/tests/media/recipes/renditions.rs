@@ -1,8 +1,6 @@
 //! Transcodes videos of the table, and checks in headless Chromium that each rendition plays to its end, upright,
 //! in the right colours, and with sound if its source has any.
 
-use std::path::Path;
-
 use image::RgbImage;
 
 use super::picture::corners;
@@ -12,7 +10,8 @@ use crate::browser;
 use crate::transcode::transcoder;
 
 /// Checks the recipes that imitate files of real phones, and a browser's recording.
-pub(crate) async fn check_phone_videos(transcoding: &Path) {
+#[tokio::test]
+async fn slow_renditions_of_phone_videos_play_in_chromium() {
     let Some(ffmpeg) = ffmpeg() else { return };
     if harness::tier::lacks(&["chromium"]) {
         return;
@@ -20,7 +19,7 @@ pub(crate) async fn check_phone_videos(transcoding: &Path) {
     let mut recipes = recipes();
     recipes.retain(|it| it.name.starts_with("device-") || it.name == "recorded-vp8.webm");
     let (sources, renditions) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let transcoder = transcoder(transcoding);
+    let transcoder = transcoder(&ffmpeg);
     for recipe in &recipes {
         let source = recipe.make(&ffmpeg, sources.path()).unwrap();
         let clip = media::inspect(&source).unwrap();
@@ -74,10 +73,4 @@ fn compare(recipe: &Recipe, seen: &PlaybackResult) -> Result<(), String> {
         true => Ok(()),
         false => Err(format!("the peak of its sound is {}", seen.audio_peak)),
     }
-}
-
-#[tokio::test]
-async fn slow_renditions_of_phone_videos_play_in_chromium() {
-    let Some(ffmpeg) = ffmpeg() else { return };
-    check_phone_videos(&ffmpeg).await;
 }
