@@ -8,6 +8,7 @@ mod error;
 mod filters;
 mod frames;
 mod ladder;
+mod log;
 mod probe;
 mod rendition;
 mod sound;

@@ -2,13 +2,16 @@
 
 use std::ffi::OsString;
 use std::io::Write;
+use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
-use std::sync::{Mutex, Once};
+use std::sync::Once;
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::process::Command;
+use rustix::net::{AddressFamily, SocketFlags, SocketType, socketpair};
+use tokio::io::AsyncReadExt;
+use tokio::net::UnixDatagram;
+use tokio::process::{ChildStdout, Command};
 
 /// The exit code of a child that could not do its work (`EX_OSERR`). It differs from ffmpeg's codes.
 pub(crate) const EXIT_CHILD_FAILED: u8 = 71;
@@ -16,8 +19,16 @@ pub(crate) const EXIT_CHILD_FAILED: u8 = 71;
 const WITHOUT: &str = "cover: without ";
 /// Limit for each of the child's two output streams.
 const OUTPUT_BYTES_MAX: usize = 16 << 10;
-/// Longer lines are truncated.
-const LINE_BYTES_MAX: usize = 1024;
+/// The rest of a longer write to standard error is lost.
+const WRITE_BYTES_MAX: usize = 64 << 10;
+
+/// A part of what a child prints.
+#[derive(Clone, Copy)]
+pub(crate) enum Printed<'a> {
+    Stdout(&'a [u8]),
+    /// Exactly one write.
+    Stderr(&'a [u8]),
+}
 
 /// Why there is no report: a fault of the child or of the machine. It says nothing about the video;
 /// [`crate::inspect`] can still read that, without a cover.
@@ -85,19 +96,20 @@ pub(crate) fn print_missing(missing: &[String]) {
     }
 }
 
-/// Runs `<program> <args> <input> <output>` with an empty environment, and passes each line of its standard
-/// output and error to `on_line`. The child is killed after `timeout`, or when the future is dropped.
+/// Runs `<program> <args> <input> <output>` with an empty environment, and passes its standard
+/// output and error to `on_output`. The child is killed after `timeout`, or when the future is dropped.
 pub(crate) async fn run(
     program: &Path,
     args: &[OsString],
     files: [&Path; 2],
     timeout: Duration,
-    on_line: impl FnMut(&str),
+    on_output: impl FnMut(Printed<'_>),
 ) -> Result<ChildOutput, CoverWorkerError> {
     let start = |error: std::io::Error| CoverWorkerError::Start {
         program: program.display().to_string(),
         reason: error.to_string(),
     };
+    let (stderr, writer) = message_channel().map_err(start)?;
     let mut child = Command::new(program)
         .args(args)
         .args(files)
@@ -105,16 +117,14 @@ pub(crate) async fn run(
         .current_dir("/")
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
+        .stderr(writer)
         .process_group(0)
         .kill_on_drop(true)
         .spawn()
         .map_err(start)?;
-    let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
-    let on_line = Mutex::new(on_line);
-    let on_line = |line: &str| on_line.lock().expect("a panic ends both readers")(line);
+    let stdout = child.stdout.take().expect("it is piped");
     let all = async {
-        let (stdout, stderr) = tokio::join!(drain(stdout, on_line), drain(stderr, on_line));
+        let [stdout, stderr] = drain(stdout, stderr, on_output).await;
         (child.wait().await, stdout, stderr)
     };
     let Ok((status, stdout, stderr)) = tokio::time::timeout(timeout, all).await else {
@@ -131,24 +141,38 @@ pub(crate) async fn run(
     })
 }
 
-/// Reads a stream to its end, so that the writer does not block, and returns its first bytes.
-async fn drain(stream: Option<impl AsyncRead + Unpin>, mut on_line: impl FnMut(&str)) -> Vec<u8> {
-    let (mut beginning, mut line) = (Vec::new(), Vec::new());
-    let Some(mut stream) = stream else {
-        return beginning;
-    };
-    let mut buffer = vec![0; 4096];
-    // A broken pipe counts as the end of the stream.
-    while let Ok(bytes @ 1..) = stream.read(&mut buffer).await {
-        let space = OUTPUT_BYTES_MAX - beginning.len();
-        beginning.extend_from_slice(&buffer[..bytes.min(space)]);
-        for part in buffer[..bytes].split_inclusive(|byte| *byte == b'\n') {
-            line.extend_from_slice(&part[..part.len().min(LINE_BYTES_MAX - line.len())]);
-            if part.ends_with(b"\n") {
-                on_line(String::from_utf8_lossy(&line).trim_end());
-                line.clear();
-            }
-        }
+/// Returns both ends of a channel that, unlike a pipe, keeps separate writes apart.
+fn message_channel() -> std::io::Result<(UnixDatagram, OwnedFd)> {
+    let (reader, writer) = socketpair(
+        AddressFamily::UNIX,
+        SocketType::SEQPACKET,
+        SocketFlags::CLOEXEC,
+        None,
+    )?;
+    let reader = std::os::unix::net::UnixDatagram::from(reader);
+    reader.set_nonblocking(true)?;
+    Ok((UnixDatagram::from_std(reader)?, writer))
+}
+
+/// Reads both streams to their ends, so that the writer does not block, and returns their first bytes.
+async fn drain(
+    mut stdout: ChildStdout,
+    stderr: UnixDatagram,
+    mut on_output: impl FnMut(Printed<'_>),
+) -> [Vec<u8>; 2] {
+    let (mut beginnings, mut is_open) = ([Vec::new(), Vec::new()], [true; 2]);
+    let (mut chunk, mut message) = (vec![0; 4096], vec![0; WRITE_BYTES_MAX]);
+    loop {
+        // An error counts as the end of the stream.
+        let (stream, printed) = tokio::select! {
+            read = stdout.read(&mut chunk), if is_open[0] => (0, Printed::Stdout(&chunk[..read.unwrap_or(0)])),
+            read = stderr.recv(&mut message), if is_open[1] => (1, Printed::Stderr(&message[..read.unwrap_or(0)])),
+            else => return beginnings,
+        };
+        let (Printed::Stdout(bytes) | Printed::Stderr(bytes)) = printed;
+        is_open[stream] = !bytes.is_empty();
+        let space = OUTPUT_BYTES_MAX - beginnings[stream].len();
+        beginnings[stream].extend_from_slice(&bytes[..bytes.len().min(space)]);
+        on_output(printed);
     }
-    beginning
 }

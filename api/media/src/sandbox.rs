@@ -47,6 +47,14 @@ pub fn limit_process(limits: &ResourceLimits) -> std::io::Result<()> {
     Ok(())
 }
 
+/// Returns whether this machine may reject an allocation within `limits`: by a lower limit of the operator's, or by
+/// strict accounting. Otherwise, a machine without free memory kills a process instead.
+pub(crate) fn restricts_memory(limits: &ResourceLimits) -> bool {
+    let allowed = rustix::process::getrlimit(Resource::As).maximum;
+    allowed.is_some_and(|it| it < limits.memory_bytes)
+        || std::fs::read("/proc/sys/vm/overcommit_memory").is_ok_and(|it| it.starts_with(b"2"))
+}
+
 /// Restricts this thread, and those that it starts, to what a decoder with open files needs: read,
 /// write, allocate memory and exit. It can't reach any other file, the network or another process.
 ///

@@ -56,7 +56,7 @@ impl Transcoder {
         };
         let invocation = Invocation {
             args: words(&format!(
-                "-nostdin -v error -filter_threads 1 -threads 1 -f {format} -i {INPUT} \
+                "-nostdin -hide_banner -nostats -filter_threads 1 -threads 1 -f {format} -i {INPUT} \
                  -vf scale='min(if(gt(a,1),480,270),iw)':'min(480,ih)':force_original_aspect_ratio=decrease \
                  -pix_fmt yuvj420p -frames:v 1 -threads 1 -q:v 8 -f image2pipe -c:v mjpeg pipe:1"
             )),

@@ -38,9 +38,14 @@ impl TranscodeError {
     }
 
     /// Classifies a run by its status and its last lines of output. ffmpeg 5.1 may exit with 0 after a write error.
-    pub(super) fn check(status: ExitStatus, printed: &str) -> Result<(), Self> {
-        const MACHINE_FAULTS: [&str; 9] = [
-            "Cannot allocate memory",
+    ///
+    /// A failed allocation is the fault of the file, which declares too large a size, unless the machine `restricts_memory`.
+    pub(super) fn check(
+        status: ExitStatus,
+        printed: &str,
+        restricts_memory: impl FnOnce() -> bool,
+    ) -> Result<(), Self> {
+        const MACHINE_FAULTS: [&str; 8] = [
             "Disk quota exceeded",
             "Input/output error",
             "No space left on device",
@@ -50,6 +55,7 @@ impl TranscodeError {
             "Structure needs cleaning",
             "Too many open files",
         ];
+        let lacked_memory = printed.contains("Cannot allocate memory");
         let is_transient = match (status.signal(), status.code()) {
             // A limit on CPU time, the OOM killer, or an operator.
             (Some(libc::SIGKILL | libc::SIGTERM | libc::SIGINT), _) => true,
@@ -57,10 +63,10 @@ impl TranscodeError {
             (_, Some(code)) if [EXIT_CHILD_FAILED.into(), 127, 255].contains(&code) => true,
             _ => MACHINE_FAULTS.iter().any(|fault| printed.contains(fault)),
         };
-        if is_transient {
+        if is_transient || (lacked_memory && restricts_memory()) {
             return Err(Self::retry(format!("{status}: {printed}")));
         }
-        if status.success() {
+        if status.success() && !lacked_memory {
             return Ok(());
         }
         tracing::info!(%status, printed, "ffmpeg rejected a video");
@@ -96,12 +102,20 @@ mod tests {
                 true,
             ),
             (exit(1), "Error writing: Read-only file system", true),
+            (exit(0), "file:in: Cannot allocate memory", false),
+            (
+                exit(244),
+                "Error opening input: Cannot allocate memory",
+                false,
+            ),
             (exit(127), "error while loading shared libraries", true),
             (ExitStatus::from_raw(libc::SIGKILL), "", true),
         ] {
-            let error = TranscodeError::check(status, printed).unwrap_err();
+            let error = TranscodeError::check(status, printed, || false).unwrap_err();
             let found = matches!(error, TranscodeError::Retry { .. });
             assert_eq!(found, is_retried, "{status}: {printed}");
         }
+        let restricted = TranscodeError::check(exit(0), "Cannot allocate memory", || true);
+        assert!(matches!(restricted, Err(TranscodeError::Retry { .. })));
     }
 }

@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::error::TranscodeError;
+use super::log::ALPHA_TAG;
 use super::sound::{Loudness, extraction_args};
 use super::timeline::{ROUNDING, SECOND};
 use super::transcoder::{Invocation, OutputAccess, Transcoder, in_background, input_args, words};
@@ -112,12 +113,12 @@ impl Description {
         self.is_complete |= line.starts_with("Stream mapping");
         let line = Some(line.trim_start()).filter(|_| !self.is_complete)?;
         self.has_alpha |=
-            line.to_ascii_lowercase().starts_with("alpha_mode") && line.ends_with('1');
+            line == ALPHA_TAG && self.video.as_ref().is_some_and(|it| it.starts_with("vp"));
         self.is_sideways |= line.contains("rotation of") && line.ends_with("90.00 degrees");
         let stream = line.strip_prefix("Stream #0:")?;
         if let Some((_, video)) = stream
             .split_once(": Video: ")
-            .filter(|_| !line.contains("(attached pic)"))
+            .filter(|it| !it.1.contains("(attached pic)"))
         {
             self.video.get_or_insert_with(|| video.to_owned());
         }

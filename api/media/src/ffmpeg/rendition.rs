@@ -25,7 +25,7 @@ use crate::sandbox::ResourceLimits;
 
 /// ffmpeg's default AAC coder takes several times as long.
 const AAC: &str = "-c:a aac -aac_coder fast";
-const MUXER: &str = "-map_metadata -1 -map_chapters -1 -max_muxing_queue_size 4096 -video_track_timescale 90000 -f mp4";
+const MUXER: &str = "-max_muxing_queue_size 4096 -video_track_timescale 90000 -f mp4";
 
 /// An MP4 file with AAC or no sound: upright, SDR, with the index first and without the source's metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -324,7 +324,7 @@ impl Transcoder {
         };
         let invocation = Invocation {
             args: words(&format!(
-                "{} -v error -vf {},scale={width}:{height},setsar=1 {VARIABLE_RATE} {} {audio} {MUXER} -y {OUTPUT}",
+                "{} -vf {},scale={width}:{height},setsar=1 {VARIABLE_RATE} {} {audio} {MUXER} -y {OUTPUT}",
                 input_args(clip.kind, ""),
                 timeline.rate_filter("key"),
                 encoder(&timeline, Codec::H264, kbps, false).args(),

@@ -59,7 +59,7 @@ pub(super) fn extraction_args(
              atrim=start={start}us:end={end}us,{METER} "));
     let filters: String = filters.collect();
     format!(
-        "{filters} -c:a flac -sample_fmt s16 -compression_level 0 -frame_size 480 -map_metadata -1 -map_chapters -1 \
+        "{filters} -c:a flac -sample_fmt s16 -compression_level 0 -frame_size 480 \
          -max_muxing_queue_size 65536 -f matroska -y {OUTPUT}"
     )
 }

@@ -1,6 +1,5 @@
 //! Runs ffmpeg in the sandbox: the side of the server, and that of the child.
 
-use std::collections::VecDeque;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::os::unix::process::CommandExt;
@@ -11,12 +10,13 @@ use serde::{Deserialize, Serialize};
 
 use super::error::TranscodeError;
 use super::ladder::Codec;
+use super::log::Log;
 use crate::clip::Clip;
 use crate::container::Container;
 use crate::inspect::inspect;
 use crate::invalid::InvalidVideo;
 use crate::process::{self, ChildOutput, print_missing};
-use crate::sandbox::{ResourceLimits, limit_process, sandbox_program};
+use crate::sandbox::{ResourceLimits, limit_process, restricts_memory, sandbox_program};
 
 /// Precedes the [`Invocation`] in the child's arguments.
 pub(crate) const FLAG: &str = "--ffmpeg";
@@ -126,36 +126,23 @@ impl Transcoder {
             .map(drop)
     }
 
-    /// Runs ffmpeg, and fails unless it succeeds. `on_line` receives each line that it prints.
+    /// Runs ffmpeg, and fails unless it succeeds. `on_line` receives the lines that [`Log`] passes on.
     pub(super) async fn run(
         &self,
         invocation: &Invocation,
         files: [&Path; 2],
         timeout: Duration,
-        mut on_line: impl FnMut(&str),
+        on_line: impl FnMut(&str),
     ) -> Result<ChildOutput, TranscodeError> {
-        const LAST_LINES: usize = 48;
         let message = (std::process::id(), &self.ffmpeg, invocation);
         let message = serde_json::to_string(&message).map_err(TranscodeError::retry)?;
         let args = [&self.args[..], &[FLAG.into(), message.into()]].concat();
-        let mut last = VecDeque::new();
-        let on_line = |line: &str| {
-            on_line(line);
-            // Progress reports have the form `key=value`.
-            let is_progress = line
-                .split_once('=')
-                .is_some_and(|(key, _)| !key.contains(' '));
-            // Lists of packets and frames would displace the errors.
-            let is_listing = line.starts_with(|it: char| it.is_ascii_digit())
-                || line.starts_with("[Parsed_showinfo");
-            if !is_progress && !is_listing {
-                last.push_back(line.to_owned());
-                last.drain(..last.len().saturating_sub(LAST_LINES));
-            }
-        };
-        let child = process::run(&self.program, &args, files, timeout, on_line).await;
+        let mut log = Log::new(invocation.args.iter().any(|it| it == INPUT), on_line);
+        let child = process::run(&self.program, &args, files, timeout, |it| log.read(it)).await;
         let child = child.map_err(TranscodeError::retry)?;
-        TranscodeError::check(child.status, &last.make_contiguous().join("\n"))?;
+        TranscodeError::check(child.status, &log.errors(), || {
+            restricts_memory(&invocation.limits)
+        })?;
         Ok(child)
     }
 
@@ -212,6 +199,10 @@ pub(crate) fn exec(message: &OsStr, input: &Path, output: &Path) -> std::io::Res
     limit_process(&invocation.limits)?;
     let mut command = std::process::Command::new(&ffmpeg);
     for argument in &invocation.args {
+        // No output gets the upload's tags. ffmpeg would also print them again.
+        if [OUTPUT, "pipe:1", "-"].contains(&argument.as_str()) {
+            command.args(["-map_metadata", "-1", "-map_chapters", "-1"]);
+        }
         let url = |path: &Path| [OsStr::new("file:"), path.as_os_str()].join(OsStr::new(""));
         command.arg(match argument.as_str() {
             INPUT => url(input),

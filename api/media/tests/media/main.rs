@@ -13,6 +13,7 @@ mod hostile;
 mod phones;
 mod recipes;
 mod sandbox;
+mod tags;
 mod transcode;
 mod worker;
 

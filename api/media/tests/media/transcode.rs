@@ -242,6 +242,7 @@ async fn faults_of_the_file_are_final_and_others_are_retried() {
 async fn a_cover_whose_correction_was_interrupted_reports_it() {
     let folder = tempfile::tempdir().unwrap();
     let body = r#"case "$*" in *lut3d*) exit 255;; esac
+        echo "Input #0, mov" >&2
         echo "  Stream #0:0: Video: hevc, yuv420p10le(tv, bt2020nc/bt2020/smpte2084)" >&2; printf '\377\330\377'"#;
     let ffmpeg = script(folder.path(), body);
     let (source, cover) = (fixture("hevc.mp4"), folder.path().join("cover"));
