@@ -11,7 +11,7 @@ use super::filters::{ROUNDED, source_colors};
 use super::ladder::{self, AUDIO_KBPS, Codec, DEFAULT_HEIGHT_MAX, Encoder};
 use super::probe::{self, Dimensions, FRAMES_MAX, Frame, Packets, SHOW_FRAMES, Source, TIME_MAX};
 use super::sound::{self, Loudness};
-use super::timeline::{ROUNDING, RateLimit, SECOND, Timeline, VARIABLE_RATE};
+use super::timeline::{ROUNDING, RateLimit, SECOND, Timeline};
 use super::tone_map::{TableFile, Transfer};
 use super::transcoder::{
     Invocation, OUTPUT, OutputAccess, ScratchFile, Transcoder, in_background, input_args,
@@ -324,9 +324,10 @@ impl Transcoder {
         };
         let invocation = Invocation {
             args: words(&format!(
-                "{} -vf {},scale={width}:{height},setsar=1 {VARIABLE_RATE} {} {audio} {MUXER} -y {OUTPUT}",
+                "{} -vf {},scale={width}:{height},setsar=1 {} {} {audio} {MUXER} -y {OUTPUT}",
                 input_args(clip.kind, ""),
                 timeline.rate_filter("key"),
+                timeline.variable_rate_args(),
                 encoder(&timeline, Codec::H264, kbps, false).args(),
             )),
             limits: limits(source, &timeline, 0, &target),

@@ -130,6 +130,18 @@ impl Timeline {
         format!("trim=start_pts={start}:end_pts={end}")
     }
 
+    /// Returns the output options that keep the times of frames.
+    pub(super) fn variable_rate_args(&self) -> String {
+        // In ffmpeg 7, `setpts` clears the durations, and the edit list would end before the last frame.
+        let duration = format!(
+            "if(gt(DURATION,0),DURATION,{}/{SECOND}/TB)",
+            self.output_interval()
+        );
+        format!(
+            "-fps_mode vfr -enc_time_base:v 1/90000 -bsf:v setts=pts=PTS:dts=DTS:duration='{duration}'"
+        )
+    }
+
     /// Returns the last filters, which make the rendition begin at 0, and the output options that belong to them.
     pub(super) fn output(&self, shift: i64) -> (String, String) {
         let (first, start) = (self.frames[0] + shift + ROUNDING, self.span.start + shift);
@@ -137,7 +149,7 @@ impl Timeline {
         if !self.has_pauses() {
             return (
                 format!("settb=AVTB,setpts='{moved}'"),
-                VARIABLE_RATE.to_owned(),
+                self.variable_rate_args(),
             );
         }
         // A frame takes the next step if that is near. Rounding alone would drop and repeat frames that jitter.
@@ -162,6 +174,3 @@ impl Timeline {
         self.frames.iter().filter(is_missing).count() * 20 <= self.frames.len()
     }
 }
-
-/// The output options that keep the times of frames.
-pub(super) const VARIABLE_RATE: &str = "-fps_mode vfr -enc_time_base:v 1/90000";

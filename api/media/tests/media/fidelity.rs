@@ -91,7 +91,14 @@ impl Case {
         self.run(&format!("-ignore_editlist 1 -i {file} -vf {filter},extractplanes=y,crop=1:1:8:8 -fps_mode passthrough -f rawvideo -"))
     }
 
+    /// Returns the numbers of a rendition's frames, and asserts that players show them all.
     fn frames(&self, file: &str) -> Vec<usize> {
+        let clip = media::inspect(&self.path(file)).unwrap();
+        assert!(!clip.has_hidden_content, "{file}: {clip:?}");
+        self.stored_frames(file)
+    }
+
+    fn stored_frames(&self, file: &str) -> Vec<usize> {
         let halves = "-vf extractplanes=y,scale=2:1:flags=area:in_range=pc:out_range=pc -fps_mode passthrough";
         let levels = self.run(&format!(
             "-ignore_editlist 1 -i {file} {halves} -f rawvideo -"
@@ -156,11 +163,6 @@ async fn frames_keep_their_times() {
         assert_eq!(
             case.frames("out"),
             numbers((0..rate as usize).step_by(step))
-        );
-        assert!(
-            !media::inspect(&case.path("out"))
-                .unwrap()
-                .has_hidden_content
         );
     }
     case.run(&format!(
@@ -459,7 +461,7 @@ async fn all_renditions_have_fragments_with_the_same_key_frames() {
         )
         .unwrap();
         assert_eq!(
-            case.frames("tail"),
+            case.stored_frames("tail"),
             case.frames(file)[4 * frames..],
             "{file}"
         );
