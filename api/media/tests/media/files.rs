@@ -1,5 +1,6 @@
 //! Facts and covers of whole files, one for each usual kind of video.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use image::RgbImage;
@@ -155,10 +156,11 @@ fn h264_covers_show_the_first_picture() {
         "quicktime.mov",
         "recorded.mkv",
     ];
-    for name in names {
-        assert_eq!(cover_of(name).dimensions(), (360, 640), "{name}");
+    let covers = BTreeMap::from(names.map(|name| (name, cover_of(name))));
+    for (name, cover) in &covers {
+        assert_eq!(cover.dimensions(), (360, 640), "{name}");
     }
-    let three = cover_of("clip3.mp4");
+    let three = &covers["clip3.mp4"];
     for (x, y, expected) in [
         (10, 600, [0xf0, 0xe6, 0xd2]),
         (180, 490, [0xc0, 0x30, 0x20]),
@@ -170,19 +172,19 @@ fn h264_covers_show_the_first_picture() {
         );
     }
     assert!(
-        difference(&three, &cover_of("fragmented.mp4")) < 1.0,
+        difference(three, &covers["fragmented.mp4"]) < 1.0,
         "the same stream in fragments"
     );
     assert!(
-        difference(&cover_of("clip1.mp4"), &cover_of("quicktime.mov")) < 1.0,
+        difference(&covers["clip1.mp4"], &covers["quicktime.mov"]) < 1.0,
         "the same stream in QuickTime"
     );
     assert!(
-        difference(&three, &cover_of("recorded.mkv")) < 1.0,
+        difference(three, &covers["recorded.mkv"]) < 1.0,
         "the same stream as a browser records it"
     );
     assert!(
-        difference(&three, &cover_of("clip1.mp4")) > 30.0,
+        difference(three, &covers["clip1.mp4"]) > 30.0,
         "the measure tells pictures apart"
     );
 }

@@ -34,10 +34,10 @@ fn cleaning_removes_private_metadata_and_changes_no_packet() {
         let name = old.file_name().unwrap().to_string_lossy();
         let bytes = cleaned(&std::fs::read(old).unwrap()).unwrap();
         let (_dir, new) = file_of(&bytes);
-        let before = private_tags(old);
+        let [before, after] = private_tags([old, &new]);
         println!("{name}: {} private tags before cleaning", before.len());
         assert!(real.is_some() || !before.is_empty(), "{name}");
-        assert_eq!(private_tags(&new), [""; 0], "{name}");
+        assert_eq!(after, [""; 0], "{name}");
         assert!(!bytes.windows(6).any(|text| text == b"SECRET"), "{name}");
 
         let (old, new) = (streams(old, &name), streams(&new, &name));
@@ -61,19 +61,26 @@ fn output(command: &mut Command) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// Returns the private tags that have a value. `-ee3` also searches the H.264 stream.
-fn private_tags(path: &Path) -> Vec<String> {
+/// Returns each file's private tags that have a value. `-ee3` also searches the H.264 stream.
+fn private_tags(paths: [&Path; 2]) -> [Vec<String>; 2] {
     let tags = output(
         Command::new("exiftool")
             .args(["-ee3", "-a", "-S", "--System:all"])
-            .arg(path),
+            .args(paths),
     );
     let is_private = |line: &&str| {
-        let (tag, value) = line.split_once(':').unwrap();
+        let (tag, value) = line.split_once(':').unwrap_or_default();
         let has_value = !matches!(value.trim(), "" | "0000:00:00 00:00:00");
         has_value && PRIVATE_TAGS.split(' ').any(|part| tag.contains(part))
     };
-    tags.lines().filter(is_private).map(str::to_owned).collect()
+    let (first, second) = tags.split_once("\n======== ").unwrap();
+    [first, second].map(|tags| {
+        tags.lines()
+            .skip(1)
+            .filter(is_private)
+            .map(str::to_owned)
+            .collect()
+    })
 }
 
 /// Returns each stream's codec, colours, rotation and packets. The times and flags of packets reflect edit lists.
