@@ -26,8 +26,8 @@ echo '[00:00:00.000 --> 00:00:00.900]   Kelp'
 /// Returns a video whose sound is the output of an ffmpeg filter.
 fn video(directory: &Path, sound: &str) -> Vec<u8> {
     let (mut ffmpeg, file) = (Command::new("ffmpeg"), directory.join("video.mp4"));
-    ffmpeg.args("-v error -y -f lavfi -i color=s=64x64:r=5 -f lavfi -i".split(' '));
-    ffmpeg.args([sound, "-shortest", "-ar", "44100", path(&file)]);
+    ffmpeg.args("-v error -y -f lavfi -i color=s=64x64:r=5:d=12 -f lavfi -i".split(' '));
+    ffmpeg.args([sound, "-ar", "44100", path(&file)]);
     harness::process::run(ffmpeg).expect("a video");
     std::fs::read(file).expect("a video")
 }
