@@ -10,6 +10,8 @@ use crate::transcode::{run, script, transcoder};
 
 const H264: &str = "-c:v libx264 -preset veryfast -crf 5 -sc_threshold 0";
 const TONE: &str = "-f lavfi -i sine=1000:r=48000";
+/// What [`set_edits`] expects.
+const TIMESCALES: &str = "-movie_timescale 1000 -video_track_timescale 48000";
 /// Frame numbers repeat after this many.
 const CYCLE: usize = 40;
 
@@ -233,7 +235,7 @@ async fn removed_parts_are_gone() {
     ];
     for (parts, sound) in edits {
         case.run(&format!(
-            "{} {TONE} -t 3 {bursts} {H264} -bf 0 -c:a alac -video_track_timescale 48000 -f mov in",
+            "{} {TONE} -t 3 {bursts} {H264} -bf 0 -c:a alac {TIMESCALES} -f mov in",
             counter(10)
         ));
         case.edit(|bytes| set_edits(bytes, parts));
@@ -256,7 +258,7 @@ async fn edits_that_ffmpeg_misreads_reveal_nothing() {
     // The second edit becomes a pause, or gets half the speed.
     for (field, value) in [(24, u32::MAX), (28, 1 << 15)] {
         case.run(&format!(
-            "{} {TONE} -t 4 {H264} -bf 0 -video_track_timescale 48000 -f mov in",
+            "{} {TONE} -t 4 {H264} -bf 0 {TIMESCALES} -f mov in",
             counter(10)
         ));
         case.edit(|bytes| {
@@ -473,6 +475,9 @@ async fn an_output_that_differs_from_its_input_is_a_failure() {
     let Some(ffmpeg) = ffmpeg() else { return };
     let mut case = Case::new(&ffmpeg);
     case.run(&format!("{} {TONE} -t 2 {H264} -f mp4 in", counter(10)));
+    // The sandbox lets a program execute what is in the `lib` beside it.
+    let program = ffmpeg.canonicalize().unwrap();
+    std::os::unix::fs::symlink(program.ancestors().nth(2).unwrap(), case.path("lib")).unwrap();
     for (fault, reason) in [
         ("-bsf:v noise=drop=gt(n\\,9)", "instead of 2000 ms"),
         ("-s 32x32", "shape"),

@@ -102,6 +102,10 @@ fn streams(path: &Path, name: &str) -> Vec<Value> {
         if name.starts_with("camcorder.") && stream["codec_type"] == "video" {
             packets[0]["data_hash"].take();
         }
+        // ffprobe 9 derives the padding from the last sample's duration, but only in an unfragmented file.
+        if name == "recorder.mp4" && stream["codec_type"] == "audio" {
+            packets.last_mut().unwrap()["side_data_list"].take();
+        }
         stream["packets"] = packets.into();
     }
     streams

@@ -207,11 +207,28 @@ fn in_full(word: &str, input: &str) -> String {
 }
 
 /// Converts BT.709 to a high dynamic range. White gets 203 candelas per square metre, as in television.
+/// The formulas are those of ITU-R BT.2087 and BT.2100, because many builds lack `zscale`.
 fn hdr(transfer: &str) -> String {
+    const TO_BT2020: &str = "0.6274:0.3293:0.0433:0:0.0691:0.9195:0.0114:0:0.0164:0.088:0.8956";
+    let each = |value: &str| {
+        ["r", "g", "b"]
+            .map(|it| format!("{it}='65535*({value})'"))
+            .join(":")
+    };
+    let linear = each("pow(val/65535,2.4)");
+    let signal = each(match transfer {
+        "smpte2084" => {
+            "st(0,pow(p(X,Y)/65535*0.0203,2610/16384));pow((3424+77216*ld(0))/(4096+76544*ld(0)),2523/32)"
+        }
+        _ => {
+            "st(0,0.203/65535*p(X,Y)*pow(0.203/65535*(1+0.2627*r(X,Y)+0.678*g(X,Y)+0.0593*b(X,Y)),-1/6));\
+             if(lt(ld(0),1/12),sqrt(3*ld(0)),0.17883277*log(12*ld(0)-0.28466892)+0.55991073)"
+        }
+    });
     format!(
-        "-vf zscale=pin=709:tin=709:min=709:rin=limited:p=2020:t={transfer}:m=2020_ncl:r=limited:npl=203:agamma=0,\
-         format=yuv420p10le -color_primaries bt2020 -color_trc {transfer} \
-         -colorspace bt2020nc -color_range tv"
+        "-vf scale=in_color_matrix=bt709,format=gbrp16le,lutrgb={linear},colorchannelmixer={TO_BT2020},\
+         geq=i=n:{signal},scale=out_color_matrix=bt2020:out_range=tv,format=yuv420p10le,\
+         setparams=range=tv:colorspace=bt2020nc:color_primaries=bt2020:color_trc={transfer}"
     )
 }
 
