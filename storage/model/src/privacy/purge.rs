@@ -4,6 +4,7 @@
 //! counters and indexes consistent, and stores its position, so any later leader can continue. A purge waits
 //! while its owner is under legal hold, and skips the comments of other users who are.
 mod stages;
+mod step;
 
 use serde::{Deserialize, Serialize};
 
@@ -68,6 +69,7 @@ pub struct Pending {
 /// Where the next step begins. Without it, each step would read the tombstones of all earlier ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
+    /// The number of a stage of the purge's [`Part`], as listed in `stages.rs`.
     pub stage: u8,
     /// The encoded key from which the stage continues; empty at its start.
     pub from: Vec<u8>,
@@ -225,7 +227,7 @@ impl Purge {
         }
 
         let limit = self.limit.clamp(1, PURGE_MAX) as usize;
-        stages::run(tx, self.id, pending, limit)?;
+        step::run(tx, self.id, pending, limit)?;
         Ok(Reply::Done)
     }
 }

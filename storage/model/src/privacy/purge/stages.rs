@@ -1,435 +1,100 @@
-//! The stages of each kind of purge. Their order is a stored format, and changing it needs a feature level.
-use super::{Part, Pending, Position, PurgeId, first_held, hold, list};
-use crate::account::profile;
-use crate::engine::key::{self, Key, KeyPart};
-use crate::engine::read::Read;
-use crate::engine::record::{self, UserCounts};
-use crate::engine::transaction::Transaction;
-use crate::engine::view::View;
-use crate::error::Fault;
-use crate::id::{CommentId, SLOT_BITS, UserId, VideoId};
-use crate::moderation::report::CaseStatus;
-use crate::moderation::{case, spam};
-use crate::privacy::block::{self, Barrier};
-use crate::privacy::deletion;
-use crate::privacy::visibility;
-use crate::privacy::visibility::{Access, UserState, VideoState};
-use crate::social::comment::change;
-use crate::social::conversation::{self, Folder};
-use crate::social::message::{self, UserPair};
-use crate::social::notification::{self, Notification};
-use crate::social::saved::{self, Collection};
-use crate::social::{comment, favorite, relation};
-use crate::video::job::{self, Task};
-use crate::video::replaced;
-use crate::{moderation, video};
+//! The stages of each kind of purge. Their numbers are a stored format: append only, at a new feature level.
+use super::Part;
+use crate::engine::level;
 
-/// The maximum number of accounts that share one scan for references.
-const SHARED_MAX: usize = 100;
+/// Generates an enum for each [`Part`], and [`Stage`].
+macro_rules! stages {
+    ($($part:ident: $name:ident { $($stage:ident = $number:literal,)* })*) => {
+        $(
+            #[derive(Clone, Copy, PartialEq, PartialOrd)]
+            pub(super) enum $name { $($stage = $number,)* }
 
-/// Whether a stage has reached its end.
-type Ended = Result<bool, Fault>;
-
-/// One running step.
-struct Step<'t, 'a, V> {
-    tx: &'t mut Transaction<'a, V>,
-    id: PurgeId,
-    pending: Pending,
-    /// The number of keys that this step may still visit.
-    budget: usize,
-    /// The purges of [`Part::References`] that this step advances, including its own.
-    shared: Vec<(PurgeId, Pending)>,
-}
-
-/// Visits up to `budget` keys, and then stores the position or removes the purge from the queue.
-pub(super) fn run<V: View>(
-    tx: &mut Transaction<'_, V>,
-    id: PurgeId,
-    mut pending: Pending,
-    budget: usize,
-) -> Result<(), Fault> {
-    if pending.position == Position::default() {
-        pending.skipped = None;
-    }
-    let mut shared = Vec::new();
-    if id.part == Part::References {
-        for entry in list(&tx.db, id.part, id.owner).take(SHARED_MAX) {
-            let (id, other) = entry?;
-            if other.position == pending.position && hold(&tx.db, id, &other)?.is_none() {
-                shared.push((id, other));
-            }
-        }
-    }
-    let mut step = Step {
-        tx,
-        id,
-        pending,
-        budget,
-        shared,
-    };
-    while let Some(has_ended) = step.stage()? {
-        if !has_ended {
-            step.store();
-            return Ok(());
-        }
-        step.pending.position = Position {
-            stage: step.pending.position.stage + 1,
-            ..Position::default()
-        };
-    }
-    step.finish()
-}
-
-impl<V: View> Step<'_, '_, V> {
-    /// Works on the current stage. Returns whether it has ended, or `None` after the last stage.
-    fn stage(&mut self) -> Result<Option<bool>, Fault> {
-        let PurgeId { part, owner, video } = self.id;
-        let has_ended = match (part, self.pending.position.stage) {
-            (Part::Video, 0) => {
-                job::cancel(self.tx, Task::Fingerprint.of(owner, video))?;
-                self.video_record()
-            }
-            (Part::Video, 1) => self.delete_all::<key::FormerFile>(video),
-            (Part::Video, 2) => self.each(video, |step, key: key::Favorite, _| {
-                favorite::remove(step.tx, key.user, video).map(drop)
-            }),
-            (Part::Video, 3) => self.delete_all::<key::FavoriteEnded>(video),
-            (Part::Video, 4) => self.each(video, |step, key: key::CommentOn, _| {
-                step.comment(video, key.comment.0)
-            }),
-            (Part::Video, 5) if self.tx.has_v0_10() => self.details(video),
-            (Part::Video, 6) if self.tx.has_v0_10() => self.delete_all::<key::StatisticsOf>(video),
-            (Part::Video, 7) => self.each(video, |step, key, ()| {
-                change::unlike(step.tx, &key).map(drop)
-            }),
-            (Part::Account, stage) => return self.account_stage(owner, stage),
-            (Part::Spam, _)
-                if visibility::standing(&self.tx.db, owner)?.state == UserState::Active =>
-            {
-                return Ok(None);
-            }
-            (Part::Spam, 0) => self.each(owner, |step, key: key::PublishedBy, ()| {
-                spam::take_down(step.tx, key.video.0)
-            }),
-            (Part::Spam, 1) => {
-                self.each(owner, |step, key: key::OpenCaseOf, summary| {
-                    match summary.is_urgent() {
-                        true => Ok(()),
-                        false => case::close(step.tx, key.case, CaseStatus::Actioned),
-                    }
-                })
-            }
-            // Likes, follows, follow requests, likes of comments, and reposts.
-            (Part::Spam, stage @ 2..7) => {
-                return self.account_stage(owner, [5, 6, 9, 18, 19][usize::from(stage) - 2]);
-            }
-            (Part::Comments, 0) | (Part::Spam, 7) => {
-                let last = self.pending.comments;
-                let is_due = |key: &key::CommentBy| key.comment.0 >> SLOT_BITS <= last;
-                self.each_while(owner, is_due, |step, key, video| {
-                    step.comment(video, key.comment)
-                })
-            }
-            (Part::References, 0) => self.delete_shared(|key: &key::FavoriteEnded| key.user),
-            (Part::References, 1) => self.delete_shared(|key: &key::FollowEnded| key.followee),
-            // In this order, because reading a notification moves it from the first kind to the second.
-            (Part::References, 2) => self.remove_actors::<key::UnreadNotification>(),
-            (Part::References, 3) => self.remove_actors::<key::ReadNotification>(),
-            _ => return Ok(None),
-        };
-        has_ended.map(Some)
-    }
-
-    fn account_stage(&mut self, user: UserId, stage: u8) -> Result<Option<bool>, Fault> {
-        let has_ended = match stage {
-            0 => self.profile(user),
-            1 => self.each(user, |step, key: key::AvatarOf, image| {
-                profile::release_avatar(step.tx, &key, image);
-                Ok(())
-            }),
-            2 => self.each(user, |step, key: key::PublishedBy, ()| {
-                deletion::delete_video(step.tx, key.video.0).map(drop)
-            }),
-            3 => self.delete_all::<key::UsedKey>(user),
-            4 => self.messages(user),
-            5 => self.each(user, |step, _: key::FavoriteBy, video| {
-                favorite::remove(step.tx, user, video).map(drop)
-            }),
-            6 => self.each(user, |step, _: key::Following, it| step.follow(user, it)),
-            7 => self.each(user, |step, _: key::Follower, it| step.follow(it, user)),
-            8 => self.delete_all::<key::FollowEnded>(user),
-            9 => self.each(user, |step, key: key::Requested, _| {
-                relation::end_request(step.tx, user, key.followee).map(drop)
-            }),
-            10 => self.each(user, |step, key: key::FollowRequest, _| {
-                relation::end_request(step.tx, key.follower, user).map(drop)
-            }),
-            11 => self.each(user, |step, key: key::BarrierOf, _| {
-                block::store(step.tx, user, key.other, Barrier::default());
-                Ok(())
-            }),
-            12 => self.delete_all::<key::CopiedText>(user),
-            13 => self.each(user, |step, key, report| {
-                moderation::forget_report(step.tx, &key, report)
-            }),
-            14 => self.each(user, |step, key, ()| {
-                moderation::forget_notice(step.tx, &key)
-            }),
-            15.. if !self.tx.has_v0_10() => return Ok(None),
-            15 => self.each(user, |step, key: key::EvidenceOf, evidence| {
-                case::remove(step.tx, &key, evidence.since);
-                Ok(())
-            }),
-            16 => self.delete_all::<key::InvitedWith>(user),
-            17 => self.delete_all::<key::QueuedMail>(user),
-            18 => self.each(user, |step, key::CommentLikeBy { comment, .. }, video| {
-                change::unlike(
-                    step.tx,
-                    &key::CommentLike {
-                        video,
-                        comment,
-                        user,
-                    },
-                )
-                .map(drop)
-            }),
-            19 => self.each(user, |step, _: key::RepostBy, it| {
-                saved::remove(step.tx, user, Collection::Reposts, it.id).map(drop)
-            }),
-            20 => self.each(user, |step, _: key::BookmarkBy, it| {
-                saved::remove(step.tx, user, Collection::Bookmarks, it.id).map(drop)
-            }),
-            21 => self.delete_all::<key::MutedWordsOf>(user),
-            22 => self.each(user, |step, _: key::DeletedMessage, copy| {
-                message::deletion::discard(step.tx, &copy);
-                Ok(())
-            }),
-            _ => return Ok(None),
-        };
-        has_ended.map(Some)
-    }
-
-    /// Visits the keys under `prefix` from the stored position on, as far as the budget allows.
-    fn each<K: Key>(
-        &mut self,
-        prefix: impl KeyPart,
-        visit: impl FnMut(&mut Self, K, K::Value) -> Result<(), Fault>,
-    ) -> Ended {
-        self.each_while(prefix, |_| true, visit)
-    }
-
-    /// Like [`Step::each`], but the stage ends at the first key that is not due.
-    fn each_while<K: Key>(
-        &mut self,
-        prefix: impl KeyPart,
-        is_due: impl Fn(&K) -> bool,
-        mut visit: impl FnMut(&mut Self, K, K::Value) -> Result<(), Fault>,
-    ) -> Ended {
-        let from = self.pending.position.from.clone();
-        let listed = self.tx.db.list_from::<K>(prefix, from).take(self.budget);
-        let due = listed.take_while(|entry| entry.as_ref().map_or(true, |(key, _)| is_due(key)));
-        let entries = due.collect::<Result<Vec<_>, _>>()?;
-        let is_last = entries.len() < self.budget;
-        for (key, value) in entries {
-            // A comment with replies costs more than one key.
-            if self.budget == 0 {
-                return Ok(false);
-            }
-            self.budget -= 1;
-            self.continue_after(&key);
-            visit(self, key, value)?;
-        }
-        Ok(is_last)
-    }
-
-    fn continue_after(&mut self, key: &impl Key) {
-        let position = &mut self.pending.position;
-        (position.from, position.messages) = (key.encode(), 0);
-        position.from.push(0);
-    }
-
-    fn delete_all<K: Key>(&mut self, prefix: impl KeyPart) -> Ended {
-        self.each(prefix, |step, key: K, _| {
-            step.tx.db.delete(&key);
-            Ok(())
-        })
-    }
-
-    /// Scans all keys of a kind, and deletes those whose `user` shares this step.
-    fn delete_shared<K: Key>(&mut self, user: fn(&K) -> UserId) -> Ended {
-        self.each((), |step, key: K, _| {
-            if step.shared.iter().any(|(id, _)| id.owner == user(&key)) {
-                step.tx.db.delete(&key);
-            }
-            Ok(())
-        })
-    }
-
-    /// Scans all notifications of a kind, and removes the actors that share this step.
-    fn remove_actors<K: Key<Value = Notification>>(&mut self) -> Ended {
-        self.each((), |step, key: K, mut group| {
-            let before = group.actors.len();
-            let is_purged = |user| step.shared.iter().any(|(id, _)| id.owner == user);
-            group.actors.retain(|it| !is_purged(it.user));
-            if group.actors.len() < before {
-                step.tx.db.put(&key, &group);
-            }
-            Ok(())
-        })
-    }
-
-    fn referenced<K: Key>(&self, key: &K) -> Result<K::Value, Fault> {
-        let name = || key::describe(&key.encode());
-        let missing = || Fault(format!("{} is referenced but not stored", name()));
-        self.tx.db.read(key)?.ok_or_else(missing)
-    }
-
-    fn video_record(&mut self) -> Ended {
-        let video = self.id.video;
-        let record = self.referenced(&key::VideoById { video })?;
-        for key in record.blobs().map(|blob| blob.key.clone()) {
-            self.tx.db.delete(&key::UsedBlob { key: key.clone() });
-            replaced::add(self.tx, key);
-        }
-        self.tx.db.put(&key::VideoById { video }, &record.stub());
-        Ok(true)
-    }
-
-    fn details(&mut self, video: VideoId) -> Ended {
-        if let Some(details) = self.tx.db.read(&key::DetailsOf { video })? {
-            for language in details.tracks.into_iter().map(|it| it.language) {
-                self.tx.db.delete(&key::CaptionsOf { video, language });
-            }
-            self.tx.db.delete(&key::DetailsOf { video });
-        }
-        Ok(true)
-    }
-
-    fn profile(&mut self, user: UserId) -> Ended {
-        let record = self.referenced(&key::UserById { user })?;
-        self.tx.db.put(&key::UserById { user }, &record.stub());
-        if self.tx.db.has(&key::FeedOf { user })? {
-            self.tx.db.delete(&key::FeedOf { user });
-        }
-        if self.tx.db.has(&key::LimitedReach { user })? {
-            self.tx.db.delete(&key::LimitedReach { user });
-        }
-        video::upload::forget(&mut self.tx.db, user)?;
-        self.tx.db.delete(&key::RecoveryOf { user });
-        notification::forget_user(self.tx, user)?;
-        crate::account::quota::forget_user(self.tx, user)?;
-        Ok(true)
-    }
-
-    fn follow(&mut self, follower: UserId, followee: UserId) -> Result<(), Fault> {
-        relation::end_follow(self.tx, follower, followee)?;
-        self.tx.db.delete(&key::FollowEnded { follower, followee });
-        Ok(())
-    }
-
-    /// Deletes a comment and its replies, unless one of their authors is under legal hold.
-    fn comment(&mut self, video: VideoId, id: CommentId) -> Result<(), Fault> {
-        let authors = comment::authors(&self.tx.db, video, id)?;
-        self.budget = self.budget.saturating_sub(authors.len().saturating_sub(1));
-        match first_held(&self.tx.db, authors)? {
-            Some(user) => self.pending.skipped = Some(user),
-            None => drop(comment::delete(self.tx, video, id)?),
-        }
-        Ok(())
-    }
-
-    /// Blanks the texts that `user` sent. The rows stay, because a conversation's numbers have no gaps.
-    fn messages(&mut self, user: UserId) -> Ended {
-        while self.budget > 0 {
-            let Position { from, messages, .. } = self.pending.position.clone();
-            let next = self.tx.db.list_from::<key::Inbox>(user, from).next();
-            let Some((inbox, peer)) = next.transpose()? else {
-                return Ok(true);
+            const _: () = {
+                let numbers = [$($number),*];
+                assert!(numbers[numbers.len() - 1] + 1 == numbers.len(), "a purge ends at the first unused number");
             };
-            let pair = UserPair::of(user, peer);
-            let total = self.referenced(&pair.head())?.messages;
-            for (user, peer) in [(user, peer), (peer, user)] {
-                self.tx.db.delete(&key::UnreadFrom { user, peer });
-                conversation::move_to(self.tx, user, peer, Folder::Accepted)?;
-            }
-            for number in (messages + 1..=total).take(self.budget) {
-                let mut message = self.referenced(&pair.message(number))?;
-                if message.from == user {
-                    (message.text, message.video) = Default::default();
-                    self.tx.db.put(&pair.message(number), &message);
+        )*
+
+        #[derive(Clone, Copy)]
+        pub(super) enum Stage { $($part($name),)* }
+
+        impl Stage {
+            /// Returns the stage with a stored number, or `None` after the last one.
+            pub(super) fn of(part: Part, number: u8) -> Option<Self> {
+                match (part, number) {
+                    $($((Part::$part, $number) => Some(Self::$part($name::$stage)),)*)*
+                    _ => None,
                 }
-                self.budget -= 1;
-                self.pending.position.messages = number;
-            }
-            if self.pending.position.messages >= total {
-                self.continue_after(&inbox);
             }
         }
-        Ok(false)
-    }
+    };
+}
 
-    fn store(self) {
-        self.tx.db.put(&self.id.key(), &self.pending);
-        for (id, mut pending) in self.shared {
-            pending.position = self.pending.position.clone();
-            self.tx.db.put(&id.key(), &pending);
-        }
+stages! {
+    Video: VideoStage {
+        Record = 0,
+        FormerFiles = 1,
+        Likes = 2,
+        EndedLikes = 3,
+        Comments = 4,
+        Details = 5,
+        Statistics = 6,
+        CommentLikes = 7,
     }
-
-    fn finish(mut self) -> Result<(), Fault> {
-        let PurgeId { part, owner, video } = self.id;
-        self.pending.position = Position::default();
-        if self.pending.skipped.is_some() {
-            self.store();
-            return Ok(());
-        }
-        let db = &mut self.tx.db;
-        db.delete(&self.id.key());
-        for (id, _) in &self.shared {
-            db.delete(&id.key());
-        }
-        match part {
-            Part::Video => db.delete(&key::VideoCount { video }),
-            Part::Account => db.put(
-                &PurgeId::of_user(Part::References, owner).key(),
-                &self.pending,
-            ),
-            Part::Comments | Part::References | Part::Retired | Part::Spam => return Ok(()),
-        }
-        // The owner's counters reach zero with the last of these purges.
-        let counts = key::UserCount { user: owner };
-        if db.read(&counts)? == Some(UserCounts::default()) {
-            db.delete(&counts);
-        }
-        Ok(())
+    Account: AccountStage {
+        Profile = 0,
+        Avatars = 1,
+        Videos = 2,
+        IdempotencyKeys = 3,
+        Messages = 4,
+        Likes = 5,
+        Following = 6,
+        Followers = 7,
+        EndedFollows = 8,
+        SentRequests = 9,
+        ReceivedRequests = 10,
+        Barriers = 11,
+        CopiedTexts = 12,
+        Reports = 13,
+        Notices = 14,
+        Evidence = 15,
+        Invitation = 16,
+        Mail = 17,
+        CommentLikes = 18,
+        Reposts = 19,
+        Bookmarks = 20,
+        MutedWords = 21,
+        DeletedMessages = 22,
+    }
+    Comments: CommentsStage {
+        Comments = 0,
+    }
+    References: ReferencesStage {
+        EndedLikes = 0,
+        EndedFollows = 1,
+        // In this order, because reading a notification moves it from the first kind to the second.
+        UnreadNotifications = 2,
+        ReadNotifications = 3,
+    }
+    Spam: SpamStage {
+        Videos = 0,
+        Cases = 1,
+        Likes = 2,
+        Following = 3,
+        SentRequests = 4,
+        CommentLikes = 5,
+        Reposts = 6,
+        Comments = 7,
     }
 }
 
-impl record::Video {
-    /// Returns what remains of the record after a purge.
-    #[must_use]
-    pub fn stub(&self) -> Self {
-        Self {
-            author: self.author,
-            title: String::new(),
-            video: video::BlobRef::default(),
-            cover: video::BlobRef::default(),
-            published: self.published,
-            media: None,
-            access: Access {
-                state: VideoState::Deleted,
-                ..Access::default()
-            },
+impl Stage {
+    /// Returns the feature level below which a purge ends before this stage.
+    pub(super) fn level(self) -> u32 {
+        match self {
+            Self::Video(stage) if stage >= VideoStage::Details => level::V0_10,
+            Self::Account(stage) if stage >= AccountStage::Evidence => level::V0_10,
+            _ => level::UNSET,
         }
-    }
-}
-
-impl record::User {
-    /// Returns what remains of the record after a purge.
-    #[must_use]
-    pub fn stub(&self) -> Self {
-        let mut stub = Self::new(String::new(), self.registered);
-        stub.standing.state = UserState::Deleted;
-        stub
     }
 }
