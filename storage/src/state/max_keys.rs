@@ -2,12 +2,13 @@
 //!
 //! For example, each like first looks up its deduplication record. That key begins with the time of the
 //! request, so it is almost always greater than all such keys in the database.
+use model::engine::key::tag;
 use model::error::Fault;
 
 use super::key;
 use super::rocks_view::RocksView;
 
-/// For each first byte: the greatest such key in the database, or a greater one.
+/// For each tag: the greatest such key in the database, or a greater one.
 #[derive(Clone, Default)]
 pub(super) struct MaxKeys(Vec<Vec<u8>>);
 
@@ -18,11 +19,11 @@ impl MaxKeys {
         let mut keys = view.raw_iterator();
         keys.seek_for_prev(key::END);
         while let Some(last) = keys.key().filter(|last| key::is_models(last)) {
-            let kind = last[0];
+            let kind = tag::of(last).to_vec();
             max_keys.add(last);
-            keys.seek_for_prev([kind]);
-            // The single byte may itself be a key.
-            if keys.key() == Some(&[kind]) {
+            keys.seek_for_prev(&kind);
+            // The tag may itself be a key.
+            if keys.key() == Some(kind.as_slice()) {
                 keys.prev();
             }
         }
@@ -33,12 +34,12 @@ impl MaxKeys {
 
     /// With unknown keys, every read must ask the database.
     pub(super) fn unknown() -> Self {
-        Self(vec![key::END.to_vec(); 256])
+        Self(vec![key::END.to_vec(); tag::INDEXES])
     }
 
     /// Adds `key`.
     pub(super) fn add(&mut self, key: &[u8]) {
-        let kind = usize::from(key[0]);
+        let kind = tag::index(key);
         if self.0.len() <= kind {
             self.0.resize(kind + 1, Vec::new());
         }
@@ -59,8 +60,7 @@ impl MaxKeys {
 
     /// Returns true if the database certainly has no such key.
     pub(super) fn are_below(&self, key: &[u8]) -> bool {
-        let kind = key.first().map_or(0, |kind| usize::from(*kind));
-        let greatest = self.0.get(kind);
+        let greatest = self.0.get(tag::index(key));
         greatest.is_none_or(|greatest| greatest.as_slice() < key)
     }
 }

@@ -4,7 +4,7 @@
 //! writes. The counts are kept in memory. What a restart forgets is removed by the next erasure pass.
 use std::collections::BTreeMap;
 
-use model::engine::key::KeyBytes;
+use model::engine::key::{KeyBytes, tag};
 use model::engine::overlay::Changes;
 use model::error::Fault;
 use model::page::gap::list_prefix;
@@ -52,7 +52,7 @@ impl Tombstones {
 /// Rewrites the files that contain the sorted `lists`. Lists of one kind share files, so they are compacted together.
 pub(super) fn compact(db: &Database, lists: &[KeyBytes]) -> Result<(), Fault> {
     scrub::wait_for_old_readers(db)?;
-    for kind in lists.chunk_by(|one, next| one[0] == next[0]) {
+    for kind in lists.chunk_by(|one, next| tag::of(one) == tag::of(next)) {
         let end = key::scan_bounds(&kind[kind.len() - 1], &[]).map(|(_, end)| end);
         db.compact_range_cf_opt(
             &rocks_view::state_of(db)?,

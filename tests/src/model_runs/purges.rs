@@ -27,8 +27,9 @@ pub(super) fn check(mut state: Memory, command: &Command, after: &Memory) -> Res
         let report = verify::recount(&state).map_err(faulty)?;
         same("purge-steps", &report.differences, &Vec::new())?;
     }
-    let is_data =
-        |(key, _): &(&[u8], &[u8])| ![key::Request::TAG, key::Watermarks::TAG].contains(&key[0]);
+    let is_data = |(key, _): &(&[u8], &[u8])| {
+        ![key::Request::TAG, key::Watermarks::TAG].contains(&key::tag::of(key))
+    };
     let is_same = state
         .pairs()
         .filter(is_data)

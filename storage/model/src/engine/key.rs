@@ -1,17 +1,19 @@
 //! The table of all keys: what is stored, under which bytes, in which order.
 //!
-//! A key is a tag byte and its parts in big-endian form, so the bytes sort like the parts.
+//! A key is a [`tag`] and its parts in big-endian form, so the bytes sort like the parts.
 //! [`Newest`] inverts a part, so that a forward scan returns the newest entry first. Keys that
 //! belong to an object begin with its 8-byte id, so a 9-byte prefix filter serves nearly every
-//! scan.
+//! scan. After a two-byte tag it covers 7 bytes of the id, which suffices: the last holds only slot bits.
 //!
 //! Tags are permanent: never renumber a tag, never reuse one, never change the parts of its key.
 mod part;
 mod row;
+pub mod tag;
 
 use smallvec::SmallVec;
 
-pub use self::row::{Row, describe, row};
+use self::row::keys;
+pub use self::row::{Row, describe};
 use crate::account::Recovery;
 use crate::account::alert::Mail;
 use crate::account::methods::LoginMethods;
@@ -63,8 +65,8 @@ pub type KeyBytes = SmallVec<[u8; 48]>;
 
 /// A typed key. Its bytes sort like its parts, and it names the type of its value.
 pub trait Key: Sized {
-    /// The first byte of every key of this kind.
-    const TAG: u8;
+    /// The first one or two bytes of every key of this kind.
+    const TAG: &'static [u8];
     /// The name that error messages and test transcripts show.
     const NAME: &'static str;
     type Value: Record;
@@ -77,7 +79,7 @@ pub trait Key: Sized {
     /// Returns the stored form. A short key stays on the stack.
     fn bytes(&self) -> KeyBytes {
         let mut out = KeyBytes::new();
-        out.push(Self::TAG);
+        Self::TAG.iter().for_each(|byte| out.push(*byte));
         self.write_parts(&mut out);
         out
     }
@@ -92,12 +94,9 @@ pub trait Key: Sized {
     /// # Errors
     /// [`Fault`] when the bytes are not such a key.
     fn decode(bytes: &[u8]) -> Result<Self, Fault> {
-        let parsed = match bytes.split_first() {
-            Some((tag, mut rest)) if *tag == Self::TAG => {
-                Self::read_parts(&mut rest).filter(|_| rest.is_empty())
-            }
-            _ => None,
-        };
+        let parts = bytes.strip_prefix(Self::TAG);
+        let parsed =
+            parts.and_then(|mut rest| Self::read_parts(&mut rest).filter(|_| rest.is_empty()));
         parsed.ok_or_else(|| {
             Fault(format!(
                 "these bytes are not a {} key: {bytes:02x?}",
@@ -110,7 +109,7 @@ pub trait Key: Sized {
     /// for all keys of the kind, a tuple for several parts.
     fn prefix(parts: impl KeyPart) -> Vec<u8> {
         let mut out = KeyBytes::new();
-        out.push(Self::TAG);
+        Self::TAG.iter().for_each(|byte| out.push(*byte));
         parts.write(&mut out);
         out.to_vec()
     }
@@ -125,49 +124,6 @@ pub trait KeyPart: Sized {
 /// Inverts the order of a part, so that the newest comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Newest<T>(pub T);
-
-/// Declares the whole key space in one table.
-macro_rules! keys {
-    ($(
-        #[doc = $doc:literal]
-        $tag:literal $name:ident { $($part:ident: $type:ty),* } => $value:ty;
-    )*) => {
-        $(
-            #[doc = $doc]
-            #[derive(Clone, Debug, PartialEq, Eq)]
-            pub struct $name { $(pub $part: $type),* }
-
-            impl Key for $name {
-                const TAG: u8 = $tag;
-                const NAME: &'static str = stringify!($name);
-                type Value = $value;
-
-                fn write_parts(&self, _out: &mut KeyBytes) {
-                    $( self.$part.write(_out); )*
-                }
-
-                fn read_parts(_rest: &mut &[u8]) -> Option<Self> {
-                    Some(Self { $( $part: <$type>::read(_rest)? ),* })
-                }
-            }
-        )*
-
-        /// Every kind of key, in the order of tags.
-        pub const TABLE: &[Row] = &[$(
-            Row {
-                tag: $tag,
-                name: stringify!($name),
-                parts: &[$((stringify!($part), stringify!($type))),*],
-                value: stringify!($value),
-                purpose: $doc,
-                describe: |bytes| $name::decode(bytes).ok().map(|key| format!("{key:?}")),
-                describe_value: |bytes| {
-                    <$value as Record>::decode(bytes).ok().map(|value| format!("{value:?}"))
-                },
-            }
-        ),*];
-    };
-}
 
 keys! {
     /// Log clock, id counters and watermarks: all that every command moves, in one record.

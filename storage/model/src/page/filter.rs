@@ -301,7 +301,7 @@ impl<V: View> Scan<'_, V> {
 
 impl<V: View> Recorder<'_, V> {
     fn read<K: Key>(&mut self, key: &K) -> Result<Option<K::Value>, Fault> {
-        debug_assert!(gap::is_dependency(&[K::TAG]));
+        debug_assert!(gap::is_dependency(K::TAG));
         self.1.push(key.bytes());
         self.0.read(key)
     }

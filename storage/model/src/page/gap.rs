@@ -42,7 +42,7 @@ pub trait Gaps {
 /// deleted.
 #[must_use]
 pub fn list_prefix(key: &[u8]) -> Option<&[u8]> {
-    match *key.first()? {
+    match key::tag::of(key) {
         key::Feed::TAG | key::Invited::TAG => key.get(..1),
         key::PublishedBy::TAG
         | key::FavoriteBy::TAG
@@ -79,5 +79,5 @@ pub fn is_dependency(key: &[u8]) -> bool {
         key::BarrierOf::TAG,
         key::FolderOf::TAG,
     ];
-    key.first().is_some_and(|tag| tags.contains(tag))
+    tags.contains(&key::tag::of(key))
 }

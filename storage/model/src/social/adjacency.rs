@@ -8,11 +8,11 @@ use crate::error::Fault;
 
 /// The tags of the keys that are packed. All these keys begin with the id of one object.
 pub const KINDS: [u8; 5] = [
-    FavoriteBy::TAG,
-    Following::TAG,
-    Follower::TAG,
-    BarrierOf::TAG,
-    SavedOf::TAG,
+    one_byte(FavoriteBy::TAG),
+    one_byte(Following::TAG),
+    one_byte(Follower::TAG),
+    one_byte(BarrierOf::TAG),
+    one_byte(SavedOf::TAG),
 ];
 
 /// The bytes that all keys of one list share: the tag and the object's id.
@@ -133,6 +133,12 @@ impl Adjacency {
 pub fn list_of(key: &[u8]) -> Option<(&[u8; PREFIX_BYTES], &[u8])> {
     let (prefix, rest) = key.split_first_chunk::<PREFIX_BYTES>()?;
     KINDS.contains(&prefix[0]).then_some((prefix, rest))
+}
+
+/// The cache of packed lists has keys of a fixed size, so a two-byte tag fails the build.
+const fn one_byte(tag: &[u8]) -> u8 {
+    assert!(tag.len() == 1, "a packed list needs a one-byte tag");
+    tag[0]
 }
 
 fn take<'a>(packed: &mut &'a [u8]) -> Option<&'a [u8]> {

@@ -152,9 +152,7 @@ impl Head {
         let is_late = |time: Timestamp| time > newest || bound.is_some_and(|bound| time >= bound);
         let all = &self.entries[self.entries.partition_point(|(time, _)| is_late(*time))..];
         let mut filter = filter(viewer, Context::Feed(hidden_labels(view, viewer)?), limit);
-        let has_gaps = view
-            .gaps()
-            .is_some_and(|gaps| gaps.any_in(&[key::Feed::TAG]));
+        let has_gaps = view.gaps().is_some_and(|gaps| gaps.any_in(key::Feed::TAG));
         let cached = &all[..all.len().min(if has_gaps { 0 } else { filter.unchecked })];
         filter.unchecked -= cached.len();
         let end = cached.last().map(|(time, _)| *time).or(bound);

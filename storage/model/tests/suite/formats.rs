@@ -547,7 +547,7 @@ fn every_rejection_has_a_message() {
     assert!(setting.to_string().ends_with(": x"));
 }
 
-fn hex(bytes: &[u8]) -> String {
+pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut out, byte| {
         write!(out, "{byte:02x}").unwrap();
         out

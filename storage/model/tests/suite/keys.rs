@@ -27,8 +27,10 @@ fn the_table_is_as_printed() {
         let purpose = row.purpose.trim();
         writeln!(
             out,
-            "| {:02x} | {}{parts} | {} | {purpose} |",
-            row.tag, row.name, row.value
+            "| {} | {}{parts} | {} | {purpose} |",
+            crate::formats::hex(row.tag),
+            row.name,
+            row.value
         )
         .unwrap();
     }
@@ -98,7 +100,7 @@ fn foreign_bytes_are_no_key() {
     key::Favorite::decode(&[&good[..], &[0]].concat()).unwrap_err();
     key::Favorite::decode(&[]).unwrap_err();
     key::Follows::decode(&good).unwrap_err();
-    key::UserByName::decode(&[key::UserByName::TAG, 0xff]).unwrap_err();
+    key::UserByName::decode(&[key::UserByName::TAG, &[0xff]].concat()).unwrap_err();
     assert_eq!(
         key::describe(&good),
         "Favorite { video: VideoId(1), user: UserId(2) }"
@@ -108,7 +110,7 @@ fn foreign_bytes_are_no_key() {
 
 fn round_trip<K: Key + PartialEq + std::fmt::Debug>(key: &K) -> Result<(), TestCaseError> {
     let bytes = key.encode();
-    prop_assert_eq!(bytes[0], K::TAG);
+    prop_assert_eq!(key::tag::of(&bytes), K::TAG);
     prop_assert_eq!(&K::decode(&bytes).unwrap(), key);
     prop_assert_eq!(key::row(&bytes).unwrap().name, K::NAME);
     Ok(())

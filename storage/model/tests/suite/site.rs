@@ -190,7 +190,7 @@ fn invitations_and_queues_are_bounded() {
     let kept = world
         .memory
         .pairs()
-        .filter(|(key, _)| key[0] == key::Outbox::TAG);
+        .filter(|(key, _)| key.starts_with(key::Outbox::TAG));
     assert_eq!((kept.count(), webhook(&world).dropped), (1, 1));
     world.run(
         "",

@@ -369,8 +369,8 @@ mod tests {
                     "step {step}: {list} for {me}"
                 );
             }
-            let feed = [<model::engine::key::Feed as model::engine::key::Key>::TAG];
-            with_gaps += usize::from(views[step].gaps().unwrap().any_in(&feed));
+            let feed = <model::engine::key::Feed as model::engine::key::Key>::TAG;
+            with_gaps += usize::from(views[step].gaps().unwrap().any_in(feed));
         }
         assert!(with_gaps > 30, "{with_gaps}");
     }

@@ -21,7 +21,7 @@ impl Jobs {
         for (key, value) in changes {
             let Some(value) = value
                 .as_ref()
-                .filter(|_| key.first() == Some(&key::VideoById::TAG))
+                .filter(|_| key.starts_with(key::VideoById::TAG))
             else {
                 continue;
             };

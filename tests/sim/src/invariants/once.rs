@@ -21,7 +21,7 @@ impl Once {
     ) -> Result<(), String> {
         let remembered = changes
             .iter()
-            .filter(|(key, value)| key.first() == Some(&Request::TAG) && value.is_some());
+            .filter(|(key, value)| key.starts_with(Request::TAG) && value.is_some());
         for (key, _) in remembered {
             match self.seen.entry(key.clone()) {
                 Entry::Vacant(place) => {

@@ -152,7 +152,7 @@ fn pairs(data: &Path) -> BTreeSet<(String, Vec<u8>)> {
     let rows = key::TABLE
         .iter()
         .filter(|row| !VOLATILE.split(' ').any(|it| it == row.name));
-    let all = rows.flat_map(|row| view.scan(&[row.tag], &[]).collect::<Vec<_>>());
+    let all = rows.flat_map(|row| view.scan(row.tag, &[]).collect::<Vec<_>>());
     all.map(|it| it.expect("readable"))
         .map(|(key, value)| (key::describe(&key), value.to_vec()))
         .collect()

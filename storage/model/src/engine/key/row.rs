@@ -1,11 +1,62 @@
-//! Keys as text, for `yin show`, transcripts and error messages.
-use super::TABLE;
+//! A row of the key table: the code that it generates, its properties, and its keys as text.
 use super::part::part_from_text;
+use super::{row, tag};
 
-/// One line of the key table, as text.
+/// Declares the whole key space in one table.
+macro_rules! keys {
+    ($(
+        #[doc = $doc:literal]
+        $tag:literal $name:ident { $($part:ident: $type:ty),* } => $value:ty;
+    )*) => {
+        $(
+            #[doc = $doc]
+            #[derive(Clone, Debug, PartialEq, Eq)]
+            pub struct $name { $(pub $part: $type),* }
+
+            impl Key for $name {
+                const TAG: &'static [u8] = tag::stored(&u16::to_be_bytes($tag));
+                const NAME: &'static str = stringify!($name);
+                type Value = $value;
+
+                fn write_parts(&self, _out: &mut KeyBytes) {
+                    $( self.$part.write(_out); )*
+                }
+
+                fn read_parts(_rest: &mut &[u8]) -> Option<Self> {
+                    Some(Self { $( $part: <$type>::read(_rest)? ),* })
+                }
+            }
+        )*
+
+        /// Every kind of key, in the order of tags.
+        pub const TABLE: &[Row] = &[$(
+            Row {
+                tag: $name::TAG,
+                name: stringify!($name),
+                parts: &[$((stringify!($part), stringify!($type))),*],
+                value: stringify!($value),
+                purpose: $doc,
+                describe: |bytes| $name::decode(bytes).ok().map(|key| format!("{key:?}")),
+                describe_value: |bytes| {
+                    <$value as Record>::decode(bytes).ok().map(|value| format!("{value:?}"))
+                },
+            }
+        ),*];
+
+        /// Returns the row of the kind that `key` belongs to.
+        #[must_use]
+        pub fn row(key: &[u8]) -> Option<&'static Row> {
+            static ROWS: [Option<&Row>; tag::INDEXES] = Row::by_tag(TABLE);
+            ROWS[tag::index(key)]
+        }
+    };
+}
+pub(super) use keys;
+
+/// One row of the key table.
 #[derive(Clone, Copy, Debug)]
 pub struct Row {
-    pub tag: u8,
+    pub tag: &'static [u8],
     pub name: &'static str,
     /// Name and type of each part.
     pub parts: &'static [(&'static str, &'static str)],
@@ -24,7 +75,7 @@ impl Row {
     /// # Errors
     /// If `parts` do not fit this kind; the message lists the expected parts.
     pub fn prefix(&self, parts: &[String]) -> Result<Vec<u8>, String> {
-        let mut out = vec![self.tag];
+        let mut out = self.tag.to_vec();
         let known = self.parts.iter().map(|(_, kind)| *kind);
         for (part, kind) in parts
             .iter()
@@ -43,13 +94,17 @@ impl Row {
         let words: Vec<String> = std::iter::once(self.name.to_owned()).chain(parts).collect();
         words.join(" ")
     }
-}
 
-/// Returns the row of the kind that `key` belongs to.
-#[must_use]
-pub fn row(key: &[u8]) -> Option<&'static Row> {
-    let tag = key.first()?;
-    TABLE.iter().find(|row| row.tag == *tag)
+    /// Arranges `rows` by [`tag::index`]. A repeated tag fails the build.
+    pub(super) const fn by_tag(mut rows: &[Self]) -> [Option<&Self>; tag::INDEXES] {
+        let mut indexed = [None; tag::INDEXES];
+        while let [row, rest @ ..] = rows {
+            let earlier = indexed[tag::index(row.tag)].replace(row);
+            assert!(earlier.is_none(), "two rows have the same tag");
+            rows = rest;
+        }
+        indexed
+    }
 }
 
 /// Returns a key as text, for transcripts and error messages:
@@ -59,4 +114,56 @@ pub fn describe(key: &[u8]) -> String {
     row(key)
         .and_then(|row| (row.describe)(key))
         .unwrap_or_else(|| format!("unknown key {key:02x?}"))
+}
+
+#[cfg(test)]
+#[allow(unreachable_pub, reason = "`keys!` generates public items")]
+mod tests {
+    use crate::engine::key::{Key, KeyBytes, KeyPart, Row, tag};
+    use crate::engine::memory::Memory;
+    use crate::engine::overlay::Changes;
+    use crate::engine::read::Read as _;
+    use crate::engine::record::Record;
+    use crate::id::UserId;
+
+    keys! {
+        /// Its tag is the second byte of the next one.
+        0x01 Short { user: UserId } => ();
+        /// A list with a two-byte tag.
+        0xfe01 Long { user: UserId, number: u64 } => ();
+        /// The last possible tag.
+        0xfeff Last { user: UserId, number: u64 } => ();
+    }
+
+    #[test]
+    fn a_two_byte_tag_identifies_its_kind() {
+        let (user, number) = (UserId(7), 9);
+        let key = Long { user, number }.encode();
+        assert_eq!(key, b"\xfe\x01\0\0\0\0\0\0\0\x07\0\0\0\0\0\0\0\x09");
+        assert_eq!(tag::of(&key), Long::TAG);
+        assert_eq!(Long::decode(&key).unwrap(), Long { user, number });
+        Last::decode(&key).unwrap_err();
+
+        let name = |key: &[u8]| row(key).map(|it| it.name);
+        assert_eq!(name(&Short { user }.encode()), Some("Short"));
+        assert_eq!(name(&key), Some("Long"));
+        assert_eq!(name(Last::TAG), Some("Last"));
+        assert_eq!([name(&[]), name(&[0xfe]), name(&[0xfe, 2])], [None; 3]);
+
+        let (long, prefix) = (row(&key).unwrap(), &key[..10]);
+        assert_eq!(Long::prefix(user), prefix);
+        assert_eq!(long.prefix(&["7".to_owned()]).unwrap(), prefix);
+    }
+
+    #[test]
+    fn a_scan_stays_within_its_two_byte_tag() {
+        let (user, number, mut memory) = (UserId(7), 9, Memory::default());
+        let keys = [
+            Long { user, number }.encode(),
+            Last { user, number }.encode(),
+        ];
+        memory.commit(Changes::from(keys.map(|key| (key, Some(().encode())))));
+        let listed = memory.list::<Long>((), None).map(|it| it.unwrap().0);
+        assert_eq!(Vec::from_iter(listed), [Long { user, number }]);
+    }
 }
