@@ -13,7 +13,7 @@ pub mod tag;
 use smallvec::SmallVec;
 
 use self::row::keys;
-pub use self::row::{Row, describe};
+pub use self::row::{Export, Owner, Paging, Row, describe};
 use crate::account::Recovery;
 use crate::account::alert::Mail;
 use crate::account::methods::LoginMethods;
@@ -125,289 +125,290 @@ pub trait KeyPart: Sized {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Newest<T>(pub T);
 
+// The brackets hold the key's `Owner`, its `Export`, and any roles in `Paging`.
 keys! {
     /// Log clock, id counters and watermarks: all that every command moves, in one record.
-    0x01 Watermarks {} => Totals;
+    0x01 Watermarks {} => Totals [Global, Impersonal];
     /// What makes this cluster this one.
-    0x02 ClusterIdentity {} => Identity;
+    0x02 ClusterIdentity {} => Identity [Global, Impersonal];
     /// A node that was admitted, forever.
-    0x03 Member { node: NodeId } => Node;
+    0x03 Member { node: NodeId } => Node [Global, Impersonal];
     /// A right to join, by the hash of its secret.
-    0x04 Joining { token: TokenHash } => JoinToken;
+    0x04 Joining { token: TokenHash } => JoinToken [Global, Impersonal];
     /// A replicated setting that was ever changed.
-    0x05 Configured { name: String } => Setting;
+    0x05 Configured { name: String } => Setting [Global, Impersonal];
     /// History of settings, latest first.
-    0x06 ConfiguredAt { revision: Newest<u64> } => SettingChange;
+    0x06 ConfiguredAt { revision: Newest<u64> } => SettingChange [Global, Impersonal];
     /// What is known of the bucket that holds the videos.
-    0x07 BucketKnown {} => Bucket;
+    0x07 BucketKnown {} => Bucket [Global, Impersonal];
     /// The reply to a request, kept for repeats, or a used login challenge; swept in the order of issue.
-    0x08 Request { issued: Timestamp, request: RequestId } => Reply;
+    0x08 Request { issued: Timestamp, request: RequestId } => Reply [Global, Temporary];
     /// A node's newest certificate; absent: its first.
-    0x09 Renewed { node: NodeId } => Renewal;
+    0x09 Renewed { node: NodeId } => Renewal [Global, Impersonal];
     /// The timeline and its ancestors; absent: the first one.
-    0x0a CurrentTimeline {} => Timeline;
+    0x0a CurrentTimeline {} => Timeline [Global, Impersonal];
     /// The latest backup, the restorable moment, and failures.
-    0x0b Backups {} => BackupStatus;
+    0x0b Backups {} => BackupStatus [Global, Impersonal];
     /// A backup that was started in this history, by its random id.
-    0x0c OwnBackup { id: u64 } => ();
+    0x0c OwnBackup { id: u64 } => () [Global, Impersonal];
     /// The oldest backup in each location, which keeps replaced blobs in the bucket.
-    0x0d BlobHolds {} => Holds;
+    0x0d BlobHolds {} => Holds [Global, Impersonal];
     /// The nodes that work on media jobs.
-    0x0e Transcoding {} => Transcoders;
+    0x0e Transcoding {} => Transcoders [Global, Impersonal];
 
     /// A user's public record.
-    0x10 UserById { user: UserId } => User;
+    0x10 UserById { user: UserId } => User [Custom, File("account.json"), Hides];
     /// A user's counters, packed: absent means all zero.
-    0x11 UserCount { user: UserId } => UserCounts;
+    0x11 UserCount { user: UserId } => UserCounts [Custom, Derived];
     /// Whose name this is, in its folded form.
-    0x12 UserByName { folded: String } => UserId;
+    0x12 UserByName { folded: String } => UserId [Global, Derived];
     /// Login data, stored separately so that profile reads never load a password hash.
-    0x13 AccountOf { user: UserId } => Account;
+    0x13 AccountOf { user: UserId } => Account [Custom, Secret];
     /// A session token, by its hash.
-    0x14 Session { token: TokenHash } => Token;
+    0x14 Session { token: TokenHash } => Token [Global, Derived];
     /// A user's session tokens, first to expire first.
-    0x15 SessionOf { user: UserId, expires: Timestamp, token: TokenHash } => ();
+    0x15 SessionOf { user: UserId, expires: Timestamp, token: TokenHash } => () [Custom, File("sessions.json"), List];
     /// What expires when, for the sweep.
-    0x16 Expiry { expires: Timestamp, token: TokenHash } => Expiring;
+    0x16 Expiry { expires: Timestamp, token: TokenHash } => Expiring [Global, Derived];
     /// The reply to a write with a client's own key; swept together with its `Request`.
-    0x17 UsedKey { user: UserId, key: IdempotencyKey } => KeyedReply;
+    0x17 UsedKey { user: UserId, key: IdempotencyKey } => KeyedReply [User, Temporary];
     /// When and by which client a session was created.
-    0x18 SessionStart { token: TokenHash } => SessionOrigin;
+    0x18 SessionStart { token: TokenHash } => SessionOrigin [Global, File("sessions.json")];
     /// A user's recovery codes, reset codes and email address; absent: none.
-    0x19 RecoveryOf { user: UserId } => Recovery;
+    0x19 RecoveryOf { user: UserId } => Recovery [User, File("account.json")];
     /// A user's avatar.
-    0x1a AvatarOf { user: UserId, tag: u64 } => BlobRef;
+    0x1a AvatarOf { user: UserId, tag: u64 } => BlobRef [User, File("avatar.jpg")];
     /// A blob that is an avatar.
-    0x1b UsedAvatar { key: String } => AvatarId;
+    0x1b UsedAvatar { key: String } => AvatarId [Global, Derived];
     /// A user's passkeys, authenticator app and external identity; absent: a password alone.
-    0x1c MethodsOf { user: UserId } => LoginMethods;
+    0x1c MethodsOf { user: UserId } => LoginMethods [Custom, File("account.json")];
     /// Whose external identity this is: the issuer, a space, and the subject.
-    0x1d UserByIdentity { identity: String } => UserId;
+    0x1d UserByIdentity { identity: String } => UserId [Global, Derived];
     /// The account of an outside classifier, whose actions are automated.
-    0x1f ServiceAccount { user: UserId } => ();
+    0x1f ServiceAccount { user: UserId } => () [Custom, Confidential];
 
     /// A video's record.
-    0x20 VideoById { video: VideoId } => Video;
+    0x20 VideoById { video: VideoId } => Video [Custom, File("videos/"), Hides];
     /// A video's counters, packed: absent means all zero.
-    0x21 VideoCount { video: VideoId } => VideoCounts;
+    0x21 VideoCount { video: VideoId } => VideoCounts [Custom, File("videos/")];
     /// What an author published, newest first.
-    0x22 PublishedBy { author: UserId, video: Newest<VideoId> } => ();
+    0x22 PublishedBy { author: UserId, video: Newest<VideoId> } => () [User, File("videos/"), List];
     /// The global feed, newest first; publish times are unique.
-    0x23 Feed { published: Newest<Timestamp> } => VideoId;
+    0x23 Feed { published: Newest<Timestamp> } => VideoId [Global, Derived, OneList];
     /// A blob that a video names: no second video may.
-    0x24 UsedBlob { key: String } => VideoId;
+    0x24 UsedBlob { key: String } => VideoId [Global, Derived];
     /// A blob that no video may ever name.
-    0x25 RetiredBlob { key: String } => Timestamp;
+    0x25 RetiredBlob { key: String } => Timestamp [Global, Impersonal];
     /// A blob that only backups may still reference, and when it was replaced.
-    0x26 ReplacedBlob { key: String } => Timestamp;
+    0x26 ReplacedBlob { key: String } => Timestamp [Global, Impersonal];
     /// A replaced file or cover of a video, so that its URL can redirect.
-    0x27 FormerFile { video: VideoId, tag: u64 } => ();
+    0x27 FormerFile { video: VideoId, tag: u64 } => () [Video, Former];
     /// An unfinished media job.
-    0x28 QueuedJob { task: Task, author: UserId, video: VideoId } => Job;
+    0x28 QueuedJob { task: Task, author: UserId, video: VideoId } => Job [Custom, Temporary];
     /// How often a video has left the feed or returned to it; absent: never.
-    0x29 FeedRevision {} => u64;
+    0x29 FeedRevision {} => u64 [Global, Impersonal];
 
     /// `user` likes `video`; the value is the edge's sequence.
-    0x30 Favorite { video: VideoId, user: UserId } => u64;
+    0x30 Favorite { video: VideoId, user: UserId } => u64 [Video, Derived];
     /// What a user likes, latest first.
-    0x31 FavoriteBy { user: UserId, sequence: Newest<u64> } => VideoId;
+    0x31 FavoriteBy { user: UserId, sequence: Newest<u64> } => VideoId [User, File("likes.json"), List];
     /// The list position of a removed like, so that pagination can continue from it.
-    0x32 FavoriteEnded { video: VideoId, user: UserId } => u64;
+    0x32 FavoriteEnded { video: VideoId, user: UserId } => u64 [Video, Former];
     /// A comment under a video, newest first.
-    0x38 CommentOn { video: VideoId, comment: Newest<CommentId> } => Comment;
+    0x38 CommentOn { video: VideoId, comment: Newest<CommentId> } => Comment [Video, File("comments.json"), List];
     /// The replies to a top-level comment, oldest first; each is also a `CommentOn`.
-    0x39 ReplyTo { video: VideoId, parent: CommentId, reply: CommentId } => ();
+    0x39 ReplyTo { video: VideoId, parent: CommentId, reply: CommentId } => () [Video, Derived, List];
 
     /// `follower` follows `followee`; the value is the edge's sequence.
-    0x40 Follows { follower: UserId, followee: UserId } => u64;
+    0x40 Follows { follower: UserId, followee: UserId } => u64 [User, Derived, Hides];
     /// The users that a user follows, latest first.
-    0x41 Following { user: UserId, sequence: Newest<u64> } => UserId;
+    0x41 Following { user: UserId, sequence: Newest<u64> } => UserId [User, File("following.json"), List];
     /// A user's followers, latest first.
-    0x42 Follower { user: UserId, sequence: Newest<u64> } => UserId;
+    0x42 Follower { user: UserId, sequence: Newest<u64> } => UserId [User, File("followers.json"), List];
     /// A user's friends, latest first; the sequence is that of the later of both edges.
-    0x43 Friend { user: UserId, sequence: Newest<u64> } => UserId;
+    0x43 Friend { user: UserId, sequence: Newest<u64> } => UserId [User, Derived, List];
     /// The list position of an ended follow, so that pagination can continue from it.
-    0x44 FollowEnded { follower: UserId, followee: UserId } => u64;
+    0x44 FollowEnded { follower: UserId, followee: UserId } => u64 [User, Former];
     /// A request to follow a private account, and its time.
-    0x45 FollowRequest { followee: UserId, follower: UserId } => Timestamp;
+    0x45 FollowRequest { followee: UserId, follower: UserId } => Timestamp [User, File("requests-received.json"), List];
     /// The same request under the user who made it.
-    0x46 Requested { follower: UserId, followee: UserId } => Timestamp;
+    0x46 Requested { follower: UserId, followee: UserId } => Timestamp [User, File("requests-sent.json"), List];
     /// The blocks and mutes between two users; also stored under `other`.
-    0x47 BarrierOf { user: UserId, other: UserId } => Barrier;
+    0x47 BarrierOf { user: UserId, other: UserId } => Barrier [User, File("blocks.json"), List, Hides];
 
     /// The summary of a conversation; `low` is the smaller id of the two.
-    0x50 ConversationOf { low: UserId, high: UserId } => Conversation;
+    0x50 ConversationOf { low: UserId, high: UserId } => Conversation [Custom, Derived];
     /// The messages of a conversation, counted from 1 without gaps.
-    0x51 MessageIn { low: UserId, high: UserId, number: u64 } => Message;
+    0x51 MessageIn { low: UserId, high: UserId, number: u64 } => Message [Custom, File("messages/")];
     /// A user's conversations by their last message, latest first.
-    0x52 Inbox { user: UserId, last: Newest<MessageId> } => UserId;
+    0x52 Inbox { user: UserId, last: Newest<MessageId> } => UserId [Custom, File("messages/"), List];
     /// The messages from `peer` that `user` has not read; absent: none.
-    0x53 UnreadFrom { user: UserId, peer: UserId } => Unread;
+    0x53 UnreadFrom { user: UserId, peer: UserId } => Unread [User, File("messages/"), List];
 
     /// Feeds that clients got from a node in an hour, by place; swept after 30 days.
-    0x60 FeedTraffic { hour: u64, node: NodeId, part: u64 } => Traffic;
+    0x60 FeedTraffic { hour: u64, node: NodeId, part: u64 } => Traffic [Global, Impersonal];
 
     /// The id of an object that had the id `old` in another system; `noun` as in [`crate::cluster::import`].
-    0x61 Imported { noun: u64, old: u64 } => u64;
+    0x61 Imported { noun: u64, old: u64 } => u64 [Global, Former];
 
     // Deletion.
     /// An unfinished purge.
-    0x70 QueuedPurge { part: Part, owner: UserId, video: VideoId } => Pending;
+    0x70 QueuedPurge { part: Part, owner: UserId, video: VideoId } => Pending [Custom, Temporary];
     /// A user's comments and replies, oldest first.
-    0x71 CommentBy { author: UserId, comment: CommentId } => VideoId;
+    0x71 CommentBy { author: UserId, comment: CommentId } => VideoId [Custom, File("comments.json"), List];
     /// The name of a deleted account: the first 8 bytes of the SHA-256 of its folded form.
-    0x72 BarredName { hash: u64 } => ();
+    0x72 BarredName { hash: u64 } => () [Global, Deleted];
 
     // Erasure.
     /// Up to when deleted data has left the files of each node, the backups and the bucket.
-    0x78 Erasure {} => ErasureProgress;
+    0x78 Erasure {} => ErasureProgress [Global, Impersonal];
     /// The deletions and moderation decisions that a restore repeats, latest first.
-    0x79 Journal { number: Newest<u64> } => JournalEntry;
+    0x79 Journal { number: Newest<u64> } => JournalEntry [Global, Deleted];
 
     // Moderation.
     /// An account whose data must not be purged, and since when.
-    0x80 LegalHold { user: UserId } => Timestamp;
+    0x80 LegalHold { user: UserId } => Timestamp [Custom, Confidential];
     /// The latest id of a report or an action, and how far copied texts have expired.
-    0x81 Moderated {} => Progress;
+    0x81 Moderated {} => Progress [Global, Impersonal];
     /// The reports about one subject, until a decision.
-    0x82 CaseById { case: u64 } => Case;
+    0x82 CaseById { case: u64 } => Case [Global, File("reports.json")];
     /// The open case of a subject; `kind` is 0 for a user, 1 video, 2 comment, 3 message.
-    0x83 OpenCase { object: u64, kind: u64 } => u64;
+    0x83 OpenCase { object: u64, kind: u64 } => u64 [Global, Confidential];
     /// The reported text of `user`, until the erasure deadline.
-    0x84 CopiedText { user: UserId, case: u64 } => String;
+    0x84 CopiedText { user: UserId, case: u64 } => String [Custom, Confidential];
     /// A report.
-    0x85 ReportById { report: u64 } => Report;
+    0x85 ReportById { report: u64 } => Report [Global, File("reports.json")];
     /// The reports of a case, oldest first.
-    0x86 ReportIn { case: u64, report: u64 } => ();
+    0x86 ReportIn { case: u64, report: u64 } => () [Global, Confidential];
     /// A user's report in each case, latest case first.
-    0x87 ReportBy { user: UserId, case: Newest<u64> } => u64;
+    0x87 ReportBy { user: UserId, case: Newest<u64> } => u64 [Custom, File("reports.json"), List];
     /// The audit log, latest first.
-    0x88 ActionById { action: Newest<u64> } => Action;
+    0x88 ActionById { action: Newest<u64> } => Action [Global, File("decisions.json")];
     /// The actions about a user, latest first.
-    0x89 ActionOn { user: UserId, action: Newest<u64> } => ();
+    0x89 ActionOn { user: UserId, action: Newest<u64> } => () [Custom, Confidential];
     /// Those of them that the user is told about.
-    0x8a Notice { user: UserId, action: Newest<u64> } => ();
+    0x8a Notice { user: UserId, action: Newest<u64> } => () [Custom, File("decisions.json")];
     /// The appeal against an action.
-    0x8b AppealOf { action: u64 } => Appeal;
+    0x8b AppealOf { action: u64 } => Appeal [Global, File("decisions.json")];
     /// The suspension of a user, or the hold or takedown of a video; parts as in `OpenCase`.
-    0x8c InForce { object: u64, kind: u64 } => u64;
+    0x8c InForce { object: u64, kind: u64 } => u64 [Global, Derived];
     /// Timed suspensions, first to end first.
-    0x8d SuspensionEnd { expires: Timestamp, user: UserId } => ();
+    0x8d SuspensionEnd { expires: Timestamp, user: UserId } => () [Custom, Derived];
     /// What awaits a moderator: open cases (queue 0), held videos (1) and open appeals (2).
-    0x8e Waiting { queue: u64, id: u64 } => ();
+    0x8e Waiting { queue: u64, id: u64 } => () [Global, Confidential, List];
     /// A file that cannot be uploaded, because this video was taken down.
-    0x8f BarredFile { sha256: FileHash, video: VideoId } => ();
+    0x8f BarredFile { sha256: FileHash, video: VideoId } => () [Custom, Confidential];
 
     // Registration, quotas and webhooks.
     /// An invitation, by the first 8 bytes of its code's hash.
-    0x90 Invited { tag: u64 } => Invitation;
+    0x90 Invited { tag: u64 } => Invitation [Global, Impersonal, OneList];
     /// A hash that look-alikes of a registered name share.
-    0x91 NameForm { form: u64 } => ();
+    0x91 NameForm { form: u64 } => () [Global, Derived];
     /// The number of users, in the order of ids, whose names have their `NameForm` keys.
-    0x92 NamesIndexed {} => u64;
+    0x92 NamesIndexed {} => u64 [Global, Impersonal];
     /// The counted size of a video that is not deleted.
-    0x93 SizeOf { user: UserId, video: VideoId } => u64;
+    0x93 SizeOf { user: UserId, video: VideoId } => u64 [Custom, Derived];
     /// The total size of a user's uploaded files; absent: zero.
-    0x94 StoredBy { user: UserId } => u64;
+    0x94 StoredBy { user: UserId } => u64 [Custom, File("account.json")];
     /// A cursor that only release 0.9.0 reads.
-    0x95 VideosCounted {} => VideoId;
+    0x95 VideosCounted {} => VideoId [Global, Impersonal];
     /// What a user did on the last day with an action that has a quota.
-    0x96 UsedToday { user: UserId } => DailyUse;
+    0x96 UsedToday { user: UserId } => DailyUse [Custom, File("account.json")];
     /// The target and the queue bounds of a webhook.
-    0x97 WebhookOf { hook: u64 } => Webhook;
+    0x97 WebhookOf { hook: u64 } => Webhook [Global, Impersonal];
     /// An undelivered event of a webhook, oldest first.
-    0x98 Outbox { hook: u64, number: u64 } => QueuedEvent;
+    0x98 Outbox { hook: u64, number: u64 } => QueuedEvent [Global, Temporary];
 
     // Views and feeds.
     /// Which batches of views are stored and counted; absent: there never was one.
-    0xa0 ViewProgress {} => crate::video::viewing::Progress;
+    0xa0 ViewProgress {} => crate::video::viewing::Progress [Global, Impersonal];
     /// The views that one node gathered in about a second, oldest first.
-    0xa1 ViewBatch { id: Timestamp } => crate::video::viewing::Batch;
+    0xa1 ViewBatch { id: Timestamp } => crate::video::viewing::Batch [Global, File("history.json")];
     /// A user's feed preferences; absent: the defaults.
-    0xa2 FeedOf { user: UserId } => crate::video::viewing::Preferences;
+    0xa2 FeedOf { user: UserId } => crate::video::viewing::Preferences [User, File("account.json")];
 
     // Notifications.
     /// The number of a user's notifications, and the kinds that are turned off; absent: none.
-    0xb0 NotificationSummary { user: UserId } => Summary;
+    0xb0 NotificationSummary { user: UserId } => Summary [User, File("notifications.json")];
     /// An unread notification, by its topic.
-    0xb1 UnreadNotification { user: UserId, kind: u64, video: VideoId, detail: u64 } => Notification;
+    0xb1 UnreadNotification { user: UserId, kind: u64, video: VideoId, detail: u64 } => Notification [Custom, File("notifications.json"), List];
     /// A notification that was marked as read, latest first.
-    0xb2 ReadNotification { user: UserId, id: Newest<u64> } => Notification;
+    0xb2 ReadNotification { user: UserId, id: Newest<u64> } => Notification [Custom, File("notifications.json"), List];
 
     // Web Push.
     /// A user's push subscriptions; absent: none.
-    0xb8 PushOf { user: UserId } => Subscriptions;
+    0xb8 PushOf { user: UserId } => Subscriptions [Custom, File("push.json")];
     /// The bounds of the push queue.
-    0xb9 PushQueue {} => PushBounds;
+    0xb9 PushQueue {} => PushBounds [Global, Temporary];
     /// A message or notification that is pushed if it stays unread, oldest first.
-    0xba QueuedPush { number: u64 } => PushEntry;
+    0xba QueuedPush { number: u64 } => PushEntry [Global, Temporary];
 
     // Resumable uploads.
     /// A resumable upload, by its random id.
-    0xc0 UploadOf { user: UserId, upload: u64 } => Upload;
+    0xc0 UploadOf { user: UserId, upload: u64 } => Upload [User, Temporary, List];
     /// All uploads, first to expire first.
-    0xc1 UploadExpiry { expires: Timestamp, user: UserId, upload: u64 } => ();
+    0xc1 UploadExpiry { expires: Timestamp, user: UserId, upload: u64 } => () [Custom, Temporary];
 
     // Automatic HTTPS.
     /// The HTTPS certificate, and the sealed keys of it and of the ACME account.
-    0xd4 Acme {} => AcmeState;
+    0xd4 Acme {} => AcmeState [Global, Secret];
 
     // The admin area, from level 11 on.
     /// A hash of the files of the site's icon; absent: the built-in icon.
-    0xd5 IconTag {} => u64;
+    0xd5 IconTag {} => u64 [Global, Impersonal];
     /// The site's icon as a PNG file, by its width in pixels.
-    0xd6 IconFile { side: u64 } => Vec<u8>;
+    0xd6 IconFile { side: u64 } => Vec<u8> [Global, Impersonal];
     /// The warnings that admins were alerted to.
-    0xd7 Warned {} => crate::moderation::admin::Warnings;
+    0xd7 Warned {} => crate::moderation::admin::Warnings [Global, Impersonal];
     /// A user whose profile and videos are not offered to search engines, feed readers and other sites.
-    0xd8 LimitedReach { user: UserId } => ();
+    0xd8 LimitedReach { user: UserId } => () [User, File("account.json")];
 
     /// A moderator or an admin who is not deleted. This key and the following ones exist from level 11 on.
-    0xe0 Staff { user: UserId } => ();
+    0xe0 Staff { user: UserId } => () [Custom, Derived];
     /// An open case, by the user whom it is about.
-    0xe1 OpenCaseOf { user: UserId, case: u64 } => CaseSummary;
+    0xe1 OpenCaseOf { user: UserId, case: u64 } => CaseSummary [Custom, Confidential];
     /// One reported version of a case's subject; `tag` is a hash of it.
-    0xe2 EvidenceOf { user: UserId, case: u64, tag: u64 } => Evidence;
+    0xe2 EvidenceOf { user: UserId, case: u64, tag: u64 } => Evidence [User, Confidential];
     /// Evidence by its age.
-    0xe3 EvidenceAge { since: Timestamp, user: UserId, case: u64, tag: u64 } => ();
+    0xe3 EvidenceAge { since: Timestamp, user: UserId, case: u64, tag: u64 } => () [Custom, Confidential];
     /// What an action replaced, for its reversal.
-    0xe4 BeforeAction { action: u64 } => Prior;
+    0xe4 BeforeAction { action: u64 } => Prior [Global, Confidential];
     /// The invitation with which a user registered.
-    0xe5 InvitedWith { user: UserId } => UsedInvitation;
+    0xe5 InvitedWith { user: UserId } => UsedInvitation [User, Confidential];
     /// An alert that awaits delivery by mail; `tag` is a hash of its topic and address.
-    0xe6 QueuedMail { user: UserId, tag: u64 } => Mail;
+    0xe6 QueuedMail { user: UserId, tag: u64 } => Mail [User, Temporary];
     /// Perceptual hashes of a video that was taken down.
-    0xe7 FingerprintOf { video: VideoId } => Fingerprint;
+    0xe7 FingerprintOf { video: VideoId } => Fingerprint [Custom, Confidential];
     /// Why a media job has failed, until an operator repeats it.
-    0xe8 FailedJob { video: VideoId, task: Task } => String;
+    0xe8 FailedJob { video: VideoId, task: Task } => String [Custom, Temporary];
     /// A video's description, language and list of captions; absent: none.
-    0xe9 DetailsOf { video: VideoId } => Details;
+    0xe9 DetailsOf { video: VideoId } => Details [Video, File("videos/")];
     /// A video's captions in one language.
-    0xea CaptionsOf { video: VideoId, language: String } => Cues;
+    0xea CaptionsOf { video: VideoId, language: String } => Cues [Video, File("videos/")];
     /// The nodes that make automatic captions.
-    0xeb Transcribing {} => Transcoders;
+    0xeb Transcribing {} => Transcoders [Global, Impersonal];
     /// The positions of a video among a user's bookmarks and reposts; absent: in neither.
-    0xec SavedOf { user: UserId, video: VideoId } => Saved;
+    0xec SavedOf { user: UserId, video: VideoId } => Saved [User, Derived];
     /// A user's bookmarks, latest first.
-    0xed BookmarkBy { user: UserId, position: Newest<u64> } => VideoRef;
+    0xed BookmarkBy { user: UserId, position: Newest<u64> } => VideoRef [User, File("bookmarks.json"), List];
     /// A user's reposts, latest first.
-    0xee RepostBy { user: UserId, position: Newest<u64> } => VideoRef;
+    0xee RepostBy { user: UserId, position: Newest<u64> } => VideoRef [User, File("reposts.json"), List];
     /// The words and hashtags that a user's feeds omit; absent: none.
-    0xef MutedWordsOf { user: UserId } => Vec<String>;
+    0xef MutedWordsOf { user: UserId } => Vec<String> [User, File("account.json")];
     /// `user` likes a comment, which may have been deleted since.
-    0xf0 CommentLike { video: VideoId, comment: CommentId, user: UserId } => ();
+    0xf0 CommentLike { video: VideoId, comment: CommentId, user: UserId } => () [Video, Derived];
     /// The same like under its user.
-    0xf1 CommentLikeBy { user: UserId, comment: CommentId } => VideoId;
+    0xf1 CommentLikeBy { user: UserId, comment: CommentId } => VideoId [User, File("comment-likes.json")];
     /// The comment that a video's author has pinned.
-    0xf2 PinnedComment { video: VideoId } => CommentId;
+    0xf2 PinnedComment { video: VideoId } => CommentId [Custom, File("videos/")];
     /// Where `user` finds the conversation with `peer`; absent: it is accepted.
-    0xf3 FolderOf { user: UserId, peer: UserId } => Folder;
+    0xf3 FolderOf { user: UserId, peer: UserId } => Folder [User, File("messages/"), Hides];
     /// The plays that came with the `ViewBatch` of this id, until it is counted.
-    0xf4 PlayBatch { id: Timestamp } => PlayList;
+    0xf4 PlayBatch { id: Timestamp } => PlayList [Global, Impersonal];
     /// A video's views by day, and how long it was watched.
-    0xf5 StatisticsOf { video: VideoId } => Statistics;
+    0xf5 StatisticsOf { video: VideoId } => Statistics [Video, File("videos/")];
     /// A message that `user` has deleted, kept for a report; `created` is the time of its `DeletedAge`.
-    0xf6 DeletedMessage { user: UserId, message: MessageId } => Message;
+    0xf6 DeletedMessage { user: UserId, message: MessageId } => Message [User, Deleted];
     /// Deleted messages by the age of their copies.
-    0xf7 DeletedAge { since: Timestamp, user: UserId, message: MessageId } => ();
+    0xf7 DeletedAge { since: Timestamp, user: UserId, message: MessageId } => () [Custom, Deleted];
 }

@@ -2,9 +2,8 @@
 //!
 //! A gap lists every key that was read to find its entries hidden. It stays true until one of those keys changes, or
 //! a key is written into its range. So no command maintains gaps, and they are not replicated.
-use crate::engine::key::{self, Key as _, KeyBytes};
+use crate::engine::key::{self, KeyBytes, Paging};
 use crate::id::UserId;
-use crate::social::adjacency::PREFIX_BYTES;
 
 /// Which scans may step over a gap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,42 +41,11 @@ pub trait Gaps {
 /// deleted.
 #[must_use]
 pub fn list_prefix(key: &[u8]) -> Option<&[u8]> {
-    match key::tag::of(key) {
-        key::Feed::TAG | key::Invited::TAG => key.get(..1),
-        key::PublishedBy::TAG
-        | key::FavoriteBy::TAG
-        | key::BookmarkBy::TAG
-        | key::RepostBy::TAG
-        | key::CommentOn::TAG
-        | key::ReplyTo::TAG
-        | key::CommentBy::TAG
-        | key::Following::TAG
-        | key::Follower::TAG
-        | key::Friend::TAG
-        | key::FollowRequest::TAG
-        | key::Requested::TAG
-        | key::BarrierOf::TAG
-        | key::Inbox::TAG
-        | key::UnreadFrom::TAG
-        | key::UnreadNotification::TAG
-        | key::ReadNotification::TAG
-        | key::SessionOf::TAG
-        | key::UploadOf::TAG
-        | key::ReportBy::TAG
-        | key::Waiting::TAG => key.get(..PREFIX_BYTES),
-        _ => None,
-    }
+    key::row(key)?.list_prefix(key)
 }
 
 /// Returns whether a gap can depend on `key`.
 #[must_use]
 pub fn is_dependency(key: &[u8]) -> bool {
-    let tags = [
-        key::UserById::TAG,
-        key::VideoById::TAG,
-        key::Follows::TAG,
-        key::BarrierOf::TAG,
-        key::FolderOf::TAG,
-    ];
-    tags.contains(&key::tag::of(key))
+    key::row(key).is_some_and(|row| row.paging.contains(&Paging::Hides))
 }

@@ -1,6 +1,6 @@
 //! Checks the queue of purges, the index of comments by author, and that finished purges have left nothing.
 use super::Audit;
-use crate::engine::key::{self, Key, KeyPart, Newest};
+use crate::engine::key::{self, Key as _, Newest, Owner};
 use crate::engine::read::Read;
 use crate::engine::record::{User, Video};
 use crate::engine::view::View;
@@ -47,13 +47,7 @@ pub(super) fn video<V: View>(
     }
     let is_stub = *record == record.stub();
     audit.compare(|| format!("video {video} is a stub"), &is_stub, &true);
-    none::<key::FormerFile, V>(audit, video)?;
-    none::<key::DetailsOf, V>(audit, video)?;
-    none::<key::StatisticsOf, V>(audit, video)?;
-    none::<key::CommentLike, V>(audit, video)?;
-    none::<key::Favorite, V>(audit, video)?;
-    none::<key::FavoriteEnded, V>(audit, video)?;
-    none::<key::CommentOn, V>(audit, video)
+    none_owned(audit, Owner::Video, video.0)
 }
 
 /// Checks a deleted user.
@@ -64,9 +58,9 @@ pub(super) fn user<V: View>(
 ) -> Result<(), Fault> {
     let view = audit.view;
     let is_queued = |part| view.has(&PurgeId::of_user(part, user).key());
-    none::<key::SessionOf, V>(audit, user)?;
+    none(audit, &key::SessionOf::prefix(user))?;
     if !is_queued(Part::Comments)? {
-        none::<key::CommentBy, V>(audit, user)?;
+        none(audit, &key::CommentBy::prefix(user))?;
     }
     if is_queued(Part::Account)? {
         let barred = crate::privacy::deletion::barred_name(&record.name);
@@ -78,33 +72,18 @@ pub(super) fn user<V: View>(
     }
     let is_stub = *record == record.stub();
     audit.compare(|| format!("user {user} is a stub"), &is_stub, &true);
-    none::<key::RecoveryOf, V>(audit, user)?;
-    none::<key::AvatarOf, V>(audit, user)?;
-    none::<key::EvidenceOf, V>(audit, user)?;
-    none::<key::InvitedWith, V>(audit, user)?;
-    none::<key::QueuedMail, V>(audit, user)?;
-    none::<key::UploadOf, V>(audit, user)?;
-    none::<key::UsedKey, V>(audit, user)?;
-    none::<key::PublishedBy, V>(audit, user)?;
-    none::<key::FavoriteBy, V>(audit, user)?;
-    none::<key::SavedOf, V>(audit, user)?;
-    none::<key::CommentLikeBy, V>(audit, user)?;
-    none::<key::MutedWordsOf, V>(audit, user)?;
-    none::<key::FolderOf, V>(audit, user)?;
-    none::<key::DeletedMessage, V>(audit, user)?;
-    none::<key::Following, V>(audit, user)?;
-    none::<key::Follower, V>(audit, user)?;
-    none::<key::FollowEnded, V>(audit, user)?;
-    none::<key::Requested, V>(audit, user)?;
-    none::<key::FollowRequest, V>(audit, user)?;
-    none::<key::BarrierOf, V>(audit, user)?;
-    none::<key::NotificationSummary, V>(audit, user)?;
-    none::<key::UnreadFrom, V>(audit, user)
+    none_owned(audit, Owner::User, user.0)
 }
 
-/// Reports the first key of a kind that begins with `owner`.
-fn none<K: Key, V: View>(audit: &mut Audit<'_, V>, owner: impl KeyPart) -> Result<(), Fault> {
-    if let Some((key, _)) = audit.view.scan(&K::prefix(owner), &[]).next().transpose()? {
+/// Reports the keys that the purge of the owner with this id should have removed.
+fn none_owned<V: View>(audit: &mut Audit<'_, V>, owner: Owner, id: u64) -> Result<(), Fault> {
+    let mut rows = key::TABLE.iter().filter(|row| row.owner == owner);
+    rows.try_for_each(|row| none(audit, &[row.tag, &id.to_be_bytes()].concat()))
+}
+
+/// Reports the first key that begins with `prefix`.
+fn none<V: View>(audit: &mut Audit<'_, V>, prefix: &[u8]) -> Result<(), Fault> {
+    if let Some((key, _)) = audit.view.scan(prefix, &[]).next().transpose()? {
         let expected = "nothing: its owner was deleted".to_owned();
         audit.differ(key::describe(&key), "stored".to_owned(), expected);
     }

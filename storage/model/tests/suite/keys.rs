@@ -5,7 +5,7 @@ use expect_test::expect_file;
 use model::account::token::TokenHash;
 use model::engine::command::RequestId;
 use model::engine::idempotency::IdempotencyKey;
-use model::engine::key::{self, Key, Newest, TABLE};
+use model::engine::key::{self, Key, Newest, Owner, Paging, TABLE};
 use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use model::time::Timestamp;
 use proptest::prelude::*;
@@ -40,6 +40,31 @@ fn the_table_is_as_printed() {
 #[test]
 fn tags_are_unique_and_in_order() {
     assert!(TABLE.windows(2).all(|rows| rows[0].tag < rows[1].tag));
+}
+
+#[test]
+fn the_properties_of_a_key_fit_its_parts() {
+    for row in TABLE {
+        let first = row.parts.first().map_or("", |(_, kind)| kind);
+        let has_id = row
+            .parts
+            .iter()
+            .any(|(_, kind)| kind.contains("UserId") || kind.contains("VideoId"));
+        let fits = match row.owner {
+            Owner::User => first == "UserId",
+            Owner::Video => first == "VideoId",
+            Owner::Custom => has_id,
+            Owner::Global => !has_id,
+        };
+        assert!(fits, "the owner of {}", row.name);
+        if row.paging.contains(&Paging::List) {
+            assert!(
+                ["UserId", "VideoId", "u64"].contains(&first),
+                "{}",
+                row.name
+            );
+        }
+    }
 }
 
 #[test]

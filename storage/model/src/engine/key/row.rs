@@ -6,7 +6,8 @@ use super::{row, tag};
 macro_rules! keys {
     ($(
         #[doc = $doc:literal]
-        $tag:literal $name:ident { $($part:ident: $type:ty),* } => $value:ty;
+        $tag:literal $name:ident { $($part:ident: $type:ty),* } => $value:ty
+            [$owner:ident, $export:ident $(($path:literal))? $(, $paging:ident)*];
     )*) => {
         $(
             #[doc = $doc]
@@ -36,6 +37,9 @@ macro_rules! keys {
                 parts: &[$((stringify!($part), stringify!($type))),*],
                 value: stringify!($value),
                 purpose: $doc,
+                owner: Owner::$owner,
+                export: Export::$export $(($path))?,
+                paging: &[$(Paging::$paging),*],
                 describe: |bytes| $name::decode(bytes).ok().map(|key| format!("{key:?}")),
                 describe_value: |bytes| {
                     <$value as Record>::decode(bytes).ok().map(|value| format!("{value:?}"))
@@ -62,13 +66,69 @@ pub struct Row {
     pub parts: &'static [(&'static str, &'static str)],
     pub value: &'static str,
     pub purpose: &'static str,
+    pub owner: Owner,
+    pub export: Export,
+    pub paging: &'static [Paging],
     /// Returns the key as text if the bytes are a key of this kind.
     pub describe: fn(&[u8]) -> Option<String>,
     /// Returns the value of such a key as text.
     pub describe_value: fn(&[u8]) -> Option<String>,
 }
 
+/// Whose purge removes a key. `yin verify` reports a key that remains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Owner {
+    /// The user whose id is the first part.
+    User,
+    /// The video whose id is the first part.
+    Video,
+    /// A part names a user or a video, but the key is retained, or is removed by a rule of its own.
+    Custom,
+    /// No part names a user or a video.
+    Global,
+}
+
+/// Where a user's export has the content of a key, or why it is omitted. A value can name a user, too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Export {
+    /// A path that the export's `README.txt` describes.
+    File(&'static str),
+    /// It names no user.
+    Impersonal,
+    /// An index or a count of exported data.
+    Derived,
+    /// A temporary record of a request, an upload, a push or a job.
+    Temporary,
+    Secret,
+    /// A former id, URL or list position.
+    Former,
+    /// A moderators' record, which would reveal reports or legal holds.
+    Confidential,
+    /// A record of a deletion or of an exported decision, or a deleted message that is kept briefly for a report.
+    Deleted,
+}
+
+/// The role of a key in lists that requests scan, and whose entries can be hidden or deleted: see [`crate::page::gap`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Paging {
+    /// The keys with the same first part, which has 8 bytes, are a list.
+    List,
+    /// All keys of the kind are one list.
+    OneList,
+    /// The key decides whether entries of lists are hidden.
+    Hides,
+}
+
 impl Row {
+    /// Returns the prefix of the list that `key`, which is of this kind, belongs to.
+    pub(crate) fn list_prefix<'k>(&self, key: &'k [u8]) -> Option<&'k [u8]> {
+        self.paging.iter().find_map(|role| match role {
+            Paging::List => key.get(..self.tag.len() + size_of::<u64>()),
+            Paging::OneList => key.get(..self.tag.len()),
+            Paging::Hides => None,
+        })
+    }
+
     /// Returns the common first bytes of all keys of this kind that begin with `parts`. These are texts:
     /// decimal numbers, hashes as hexadecimal digits, and names as they are.
     ///
@@ -119,7 +179,7 @@ pub fn describe(key: &[u8]) -> String {
 #[cfg(test)]
 #[allow(unreachable_pub, reason = "`keys!` generates public items")]
 mod tests {
-    use crate::engine::key::{Key, KeyBytes, KeyPart, Row, tag};
+    use crate::engine::key::{Export, Key, KeyBytes, KeyPart, Owner, Paging, Row, tag};
     use crate::engine::memory::Memory;
     use crate::engine::overlay::Changes;
     use crate::engine::read::Read as _;
@@ -128,11 +188,11 @@ mod tests {
 
     keys! {
         /// Its tag is the second byte of the next one.
-        0x01 Short { user: UserId } => ();
+        0x01 Short { user: UserId } => () [User, Derived];
         /// A list with a two-byte tag.
-        0xfe01 Long { user: UserId, number: u64 } => ();
+        0xfe01 Long { user: UserId, number: u64 } => () [User, Derived, List];
         /// The last possible tag.
-        0xfeff Last { user: UserId, number: u64 } => ();
+        0xfeff Last { user: UserId, number: u64 } => () [User, Derived, OneList];
     }
 
     #[test]
@@ -152,6 +212,9 @@ mod tests {
 
         let (long, prefix) = (row(&key).unwrap(), &key[..10]);
         assert_eq!(Long::prefix(user), prefix);
+        assert_eq!(long.list_prefix(&key), Some(prefix));
+        let last = Last { user, number }.encode();
+        assert_eq!(row(&last).unwrap().list_prefix(&last), Some(Last::TAG));
         assert_eq!(long.prefix(&["7".to_owned()]).unwrap(), prefix);
     }
 
