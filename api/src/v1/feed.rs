@@ -1,6 +1,7 @@
 //! The feed of the latest videos, and the caches of all feeds: JSON without the members that depend on the viewer.
 use std::collections::HashMap;
-use std::sync::{Arc, LazyLock};
+use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use model::error::Fault;
@@ -12,6 +13,7 @@ use model::time::Timestamp;
 use model::video::VideoItem;
 use model::video::details::{self, Details};
 use parking_lot::RwLock;
+use serde::Serialize;
 use storage::state::SharedView;
 
 use crate::http::base_url::BaseUrl;
@@ -55,6 +57,29 @@ struct Rendered {
     /// For a guest, and without the final `}}`.
     text: Vec<u8>,
 }
+
+/// The members that a viewer adds to a video's author.
+#[derive(Clone, Copy, Default, PartialEq, Serialize)]
+struct AuthorFlags {
+    blocked: bool,
+    muted: bool,
+    requested: bool,
+    followed: bool,
+    follows_you: bool,
+}
+
+/// The members that a viewer adds to a video.
+#[derive(Clone, Copy, PartialEq, Serialize)]
+struct VideoFlags {
+    liked: bool,
+    bookmarked: bool,
+    reposted: bool,
+}
+
+/// Writes the flags of one response. Most videos have the same ones, so it remembers where the first few combinations
+/// are in the text, and copies them.
+#[derive(Default)]
+struct FlagWriter([Option<(AuthorFlags, VideoFlags, Range<usize>)>; 8]);
 
 /// List the videos of all users
 #[utoipa::path(
@@ -125,10 +150,10 @@ impl FirstPage {
         let liked = marks::likes(view, viewer, &self.videos.ids)?;
         let marks = Marks::read(view, viewer, &self.videos.ids, &self.videos.authors)?;
         let mut text = Vec::with_capacity(self.text.len() + VIEWER_BYTES * self.ends.len());
-        let mut copied = 0;
+        let (mut copied, mut flags) = (0, FlagWriter::default());
         for (index, &end) in self.ends.iter().enumerate() {
             text.extend_from_slice(&self.text[copied..end]);
-            write_marks(followed[index], liked[index], marks[index], &mut text);
+            flags.write(followed[index], liked[index], marks[index], &mut text);
             copied = end + "}".len();
         }
         text.extend_from_slice(&self.text[copied..]);
@@ -150,6 +175,7 @@ impl RenderedVideos {
         let urls = MediaUrls::of(call, view, reader.viewer(), &items)?;
         let mut text = Vec::with_capacity((items.len() + 2) * 1_536);
         text.extend_from_slice(br#"{"items":["#);
+        let mut flags = FlagWriter::default();
         for (index, mut item) in items.into_iter().enumerate() {
             text.extend((index > 0).then_some(b','));
             let marks = marks.next().flatten();
@@ -164,7 +190,7 @@ impl RenderedVideos {
                 item.author.viewer = Default::default();
                 text.extend_from_slice(&self.get(call, view, &urls, item)?.text);
                 match marks {
-                    Some(marks) => write_marks(followed, liked, marks, &mut text),
+                    Some(marks) => flags.write(followed, liked, marks, &mut text),
                     None => text.push(b'}'),
                 }
             } else {
@@ -220,32 +246,41 @@ impl RenderedVideos {
     }
 }
 
-/// Appends the members that a viewer adds to an author who is neither blocked nor muted, closes the author, and appends
-/// those of the video.
-fn write_marks(followed: bool, liked: bool, marks: Marks, text: &mut Vec<u8>) {
-    // All combinations, so that a video needs one copy instead of ten.
-    static TEXTS: LazyLock<[String; 32]> = LazyLock::new(|| {
-        std::array::from_fn(|bits| {
-            let [followed, follows_you, liked, bookmarked, reposted] =
-                [16, 8, 4, 2, 1].map(|bit| bits & bit != 0);
-            let author = format!(r#""followed":{followed},"follows_you":{follows_you}"#);
-            let video =
-                format!(r#""liked":{liked},"bookmarked":{bookmarked},"reposted":{reposted}"#);
-            format!(r#","blocked":false,"muted":false,"requested":false,{author}}},{video}"#)
-        })
-    });
-    let Marks { follows_you, saved } = marks;
-    let flags = [
-        followed,
-        follows_you,
-        liked,
-        saved.bookmark != 0,
-        saved.repost != 0,
-    ];
-    let bits = flags
-        .into_iter()
-        .fold(0, |bits, it| 2 * bits + usize::from(it));
-    text.extend_from_slice(TEXTS[bits].as_bytes());
+impl FlagWriter {
+    /// Appends the flags of an author who is neither blocked nor muted, closes the author, and appends those of the
+    /// video.
+    fn write(&mut self, followed: bool, liked: bool, marks: Marks, text: &mut Vec<u8>) {
+        let author = AuthorFlags {
+            followed,
+            follows_you: marks.follows_you,
+            ..AuthorFlags::default()
+        };
+        let video = VideoFlags {
+            liked,
+            bookmarked: marks.saved.bookmark != 0,
+            reposted: marks.saved.repost != 0,
+        };
+        let mut written = self.0.iter().flatten();
+        if let Some((.., range)) = written.find(|it| (it.0, it.1) == (author, video)) {
+            text.extend_from_within(range.clone());
+            return;
+        }
+        let start = text.len();
+        write_members(&author, text);
+        text.push(b'}');
+        write_members(&video, text);
+        if let Some(free) = self.0.iter_mut().find(|it| it.is_none()) {
+            *free = Some((author, video, start..text.len()));
+        }
+    }
+}
+
+/// Appends the members of a struct to an open JSON object that already has some.
+fn write_members(value: &impl Serialize, text: &mut Vec<u8>) {
+    let start = text.len();
+    write_json(value, text);
+    text[start] = b',';
+    text.pop();
 }
 
 fn end_page(next_cursor: Option<String>, text: &mut Vec<u8>) {
