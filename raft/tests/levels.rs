@@ -1,7 +1,7 @@
 //! Feature levels: one cluster with old and new builds, upgraded node by node.
 use std::time::Duration;
 
-use model::engine::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
+use model::engine::idempotency::{IdempotencyKey, Idempotent};
 use model::engine::level::{self, LATEST, OLDEST};
 use model::id::NodeId;
 
@@ -80,9 +80,10 @@ async fn a_command_of_a_later_level_does_not_get_into_the_log() {
     let cluster = Cluster::with(3, old).await;
     let leader = cluster.leader().await;
     let (key, operation) = (IdempotencyKey([1; 16]), Box::new(level::raise(OLDEST)));
-    let newer = Fingerprinted {
-        fingerprint: 1,
-        write: Idempotent { key, operation },
+    let newer = Idempotent {
+        key,
+        operation,
+        fingerprint: Some(1),
     };
     for id in [leader, cluster.follower().await] {
         let replica = &cluster.node(id).replica;

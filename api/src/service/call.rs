@@ -5,7 +5,7 @@ use std::time::Instant;
 use http::request;
 use model::account::token::TokenHash;
 use model::engine::command::{Operation, Reply, RequestId};
-use model::engine::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
+use model::engine::idempotency::{IdempotencyKey, Idempotent};
 use model::engine::level;
 use model::error::Fault;
 use model::id::UserId;
@@ -372,16 +372,15 @@ impl Call {
         let Some(key) = self.idempotency_key.filter(|_| applies) else {
             return Ok(operation);
         };
-        let write = Idempotent {
+        let fingerprint = match sent {
+            Some(_) if self.has_level(level::V0_10).await? => sent,
+            _ => None,
+        };
+        Ok(Operation::Idempotent(Idempotent {
             key,
             operation: Box::new(operation),
-        };
-        Ok(match sent {
-            Some(fingerprint) if self.has_level(level::V0_10).await? => {
-                Fingerprinted { fingerprint, write }.into()
-            }
-            _ => write.into(),
-        })
+            fingerprint,
+        }))
     }
 
     async fn read_anonymously(&self) -> Result<Reader, ApiError> {

@@ -8,7 +8,7 @@ pub(crate) mod totp;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use model::account::login::{Authenticate, Challenge, Proof, SecondFactor};
+use model::account::login::{Challenge, Proof, SecondFactor};
 use model::account::methods::{self, ChangeLoginMethod, MethodChange};
 use model::account::user::Login;
 use model::account::{self};
@@ -57,13 +57,10 @@ pub(crate) async fn begin_session(
         rehashed: verified.rehashed,
         token: token.hash(),
         user_agent: user_agent(call),
+        proof,
+        code,
     };
-    let operation = match (&proof, code) {
-        // This command also works during an upgrade.
-        (Proof::Password, None) => login.into(),
-        _ => Authenticate { login, proof, code }.into(),
-    };
-    let written = call.write(None, operation).await?;
+    let written = call.write(None, login.into()).await?;
     let Reply::LoggedIn { user } = written.reply else {
         return Err(call.unexpected(&written.reply));
     };

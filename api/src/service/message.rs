@@ -2,7 +2,7 @@
 use model::engine::idempotency::fingerprint;
 use model::id::UserId;
 use model::privacy::visibility::VideoRef;
-use model::social::message::{SendMessage, SendVideo};
+use model::social::message::SendMessage;
 use raft::interface::Written;
 
 use crate::http::error::ApiError;
@@ -26,11 +26,8 @@ pub(crate) async fn send(
         _ => text::lines(text.field, text.value, TEXT_CHARACTERS_MAX)?,
     };
     let operation = |text| {
-        let message = SendMessage { to, text };
-        match video {
-            Some(VideoRef { id: video, link }) => with_link(link, SendVideo { message, video }),
-            None => message.into(),
-        }
+        let (link, video) = (video.and_then(|it| it.link), video.map(|it| it.id));
+        with_link(link, SendMessage { to, text, video })
     };
     let sent = fingerprint(&operation(lines.clone()));
     let filtered = call.app.filtered(text.field, lines, |words| words.messages);

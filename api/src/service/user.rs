@@ -2,7 +2,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use model::account::login::{Challenge, Proof};
-use model::account::methods::{self, ExternalIdentity, RegisterIdentity};
+use model::account::methods::{self, ExternalIdentity};
 use model::account::registration;
 use model::account::registration::Register;
 use model::account::user::{self, Profile};
@@ -109,17 +109,12 @@ pub(crate) async fn register(
         recovery_codes: recovery_codes.iter().map(|it| codes::hash(it)).collect(),
         invitation,
         forms,
+        identity: match method {
+            FirstMethod::Password(_) => None,
+            FirstMethod::Identity(identity, challenge) => Some((identity, challenge)),
+        },
     };
-    let operation = match method {
-        FirstMethod::Password(_) => register.into(),
-        FirstMethod::Identity(identity, challenge) => RegisterIdentity {
-            register,
-            identity,
-            challenge,
-        }
-        .into(),
-    };
-    let written = call.write(None, operation).await?;
+    let written = call.write(None, register.into()).await?;
     let Reply::Registered { user } = written.reply else {
         return Err(call.unexpected(&written.reply));
     };

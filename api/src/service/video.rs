@@ -13,8 +13,7 @@ use model::privacy::visibility::Labels;
 use model::privacy::{Sharing, WithLink};
 use model::video::details::Changes;
 use model::video::media::{Need, Trim};
-use model::video::upload::PublishUpload;
-use model::video::{self, Publish, PublishVideo};
+use model::video::{self, Publish};
 use raft::interface::Written;
 use sha2::{Digest as _, Sha256};
 use storage::breaker::OUTAGE_AFTER;
@@ -409,23 +408,16 @@ impl<F: UploadForm> Upload<F> {
             needs_cover: stored.needs_cover,
             sharing,
             labels,
+            upload: self.resumable,
+            is_current: is_upgraded,
+            trim,
+            details,
+            captions,
         };
         if !is_upgraded && video.properties.need == Need::Exposed {
             video.properties.need = Need::Playable;
         }
-        let operation = match self.resumable {
-            upload if is_upgraded => PublishVideo {
-                video,
-                upload,
-                trim,
-                details,
-                captions,
-            }
-            .into(),
-            Some(upload) => PublishUpload { upload, video }.into(),
-            None => video.into(),
-        };
-        Ok((operation, stored))
+        Ok((video.into(), stored))
     }
 }
 
@@ -438,14 +430,7 @@ async fn write(
     stored: StoredVideo,
 ) -> Result<Written, ApiError> {
     let may_repeat = call.idempotency_key.is_some()
-        || matches!(
-            operation,
-            Operation::PublishUpload(_)
-                | Operation::PublishVideo(PublishVideo {
-                    upload: Some(_),
-                    ..
-                })
-        );
+        || matches!(&operation, Operation::Publish(it) if it.upload.is_some());
     let written = call.write_checked(caller, sent, Ok(operation)).await;
     let is_unused = match &written {
         // If this check fails, the sweeper decides later.

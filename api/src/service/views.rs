@@ -7,7 +7,7 @@ use index::feed::FeedIndex;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::time::{self, Timestamp};
-use model::video::statistics::{PlayList, Plays, RecordPlays};
+use model::video::statistics::{PlayList, Plays};
 use model::video::viewing::{self, BATCH_MAX, Group, RecordViews, Signal};
 use parking_lot::Mutex;
 use raft::interface::{Consistency, Error, Reading};
@@ -204,12 +204,11 @@ impl ViewRecorder {
             let groups = groups
                 .drain(..groups.iter().take_while(fits).count())
                 .collect();
-            let views = RecordViews { groups };
-            let batch = match plays.take() {
-                Some(plays) => RecordPlays { views, plays }.into(),
-                None => views.into(),
+            let batch = RecordViews {
+                groups,
+                plays: plays.take(),
             };
-            replica.propose(batch, TIMEOUT).await?;
+            replica.propose(batch.into(), TIMEOUT).await?;
         }
         views.buffer.lock().is_unconfirmed = false;
         Ok(())

@@ -5,7 +5,7 @@ use model::engine::command::{Operation, Reply};
 use model::engine::level;
 use model::id::UserId;
 use model::moderation::action::{self, ActionItem, Measure};
-use model::moderation::{Decide, DecideUnchanged, FileAppeal, Subject};
+use model::moderation::{Decide, FileAppeal, Subject};
 use model::privacy::visibility::{Labels, Role};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -229,17 +229,15 @@ pub(super) async fn create_action(call: V1Call) -> HandlerResult {
         measure,
         reason,
         is_operator: false,
+        version: match new.version {
+            // A malformed version matches nothing.
+            Some(version) if call.has_level(level::V0_10).await? => {
+                Some(u64::from_str_radix(&version, 16).unwrap_or(0))
+            }
+            _ => None,
+        },
     };
-    let operation = match new.version {
-        // A malformed version matches nothing.
-        Some(version) if call.has_level(level::V0_10).await? => DecideUnchanged {
-            version: u64::from_str_radix(&version, 16).unwrap_or(0),
-            decision: decide,
-        }
-        .into(),
-        _ => decide.into(),
-    };
-    write(&call, caller, Role::Moderator, operation).await
+    write(&call, caller, Role::Moderator, decide.into()).await
 }
 
 /// Read the audit log
@@ -281,6 +279,7 @@ pub(super) async fn set_role(call: V1Call) -> HandlerResult {
         measure: Measure::SetRole(role),
         reason: "an admin has changed the role".to_owned(),
         is_operator: false,
+        version: None,
     };
     call.write(Some(caller.token), decide.into()).await?;
     Ok(StatusCode::NO_CONTENT.into_response())

@@ -11,7 +11,7 @@ use model::privacy::Sharing;
 use model::privacy::deletion::{DeleteVideo, ForceDelete};
 use model::privacy::visibility::{self, Context, Labels, Role, VideoState};
 use model::video::EditVideo;
-use model::video::details::{Changes, EditDetails};
+use model::video::details::Changes;
 use model::video::media::ChooseCover;
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -85,16 +85,13 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
         is_opted_out: update.automatic_captions.map(|is_on| !is_on),
     };
     let operation = |title, changes: Changes| {
-        let edit = EditVideo {
+        Operation::from(EditVideo {
             video,
             title,
             sharing,
             labels,
-        };
-        match changes == Changes::default() {
-            true => Operation::from(edit),
-            false => EditDetails { edit, changes }.into(),
-        }
+            details: (changes != Changes::default()).then_some(changes),
+        })
     };
     let title = update.title.as_deref().map(str::trim);
     let sent = fingerprint(&operation(title.map(str::to_owned), changes.clone()));

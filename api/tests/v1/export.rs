@@ -297,6 +297,7 @@ async fn a_suspended_user_gets_decisions_but_no_files_that_were_taken_down() {
             measure,
             reason: "rule 3".into(),
             is_operator: true,
+            version: None,
         };
         cluster.propose(decide.into()).await;
     }

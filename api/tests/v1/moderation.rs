@@ -30,6 +30,7 @@ impl Api {
             measure,
             reason,
             is_operator,
+            version: None,
         };
         cluster.propose(decide.into()).await;
     }

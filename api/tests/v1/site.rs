@@ -77,6 +77,7 @@ async fn registration_checks_names_and_invitations() {
         measure: Measure::SetRole(Role::Moderator),
         reason: String::new(),
         is_operator: true,
+        version: None,
     };
     cluster.propose(promote.into()).await;
     let invite = ana.send("POST /invites", json!({"uses": 2})).await.is(201);

@@ -88,6 +88,7 @@ pub(crate) async fn decide(
         measure: decision.measure,
         reason: decision.reason,
         is_operator: true,
+        version: None,
     };
     let Reply::Recorded { id } = admin.write(decide.into()).await? else {
         return Err(unavailable("the cluster returned an unexpected reply"));

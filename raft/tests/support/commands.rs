@@ -71,6 +71,7 @@ pub(crate) fn send_message(to: UserId, text: &str) -> Operation {
     Operation::SendMessage(SendMessage {
         to,
         text: text.to_owned(),
+        video: None,
     })
 }
 

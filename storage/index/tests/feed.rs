@@ -39,7 +39,11 @@ fn a_rebuilt_index_has_the_same_trend_after_repeats_expiry_and_new_settings() {
             700 => set("feed.half_life_short_s", "60"),
             1_400 => set("feed.like_weight", "7"),
             _ if rng.in_thousand(100) => Sweep { limit: 99 }.into(),
-            _ => RecordViews { groups }.into(),
+            _ => RecordViews {
+                groups,
+                plays: None,
+            }
+            .into(),
         };
         let is_view = operation.name() == "RecordViews" && signal == Signal::Watched;
         let command = Command {

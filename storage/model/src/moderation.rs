@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 pub use self::action::FileAppeal;
-pub use self::decide::{Decide, DecideUnchanged};
+pub use self::decide::Decide;
 pub(crate) use self::enforce::release_hold;
 use self::outbox::Hook;
 use self::queue::Queue;

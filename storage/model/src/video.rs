@@ -11,6 +11,7 @@ pub mod upload;
 pub mod viewing;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
 
 use serde::{Deserialize, Serialize};
 
@@ -40,7 +41,6 @@ use crate::social::notification;
 use crate::time::Timestamp;
 use crate::video::job::Task;
 use crate::video::media::{Media, Need, Properties, Status, Trim};
-use crate::video::upload::PublishUpload;
 
 /// A file in the bucket, stored before any command names it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,17 +64,19 @@ pub struct Publish {
     pub needs_cover: bool,
     pub sharing: Sharing,
     pub labels: Labels,
-}
-
-/// A [`Publish`], or a [`PublishUpload`] of `upload`, of a file that release 0.10 or later has examined.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PublishVideo {
-    pub video: Publish,
+    /// The complete resumable upload that the file was made from. A repeat then gets the first reply.
+    #[serde(skip)]
     pub upload: Option<u64>,
+    /// The file was examined by the rules of level 11. Otherwise the following fields are ignored.
+    #[serde(skip)]
+    pub is_current: bool,
     /// A trimmed file is [`Need::Withheld`].
+    #[serde(skip)]
     pub trim: Trim,
+    #[serde(skip)]
     pub details: details::Changes,
     /// From the file's subtitle tracks, already cut to `trim`. Fewer than [`details::TRACKS_MAX`].
+    #[serde(skip)]
     pub captions: Vec<details::Captions>,
 }
 
@@ -86,6 +88,8 @@ pub struct EditVideo {
     pub sharing: Sharing,
     /// Labels to add. Only a moderator can remove one.
     pub labels: Labels,
+    #[serde(skip)]
+    pub details: Option<details::Changes>,
 }
 
 /// A video as one viewer sees it.
@@ -342,6 +346,13 @@ fn set_published(
 
 impl Publish {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        match self.upload {
+            Some(id) => upload::publish(tx, id, |tx| self.publish(tx)),
+            None => self.publish(tx),
+        }
+    }
+
+    fn publish(mut self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let author = tx.actor()?;
         let (status, task) = match self.properties.need {
             Need::Nothing => (Status::Ready, None),
@@ -353,9 +364,20 @@ impl Publish {
         };
         let media = Media::new(self.properties, status);
         let tasks = [task, self.needs_cover.then_some(Task::Cover)];
+        let (is_current, trim) = (self.is_current, self.trim);
+        let (changes, captions) = (take(&mut self.details), take(&mut self.captions));
         let (video, published) = self.insert(tx, Some(media))?;
         for task in tasks.into_iter().flatten() {
             job::enqueue(tx, task.of(author, video), None);
+        }
+        if is_current
+            && let Some(mut record) = record(&tx.db, video)?
+            && let Some(media) = &mut record.media
+        {
+            (media.trim, media.is_current) = (trim, media.original.need == Need::Nothing);
+            tx.db.put(&key::VideoById { video }, &record);
+            details::insert(tx, (video, &record), changes, captions)?;
+            ladder::queue_missing(tx, video, &record)?;
         }
         Ok(Reply::Published { video, published })
     }
@@ -412,28 +434,6 @@ impl Publish {
     }
 }
 
-impl PublishVideo {
-    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (video, videos) = (self.video, tx.totals.videos);
-        let reply = match self.upload {
-            Some(upload) => PublishUpload { upload, video }.apply(tx)?,
-            None => video.apply(tx)?,
-        };
-        // A repeat names the earlier video.
-        if let Reply::Published { video, .. } = reply
-            && tx.totals.videos > videos
-            && let Some(mut record) = record(&tx.db, video)?
-            && let Some(media) = &mut record.media
-        {
-            (media.trim, media.is_current) = (self.trim, media.original.need == Need::Nothing);
-            tx.db.put(&key::VideoById { video }, &record);
-            details::insert(tx, (video, &record), self.details, self.captions)?;
-            ladder::queue_missing(tx, video, &record)?;
-        }
-        Ok(reply)
-    }
-}
-
 impl EditVideo {
     /// Returns an edit of only the title.
     #[must_use]
@@ -443,6 +443,7 @@ impl EditVideo {
             title,
             sharing: Sharing::default(),
             labels: Labels::default(),
+            details: None,
         }
     }
 
@@ -452,6 +453,7 @@ impl EditVideo {
             title,
             sharing,
             labels,
+            details,
         } = self;
         tx.active_actor()?;
         let mut record = own(tx, video)?;
@@ -477,6 +479,6 @@ impl EditVideo {
         access.labels.is_sensitive |= labels.is_sensitive;
         access.labels.is_ai_generated |= labels.is_ai_generated;
         set_access(tx, video, &mut record, access)?;
-        Ok(Reply::Done)
+        details.map_or(Ok(Reply::Done), |changes| details::edit(tx, video, changes))
     }
 }

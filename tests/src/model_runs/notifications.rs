@@ -4,7 +4,7 @@ use model::engine::command::Operation;
 use model::engine::memory::Memory;
 use model::id::{MessageId, UserId, VideoId};
 use model::social::conversation;
-use model::social::message::{SendMessage, SendVideo};
+use model::social::message::SendMessage;
 use model::social::notification::{
     self, Kind, NotificationItem, ReadNotifications, SetNotifications,
 };
@@ -19,11 +19,16 @@ pub(super) fn operation(rng: &mut Rng, to: UserId, video: VideoId) -> Operation 
     let message = SendMessage {
         to,
         text: String::new(),
+        video: None,
     };
     match rng.below(3) {
         0 => ReadNotifications { up_to }.into(),
         1 => SetNotifications { kinds }.into(),
-        _ => SendVideo { message, video }.into(),
+        _ => SendMessage {
+            video: Some(video),
+            ..message
+        }
+        .into(),
     }
 }
 

@@ -22,12 +22,11 @@ mod viewing;
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::account::api_token::Scopes;
-use model::account::login::{Authenticate, Proof};
 use model::account::registration::Register;
 use model::account::token::TokenHash;
-use model::account::user::{Login, fold_name};
+use model::account::user::fold_name;
 use model::engine::command::{Command, Operation, Reply, RequestId};
-use model::engine::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
+use model::engine::idempotency::{IdempotencyKey, Idempotent};
 use model::engine::slot;
 use model::error::Rejection;
 use model::id::{CommentId, MessageId, UserId, VideoId};
@@ -169,11 +168,9 @@ impl Oracle {
     pub(super) fn remembers_key(&self, command: &Command) -> bool {
         let session = command.actor.and_then(|token| self.sessions.get(&token));
         match (&command.operation, session) {
-            (
-                Operation::Idempotent(it)
-                | Operation::Fingerprinted(Fingerprinted { write: it, .. }),
-                Some((user, _)),
-            ) => self.keyed.contains_key(&(*user, it.key)),
+            (Operation::Idempotent(it), Some((user, _))) => {
+                self.keyed.contains_key(&(*user, it.key))
+            }
             _ => false,
         }
     }
@@ -242,7 +239,6 @@ impl Oracle {
             .is_some_and(|it| self.scopes.contains_key(&it));
         let actor = self.actor(command.actor, now);
         match &command.operation {
-            Operation::Login(it) => self.login(it, now),
             Operation::Logout(it) => {
                 let user = actor?;
                 let own = command.actor;
@@ -264,10 +260,11 @@ impl Oracle {
             Operation::Unfollow(it) => {
                 actor.and_then(|me| self.unfollow(me, it.user, (me, it.user)))
             }
-            Operation::SendMessage(it) => self.send(actor?, it, stamp),
-            Operation::SendVideo(it) => {
-                self.usable(actor.clone()?, it.video)?;
-                self.send(actor?, &it.message, stamp)
+            Operation::SendMessage(it) => {
+                if let Some(video) = it.video {
+                    self.usable(actor.clone()?, video)?;
+                }
+                self.send(actor?, it, stamp)
             }
             Operation::LimitReach(_)
             | Operation::ReadNotifications(_)
@@ -276,10 +273,7 @@ impl Oracle {
             Operation::Import(it) => Ok(self.import(it, stamp)),
             Operation::RetireBlob(it) => Ok(self.retire(&it.key)),
             Operation::Sweep(it) => Ok(self.sweep(it.limit, now, request_time)),
-            Operation::Idempotent(it)
-            | Operation::Fingerprinted(Fingerprinted { write: it, .. }) => {
-                self.act_once(command, it, actor?, now, request_time)
-            }
+            Operation::Idempotent(it) => self.act_once(command, it, actor?, now, request_time),
             other => self
                 .act_on_media(other, &actor, (now, request_time))
                 .or_else(|| self.act_on_details(other, &actor, request_time))
@@ -375,11 +369,6 @@ impl Oracle {
         Ok(Reply::Registered { user: id })
     }
 
-    fn login(&mut self, it: &Login, now: u64) -> Expected {
-        let (login, proof, code) = (it.clone(), Proof::Password, None);
-        self.authenticate(&Authenticate { login, proof, code }, Ok(()), now)
-    }
-
     /// Expired requests first, then tokens of both kinds; oldest first.
     fn sweep(&mut self, limit: u32, now: u64, request_time: u64) -> Reply {
         self.end_suspensions(now);
@@ -444,7 +433,9 @@ impl Oracle {
 /// Returns whether the client has sent the same request. Each upload of a video gets new names and a new cover.
 fn is_same(one: &Operation, other: &Operation) -> bool {
     let upload = |operation: &Operation| match operation {
-        Operation::Publish(it) => Some((it.title.clone(), it.video.sha256)),
+        Operation::Publish(it) if !it.is_current && it.upload.is_none() => {
+            Some((it.title.clone(), it.video.sha256))
+        }
         _ => None,
     };
     match (one, other) {

@@ -10,6 +10,7 @@ mod site;
 mod uploads;
 
 use harness::rng::Rng;
+use model::account::login::Proof;
 use model::account::profile::{EditProfile, SetAvatar};
 use model::account::registration::Register;
 use model::account::token::{EndSession, TokenHash};
@@ -24,7 +25,7 @@ use model::cluster::{
     WithdrawJoinToken,
 };
 use model::engine::command::{Command, Operation, RequestId};
-use model::engine::idempotency::{Fingerprinted, IdempotencyKey, Idempotent, fingerprint};
+use model::engine::idempotency::{IdempotencyKey, Idempotent, fingerprint};
 use model::engine::level;
 use model::engine::sweep::{RetireBlob, Sweep};
 use model::id::{CommentId, NodeId, UserId, VideoId};
@@ -124,16 +125,16 @@ impl Steps {
             operation = deletion::operation(rng, oracle, me.unwrap_or(UserId(1)));
         } else if rng.in_thousand(200) {
             let key = rng.below(60);
-            let write = Idempotent {
+            operation = Operation::Idempotent(Idempotent {
                 key: IdempotencyKey(u128::from(key).to_be_bytes()),
+                // Either form may repeat the other.
+                fingerprint: self
+                    .sent
+                    .len()
+                    .is_multiple_of(4)
+                    .then(|| fingerprint(&operation)),
                 operation: Box::new(operation),
-            };
-            let fingerprint = fingerprint(&write.operation);
-            // Either form may repeat the other.
-            operation = match self.sent.len() % 4 {
-                0 => Fingerprinted { fingerprint, write }.into(),
-                _ => write.into(),
-            };
+            });
         }
         let command = Command {
             request: self.request(),
@@ -243,6 +244,7 @@ impl Steps {
             80..91 => Operation::SendMessage(SendMessage {
                 to: user,
                 text: format!("{}", rng.below(1000)),
+                video: None,
             }),
             91 => Operation::RetireBlob(RetireBlob {
                 key: self.blob(rng).key,
@@ -348,6 +350,8 @@ impl Steps {
             rehashed: rng.in_thousand(300).then(|| format!("${}", rng.below(100))),
             token: self.some_token(rng, oracle),
             user_agent: String::new(),
+            proof: Proof::Password,
+            code: None,
         }
     }
 

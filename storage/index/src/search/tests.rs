@@ -8,7 +8,7 @@ use model::engine::memory::Memory;
 use model::privacy::deletion::{DeleteVideo, ForceDelete};
 use model::social::favorite::{Like, Unlike};
 use model::time::Timestamp;
-use model::video::details::{Captions, Changes, Cue, Cues, EditDetails, SetCaptions};
+use model::video::details::{Captions, Changes, Cue, Cues, SetCaptions};
 use model::video::{BlobRef, EditVideo, Publish};
 
 use super::*;
@@ -94,7 +94,13 @@ impl World {
             ..Changes::default()
         };
         let edit = EditVideo::title(video, None);
-        self.run(Some(0), EditDetails { edit, changes });
+        self.run(
+            Some(0),
+            EditVideo {
+                details: Some(changes),
+                ..edit
+            },
+        );
     }
 
     /// Returns the titles, the names and the tags that `words` finds.

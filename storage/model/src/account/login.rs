@@ -32,17 +32,10 @@ pub struct Challenge {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsumeChallenge(pub Challenge);
 
-/// A [`Login`] with more than a password. For the other proofs, its `verified_hash` is the current hash.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Authenticate {
-    pub login: Login,
-    pub proof: Proof,
-    pub code: Option<SecondFactor>,
-}
-
 /// What the entry node has verified. The order of variants is the log's format: append only.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Proof {
+    #[default]
     Password,
     Identity(ExternalIdentity, Challenge),
     /// `credential` replaces the stored one, because its counter has advanced.
@@ -97,10 +90,10 @@ impl ConsumeChallenge {
     }
 }
 
-impl Authenticate {
+impl Login {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let user = self.login.user;
-        let reply = self.login.begin_session(tx)?;
+        let user = self.user;
+        let reply = self.begin_session(tx)?;
         let mut methods = methods::of(&tx.db, user)?;
         let mut is_complete = !methods.has_second_factor();
         match self.proof {

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use crate::account::alert::Alert;
 use crate::account::api_token::Scope;
 use crate::account::login::Challenge;
-use crate::account::registration::Register;
 use crate::account::{self, token};
 use crate::engine::command::Reply;
 use crate::engine::key;
@@ -85,14 +84,6 @@ pub enum MethodChange {
     /// Replaces an earlier identity.
     Link(ExternalIdentity, Challenge),
     Unlink,
-}
-
-/// Creates an account without a password for an identity. The rules of [`Register`] apply.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RegisterIdentity {
-    pub register: Register,
-    pub identity: ExternalIdentity,
-    pub challenge: Challenge,
 }
 
 /// An operator sets the identity of an account, for example after a change of provider.
@@ -190,22 +181,6 @@ impl MethodChange {
             Self::Unlink => methods.identity = None,
         }
         Ok(())
-    }
-}
-
-impl RegisterIdentity {
-    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        self.challenge.consume(tx)?;
-        let reply = self.register.apply(tx)?;
-        if let Reply::Registered { user } = reply {
-            let methods = LoginMethods {
-                is_passwordless: true,
-                identity: Some(self.identity),
-                ..LoginMethods::default()
-            };
-            store(tx, user, &methods)?;
-        }
-        Ok(reply)
     }
 }
 

@@ -5,6 +5,8 @@
 //! released, so the look-alikes of a deleted account's name stay unavailable.
 use serde::{Deserialize, Serialize};
 
+use crate::account::login::{Challenge, Proof};
+use crate::account::methods::{self, ExternalIdentity, LoginMethods};
 use crate::account::token::TokenHash;
 use crate::account::user::{self, Login};
 use crate::account::{self, CodeHash, Recovery};
@@ -60,6 +62,9 @@ pub struct Register {
     /// Ignored unless registration is by invitation.
     pub invitation: Option<CodeHash>,
     pub forms: NameForms,
+    /// The account logs in with this identity, and has no password.
+    #[serde(skip)]
+    pub identity: Option<(ExternalIdentity, Challenge)>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -169,10 +174,28 @@ impl Register {
             recovery_codes: Vec::new(),
             invitation: None,
             forms: NameForms::default(),
+            identity: None,
         }
     }
 
-    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+    pub(crate) fn apply(mut self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (identity, challenge) = self.identity.take().unzip();
+        if let Some(challenge) = challenge {
+            challenge.consume(tx)?;
+        }
+        let user = self.create(tx)?;
+        if identity.is_some() {
+            let methods = LoginMethods {
+                is_passwordless: true,
+                identity,
+                ..LoginMethods::default()
+            };
+            methods::store(tx, user, &methods)?;
+        }
+        Ok(Reply::Registered { user })
+    }
+
+    fn create(self, tx: &mut Transaction<'_, impl View>) -> Result<UserId, Error> {
         let invitation = check_admission(&tx.db, self.invitation, tx.now)?;
         // A name that is taken gets the more specific rejection.
         if user::named(&tx.db, &self.name)?.is_none() {
@@ -189,6 +212,8 @@ impl Register {
             rehashed: None,
             token: self.token,
             user_agent: self.user_agent,
+            proof: Proof::Password,
+            code: None,
         };
         login.apply(tx)?;
         let recovery = Recovery {
@@ -203,6 +228,7 @@ impl Register {
                 measure: Measure::SetRole(Role::Admin),
                 reason: "the first account of this site".to_owned(),
                 is_operator: true,
+                version: None,
             };
             promote.apply(tx)?;
         }
@@ -228,7 +254,7 @@ impl Register {
         if is_index_complete {
             tx.db.put(&key::NamesIndexed {}, &tx.totals.users);
         }
-        Ok(Reply::Registered { user })
+        Ok(user)
     }
 }
 

@@ -3,7 +3,7 @@ use caseless::default_case_fold_str;
 use serde::{Deserialize, Serialize};
 use unicode_normalization::UnicodeNormalization;
 
-use crate::account::login::{Authenticate, Proof};
+use crate::account::login::{Proof, SecondFactor};
 use crate::account::token::{self, TokenHash};
 use crate::cluster;
 use crate::engine::command::Reply;
@@ -25,7 +25,7 @@ use crate::social::marks;
 use crate::text;
 use crate::time::Timestamp;
 
-/// Adds a token for `user`. The entry node has checked the password against `verified_hash`.
+/// Adds a token for `user`. The entry node has verified `proof`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Login {
     pub user: UserId,
@@ -37,6 +37,11 @@ pub struct Login {
     pub token: TokenHash,
     /// The client's `User-Agent` header, truncated by the entry node; may be empty.
     pub user_agent: String,
+    /// For a proof other than a password, `verified_hash` is the current hash.
+    #[serde(skip)]
+    pub proof: Proof,
+    #[serde(skip)]
+    pub code: Option<SecondFactor>,
 }
 
 /// Revokes the actor's token, or all of the actor's tokens.
@@ -316,17 +321,8 @@ pub(crate) fn create(
 }
 
 impl Login {
-    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let authenticate = Authenticate {
-            login: self,
-            proof: Proof::Password,
-            code: None,
-        };
-        authenticate.apply(tx)
-    }
-
-    /// Only [`Authenticate`] may call this, because it does not check the second factor.
-    pub(super) fn begin_session(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+    /// Only [`Login::apply`] may call this, because it does not check the second factor.
+    pub(super) fn begin_session(&self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let user = self.user;
         let key = key::AccountOf { user };
         let account = tx.db.read(&key)?.ok_or(Rejection::UserNotFound)?;
@@ -337,7 +333,7 @@ impl Login {
         let lifetime_days = cluster::token_lifetime_days(&tx.db)?;
 
         let tokens = token::grant(tx, user, self.token, account.tokens, lifetime_days)?;
-        let password_hash = self.rehashed.unwrap_or(account.password_hash);
+        let password_hash = self.rehashed.clone().unwrap_or(account.password_hash);
         tx.db.put(
             &key,
             &record::Account {
@@ -347,7 +343,7 @@ impl Login {
         );
         let origin = record::SessionOrigin {
             created: tx.stamp,
-            user_agent: self.user_agent,
+            user_agent: self.user_agent.clone(),
         };
         tx.db.put(&key::SessionStart { token: self.token }, &origin);
         Ok(Reply::LoggedIn { user })

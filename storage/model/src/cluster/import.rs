@@ -182,7 +182,11 @@ fn take(
         OldRecord::Message(it) => {
             let key = OldNoun::Message.key(it.old);
             let (to, text) = (user_of(tx, it.to)?, it.text);
-            let message = SendMessage { to, text };
+            let message = SendMessage {
+                to,
+                text,
+                video: None,
+            };
             create(tx, &key, it.from, it.created.min(stamp), |tx| {
                 message.apply(tx)
             })

@@ -1,9 +1,12 @@
 //! Log commands and their replies.
-use serde::{Deserialize, Serialize};
+use std::fmt;
+
+use serde::de::{self, EnumAccess, VariantAccess as _, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::account::token::{SessionId, TokenHash};
 use crate::cluster::import::ImportResult;
-use crate::engine::compat::Retired;
+use crate::engine::compat::{self, Form as _};
 use crate::engine::idempotency::IdempotencyKey;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
@@ -31,15 +34,18 @@ pub struct Command {
     pub operation: Operation,
 }
 
-/// Generates [`Operation`] from rows of the form `Command in module`, optionally with `[since LEVEL]`. The command
-/// is a struct with an `apply` method, and the level is a constant in [`crate::engine::level`]. `[Name]` before a row
-/// reserves the tag of a retired command.
+/// Generates [`Operation`] from rows `TAG Command in module`. The command is a struct with an `apply` method. A row
+/// `TAG Name of Command` adds a [`compat::Form`]; the last one that the command needs is used. `[since LEVEL]` names a
+/// constant in [`crate::engine::level`].
 macro_rules! commands {
-    ($($([$retired:ident])* $name:ident in $($module:ident)::+ $([since $level:ident])?,)*) => {
+    (
+        $($tag:literal $name:ident in $($module:ident)::+ $([since $level:ident])?,)*
+        forms: $($form_tag:literal $form:ident of $of:ident $([since $form_level:ident])?,)*
+    ) => {
         /// The operation that a [`Command`] performs.
-        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        #[derive(Clone, Debug, PartialEq, Eq)]
         pub enum Operation {
-            $($($retired(Retired),)* $name(crate::$($module::)+$name),)*
+            $($name(crate::$($module::)+$name),)*
         }
 
         $(impl From<crate::$($module::)+$name> for Operation {
@@ -48,22 +54,31 @@ macro_rules! commands {
             }
         })*
 
-        impl Operation {
-            /// The names of all operations, in the order of the log format.
-            pub const NAMES: &[&str] = &[$(stringify!($name),)*];
+        /// Identifies the encoding of an operation.
+        #[derive(Clone, Copy)]
+        enum Tag {
+            $($name = $tag,)*
+            $($form = $form_tag,)*
+        }
 
-            /// Returns the name of the variant, for example `Like`.
+        impl Operation {
+            /// The names of all commands, and then those of their other forms.
+            pub const NAMES: &[&str] = &[$(stringify!($name),)* $(stringify!($form),)*];
+
+            /// Returns the name of the form in which the operation is encoded, for example `Like`.
             #[must_use]
             pub fn name(&self) -> &'static str {
-                match self {
-                    $($(Self::$retired(never) => match *never {},)* Self::$name(_) => stringify!($name),)*
+                match self.tag() {
+                    $(Tag::$name => stringify!($name),)*
+                    $(Tag::$form => stringify!($form),)*
                 }
             }
 
             /// Returns the feature level of this operation, ignoring any that it wraps.
             pub(crate) fn own_level(&self) -> u32 {
-                match self {
-                    $($(Self::$name(_) => crate::engine::level::$level,)?)*
+                match self.tag() {
+                    $($(Tag::$name => crate::engine::level::$level,)?)*
+                    $($(Tag::$form => crate::engine::level::$form_level,)?)*
                     _ => crate::engine::level::UNSET,
                 }
             }
@@ -74,155 +89,198 @@ macro_rules! commands {
                     $(Self::$name(command) => command.apply(tx),)*
                 }
             }
+
+            fn tag(&self) -> Tag {
+                let mut tag = match self {
+                    $(Self::$name(_) => Tag::$name,)*
+                };
+                $(if matches!(self, Self::$of(it) if compat::$form::encode(it).is_some()) {
+                    tag = Tag::$form;
+                })*
+                tag
+            }
+        }
+
+        impl Serialize for Operation {
+            fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+                match (self, self.tag()) {
+                    $((Self::$of(it), Tag::$form) => {
+                        let fields = compat::$form::encode(it).expect("`tag` chose this form");
+                        out.serialize_newtype_variant("Operation", $form_tag, stringify!($form), &fields)
+                    })*
+                    $((Self::$name(it), _) => out.serialize_newtype_variant("Operation", $tag, stringify!($name), it),)*
+                }
+            }
+        }
+
+        impl<'de> Visitor<'de> for OperationVisitor {
+            type Value = Operation;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("an operation")
+            }
+
+            fn visit_enum<A: EnumAccess<'de>>(self, input: A) -> Result<Operation, A::Error> {
+                let (tag, fields) = input.variant::<u32>()?;
+                match tag {
+                    $($tag => fields.newtype_variant().map(Operation::$name),)*
+                    $($form_tag => fields.newtype_variant().map(compat::$form::decode).map(Operation::$of),)*
+                    _ => Err(de::Error::custom(format_args!("unknown operation {tag}"))),
+                }
+            }
         }
     };
 }
 
-// The order of the rows is the log format: append only.
+struct OperationVisitor;
+
+impl<'de> Deserialize<'de> for Operation {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        input.deserialize_enum("Operation", Self::NAMES, OperationVisitor)
+    }
+}
+
+// The tags are the log format. A new row takes the number after the highest one; missing numbers are retired.
 commands! {
-    [Retired0]
-    [Retired1]
-    Logout in account::user,
-    [Retired3]
-    Like in social::favorite,
-    Unlike in social::favorite,
-    AddComment in social::comment,
-    DeleteComment in social::comment,
-    Follow in social::relation,
-    Unfollow in social::relation,
-    SendMessage in social::message,
-    RetireBlob in engine::sweep,
-    Sweep in engine::sweep,
-    Bootstrap in cluster,
-    CreateJoinToken in cluster,
-    AdmitNode in cluster,
-    RetireNode in cluster,
-    [Retired17]
-    RaiseLevel in engine::level,
-    AdvanceClock in time,
-    MarkBucket in cluster::bucket,
-    ClaimBucket in engine::compat,
-    RenewNode in cluster,
-    WithdrawJoinToken in cluster,
-    Idempotent in engine::idempotency,
-    ReportTraffic in cluster::traffic,
-    ChangeSettings in cluster::setting,
-    Import in cluster::import,
-    StartTimeline in cluster::timeline,
-    ReportBackup in cluster::backup,
-    [Retired30]
-    Login in account::user,
-    EndSession in account::token,
-    EditProfile in account::profile,
-    SetAvatar in account::profile,
-    ChangePassword in account,
-    SetRecoveryCodes in account,
-    SetEmail in account,
-    VerifyEmail in account,
-    IssueResetCode in account,
-    ResetPassword in account,
-    AddReply in social::comment,
-    EditTitle in engine::compat,
-    MarkRead in social::conversation,
-    [Retired44]
-    RecordCleaning in video::media,
-    ChooseCover in video::media,
-    AnnounceTranscoder in video::job,
-    ClaimJob in video::job,
-    RenewJob in video::job,
-    FinishJob in video::job,
-    SettleJobs in video::job,
-    HoldBlobs in video::replaced,
+    2 Logout in account::user,
+    4 Like in social::favorite,
+    5 Unlike in social::favorite,
+    6 AddComment in social::comment,
+    7 DeleteComment in social::comment,
+    8 Follow in social::relation,
+    9 Unfollow in social::relation,
+    10 SendMessage in social::message,
+    11 RetireBlob in engine::sweep,
+    12 Sweep in engine::sweep,
+    13 Bootstrap in cluster,
+    14 CreateJoinToken in cluster,
+    15 AdmitNode in cluster,
+    16 RetireNode in cluster,
+    18 RaiseLevel in engine::level,
+    19 AdvanceClock in time,
+    20 MarkBucket in cluster::bucket,
+    21 ClaimBucket in engine::compat,
+    22 RenewNode in cluster,
+    23 WithdrawJoinToken in cluster,
+    24 Idempotent in engine::idempotency,
+    25 ReportTraffic in cluster::traffic,
+    26 ChangeSettings in cluster::setting,
+    27 Import in cluster::import,
+    28 StartTimeline in cluster::timeline,
+    29 ReportBackup in cluster::backup,
+    31 Login in account::user,
+    32 EndSession in account::token,
+    33 EditProfile in account::profile,
+    34 SetAvatar in account::profile,
+    35 ChangePassword in account,
+    36 SetRecoveryCodes in account,
+    37 SetEmail in account,
+    38 VerifyEmail in account,
+    39 IssueResetCode in account,
+    40 ResetPassword in account,
+    41 AddReply in social::comment,
+    42 EditTitle in engine::compat,
+    43 MarkRead in social::conversation,
+    45 RecordCleaning in video::media,
+    46 ChooseCover in video::media,
+    47 AnnounceTranscoder in video::job,
+    48 ClaimJob in video::job,
+    49 RenewJob in video::job,
+    50 FinishJob in video::job,
+    51 SettleJobs in video::job,
+    52 HoldBlobs in video::replaced,
 
     // Privacy.
-    Publish in video,
-    EditVideo in video,
-    WithLink in privacy,
-    SetPrivacy in privacy,
-    SetBlock in privacy::block,
-    SetMute in privacy::block,
-    AcceptFollower in social::relation,
-    RemoveFollower in social::relation,
+    53 Publish in video,
+    54 EditVideo in video,
+    55 WithLink in privacy,
+    56 SetPrivacy in privacy,
+    57 SetBlock in privacy::block,
+    58 SetMute in privacy::block,
+    59 AcceptFollower in social::relation,
+    60 RemoveFollower in social::relation,
 
     // Deletion.
-    DeleteVideo in privacy::deletion,
-    DeleteAccount in privacy::deletion,
-    ForceDelete in privacy::deletion,
-    Purge in privacy::purge,
+    61 DeleteVideo in privacy::deletion,
+    62 DeleteAccount in privacy::deletion,
+    63 ForceDelete in privacy::deletion,
+    64 Purge in privacy::purge,
 
     // Erasure.
-    ReportErasure in privacy::erasure,
+    65 ReportErasure in privacy::erasure,
 
     // Moderation.
-    FileReport in moderation,
-    Decide in moderation,
-    FileAppeal in moderation,
-    IssueServiceToken in moderation,
+    66 FileReport in moderation,
+    67 Decide in moderation,
+    68 FileAppeal in moderation,
+    69 IssueServiceToken in moderation,
 
     // Registration, quotas and webhooks.
-    Register in account::registration,
-    IndexNames in account::registration,
-    CreateInvitation in account::registration,
-    WithdrawInvitation in account::registration,
-    CountVideos in engine::compat,
-    SetWebhook in moderation::outbox,
-    AckEvents in moderation::outbox,
+    70 Register in account::registration,
+    71 IndexNames in account::registration,
+    72 CreateInvitation in account::registration,
+    73 WithdrawInvitation in account::registration,
+    74 CountVideos in engine::compat,
+    75 SetWebhook in moderation::outbox,
+    76 AckEvents in moderation::outbox,
 
     // Views and feeds.
-    RecordViews in video::viewing,
-    CountViews in video::viewing,
-    TuneFeed in video::viewing,
+    77 RecordViews in video::viewing,
+    78 CountViews in video::viewing,
+    79 TuneFeed in video::viewing,
 
     // Notifications.
-    ReadNotifications in social::notification,
-    SetNotifications in social::notification,
-    SendVideo in social::message,
+    80 ReadNotifications in social::notification,
+    81 SetNotifications in social::notification,
 
     // Web Push.
-    SubscribePush in social::push,
-    UnsubscribePush in social::push,
-    SettlePushes in social::push,
+    83 SubscribePush in social::push,
+    84 UnsubscribePush in social::push,
+    85 SettlePushes in social::push,
 
     // Resumable uploads.
-    CreateUpload in video::upload,
-    AppendUpload in video::upload,
-    EndUpload in video::upload,
-    PublishUpload in video::upload,
+    86 CreateUpload in video::upload,
+    87 AppendUpload in video::upload,
+    88 EndUpload in video::upload,
 
     // Automatic HTTPS.
-    UpdateAcme in cluster::acme,
+    90 UpdateAcme in cluster::acme,
 
-    Fingerprinted in engine::idempotency [since V0_10],
-    DecideUnchanged in moderation [since V0_10],
-    RemoveSpam in moderation::spam [since V0_10],
-    SecureAccount in account [since V0_10],
-    AckMail in account::alert [since V0_10],
-    PublishVideo in video [since V0_10],
-    QueueJobs in video::ladder [since V0_10],
-    Administer in moderation::admin [since V0_10],
-    ReportWarnings in moderation::admin [since V0_10],
-    LimitReach in privacy::reach [since V0_10],
-    EditDetails in video::details [since V0_10],
-    SetCaptions in video::details [since V0_10],
-    AnnounceTranscriber in video::details [since V0_10],
+    93 RemoveSpam in moderation::spam [since V0_10],
+    94 SecureAccount in account [since V0_10],
+    95 AckMail in account::alert [since V0_10],
+    97 QueueJobs in video::ladder [since V0_10],
+    98 Administer in moderation::admin [since V0_10],
+    99 ReportWarnings in moderation::admin [since V0_10],
+    100 LimitReach in privacy::reach [since V0_10],
+    102 SetCaptions in video::details [since V0_10],
+    103 AnnounceTranscriber in video::details [since V0_10],
 
     // Login methods and API tokens.
-    Authenticate in account::login [since V0_10],
-    ConsumeChallenge in account::login [since V0_10],
-    ConfirmSession in account::login [since V0_10],
-    ChangeLoginMethod in account::methods [since V0_10],
-    RegisterIdentity in account::methods [since V0_10],
-    LinkIdentity in account::methods [since V0_10],
-    CreateApiToken in account::api_token [since V0_10],
+    105 ConsumeChallenge in account::login [since V0_10],
+    106 ConfirmSession in account::login [since V0_10],
+    107 ChangeLoginMethod in account::methods [since V0_10],
+    109 LinkIdentity in account::methods [since V0_10],
+    110 CreateApiToken in account::api_token [since V0_10],
 
-    SetSaved in social::saved [since V0_10],
-    MuteWords in video::viewing [since V0_10],
-    RecordPlays in video::statistics [since V0_10],
-    LikeComment in social::comment::change [since V0_10],
-    EditComment in social::comment::change [since V0_10],
-    PinComment in social::comment::change [since V0_10],
-    DeleteMessage in social::message [since V0_10],
-    AnswerRequest in social::conversation [since V0_10],
+    111 SetSaved in social::saved [since V0_10],
+    112 MuteWords in video::viewing [since V0_10],
+    114 LikeComment in social::comment::change [since V0_10],
+    115 EditComment in social::comment::change [since V0_10],
+    116 PinComment in social::comment::change [since V0_10],
+    117 DeleteMessage in social::message [since V0_10],
+    118 AnswerRequest in social::conversation [since V0_10],
+
+    forms:
+    82 SendVideo of SendMessage,
+    89 PublishUpload of Publish,
+    91 Fingerprinted of Idempotent [since V0_10],
+    92 DecideUnchanged of Decide [since V0_10],
+    96 PublishVideo of Publish [since V0_10],
+    101 EditDetails of EditVideo [since V0_10],
+    104 Authenticate of Login [since V0_10],
+    108 RegisterIdentity of Register [since V0_10],
+    113 RecordPlays of RecordViews [since V0_10],
 }
 
 impl Operation {
@@ -230,7 +288,6 @@ impl Operation {
     pub(crate) fn inner(&self) -> Option<&Self> {
         match self {
             Self::Idempotent(it) => Some(&it.operation),
-            Self::Fingerprinted(it) => Some(&it.write.operation),
             Self::WithLink(it) => Some(&it.operation),
             _ => None,
         }
@@ -261,13 +318,13 @@ impl Operation {
             // Access to accounts.
             | O::Login(_) | O::Logout(_) | O::EndSession(_) | O::ChangePassword(_)
             | O::IssueResetCode(_) | O::ResetPassword(_) | O::SetRecoveryCodes(_) | O::IssueServiceToken(_)
-            | O::Authenticate(_) | O::ConsumeChallenge(_) | O::ConfirmSession(_) | O::ChangeLoginMethod(_)
+            | O::ConsumeChallenge(_) | O::ConfirmSession(_) | O::ChangeLoginMethod(_)
             | O::LinkIdentity(_)
             // Privacy and moderation.
             | O::EditVideo(_) | O::SetPrivacy(_) | O::SetBlock(_) | O::RemoveFollower(_) | O::UnsubscribePush(_)
             | O::LimitReach(_) | O::FileReport(_) | O::Decide(_) | O::WithdrawInvitation(_) | O::SetWebhook(_)
-            | O::DecideUnchanged(_) | O::RemoveSpam(_) | O::SecureAccount(_) | O::ReportWarnings(_)
-            | O::FileAppeal(_) | O::EditDetails(_) | O::EditProfile(_) | O::Unlike(_) | O::Unfollow(_)
+            | O::RemoveSpam(_) | O::SecureAccount(_) | O::ReportWarnings(_)
+            | O::FileAppeal(_) | O::EditProfile(_) | O::Unlike(_) | O::Unfollow(_)
             // What a user does not want to see.
             | O::SetMute(_) | O::MuteWords(_) | O::TuneFeed(_) | O::AnswerRequest(_) | O::SetNotifications(_)
             | O::MarkRead(_) | O::ReadNotifications(_)

@@ -1,22 +1,221 @@
-//! Commands and formats of release 0.9.0. Its logs and backups contain them, so they must keep their effect
-//! until [`crate::engine::level::OLDEST`] rises. Then their rows in [`crate::engine::command`] become [`Retired`].
+//! The encodings that commands have gained over time, and the commands and formats that only release 0.9.0 writes.
+//! Logs and backups contain the latter, so they must keep their effect until [`crate::engine::level::OLDEST`] rises.
 use serde::{Deserialize, Serialize};
 
+use crate::account::login::{Challenge, Proof, SecondFactor};
+use crate::account::methods::ExternalIdentity;
+use crate::account::registration::Register;
+use crate::account::user::Login;
 use crate::cluster::bucket;
 use crate::engine::command::Reply;
+use crate::engine::idempotency::Idempotent;
 use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::id::VideoId;
-use crate::video::media::{self, Properties, Status};
-use crate::video::{self, BlobRef, EditVideo};
+use crate::moderation::Decide;
+use crate::social::message::SendMessage;
+use crate::video::details::{Captions, Changes};
+use crate::video::media::{self, Properties, Status, Trim};
+use crate::video::statistics::PlayList;
+use crate::video::viewing::RecordViews;
+use crate::video::{self, BlobRef, EditVideo, Publish};
 
-/// Reserves the tag of a command that no supported release proposes. It has no values, so decoding it fails.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Retired {}
+/// A further encoding of a command, with its own tag and feature level.
+///
+/// A command's struct encodes only its original fields; later ones have `#[serde(skip)]`, and a form adds them. A command
+/// that leaves them unset keeps its original bytes and level, so older nodes can decode it during an upgrade.
+///
+/// A decoded command must encode to the same bytes again: the leader encodes forwarded commands anew, and
+/// [fingerprints](crate::engine::idempotency::fingerprint) of the bytes are stored.
+pub(super) trait Form {
+    type Command;
 
-/// An [`EditVideo`] that changes only the title.
+    /// Returns the fields of `Self` in their order, or `None` if the command does not need this form.
+    fn encode(command: &Self::Command) -> Option<impl Serialize>;
+    fn decode(self) -> Self::Command;
+}
+
+#[derive(Deserialize)]
+pub(super) struct SendVideo(SendMessage, VideoId);
+
+impl Form for SendVideo {
+    type Command = SendMessage;
+
+    fn encode(it: &SendMessage) -> Option<impl Serialize> {
+        Some((it, it.video?))
+    }
+
+    fn decode(self) -> SendMessage {
+        let Self(base, video) = self;
+        SendMessage {
+            video: Some(video),
+            ..base
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct PublishUpload(u64, Publish);
+
+impl Form for PublishUpload {
+    type Command = Publish;
+
+    fn encode(it: &Publish) -> Option<impl Serialize> {
+        Some((it.upload?, it))
+    }
+
+    fn decode(self) -> Publish {
+        let Self(upload, base) = self;
+        Publish {
+            upload: Some(upload),
+            ..base
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct PublishVideo(Publish, Option<u64>, Trim, Changes, Vec<Captions>);
+
+impl Form for PublishVideo {
+    type Command = Publish;
+
+    fn encode(it: &Publish) -> Option<impl Serialize> {
+        it.is_current
+            .then_some((it, it.upload, it.trim, &it.details, &it.captions))
+    }
+
+    fn decode(self) -> Publish {
+        let Self(base, upload, trim, details, captions) = self;
+        Publish {
+            upload,
+            is_current: true,
+            trim,
+            details,
+            captions,
+            ..base
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct Fingerprinted(u64, Idempotent);
+
+impl Form for Fingerprinted {
+    type Command = Idempotent;
+
+    fn encode(it: &Idempotent) -> Option<impl Serialize> {
+        Some((it.fingerprint?, it))
+    }
+
+    fn decode(self) -> Idempotent {
+        let Self(fingerprint, base) = self;
+        Idempotent {
+            fingerprint: Some(fingerprint),
+            ..base
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct DecideUnchanged(u64, Decide);
+
+impl Form for DecideUnchanged {
+    type Command = Decide;
+
+    fn encode(it: &Decide) -> Option<impl Serialize> {
+        Some((it.version?, it))
+    }
+
+    fn decode(self) -> Decide {
+        let Self(version, base) = self;
+        Decide {
+            version: Some(version),
+            ..base
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct EditDetails(EditVideo, Changes);
+
+impl Form for EditDetails {
+    type Command = EditVideo;
+
+    fn encode(it: &EditVideo) -> Option<impl Serialize> {
+        Some((it, it.details.as_ref()?))
+    }
+
+    fn decode(self) -> EditVideo {
+        let Self(base, details) = self;
+        EditVideo {
+            details: Some(details),
+            ..base
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct Authenticate(Login, Proof, Option<SecondFactor>);
+
+impl Form for Authenticate {
+    type Command = Login;
+
+    fn encode(it: &Login) -> Option<impl Serialize> {
+        (it.proof != Proof::Password || it.code.is_some()).then_some((it, &it.proof, it.code))
+    }
+
+    fn decode(self) -> Login {
+        let Self(base, proof, code) = self;
+        Login {
+            proof,
+            code,
+            ..base
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct RegisterIdentity(Register, ExternalIdentity, Challenge);
+
+impl Form for RegisterIdentity {
+    type Command = Register;
+
+    fn encode(it: &Register) -> Option<impl Serialize> {
+        Some((it, it.identity.as_ref()?))
+    }
+
+    fn decode(self) -> Register {
+        let Self(base, identity, challenge) = self;
+        Register {
+            identity: Some((identity, challenge)),
+            ..base
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct RecordPlays(RecordViews, PlayList);
+
+impl Form for RecordPlays {
+    type Command = RecordViews;
+
+    fn encode(it: &RecordViews) -> Option<impl Serialize> {
+        Some((it, it.plays.as_ref()?))
+    }
+
+    fn decode(self) -> RecordViews {
+        let Self(base, plays) = self;
+        RecordViews {
+            plays: Some(plays),
+            ..base
+        }
+    }
+}
+
+/// An [`EditVideo`] that changes only the title. It is converted when it is applied, because its stored fingerprint
+/// differs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EditTitle {
     pub video: VideoId,

@@ -31,14 +31,10 @@ pub struct IdempotencyKey(pub [u8; 16]);
 pub struct Idempotent {
     pub key: IdempotencyKey,
     pub operation: Box<Operation>,
-}
-
-/// Like [`Idempotent`], for an operation that differs from the client's request, for example by a masked word.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Fingerprinted {
-    /// Identifies what the client sent, whatever the settings.
-    pub fingerprint: u64,
-    pub write: Idempotent,
+    /// Identifies what the client sent, which can differ from `operation`, for example by a masked word.
+    /// `None`: the [`fingerprint`] of `operation`.
+    #[serde(skip)]
+    pub fingerprint: Option<u64>,
 }
 
 /// The reply to the first write with a key.
@@ -51,17 +47,8 @@ pub struct KeyedReply {
 
 impl Idempotent {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        Fingerprinted {
-            fingerprint: fingerprint(&self.operation),
-            write: self,
-        }
-        .apply(tx)
-    }
-}
-
-impl Fingerprinted {
-    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (Idempotent { key, operation }, fingerprint) = (self.write, self.fingerprint);
+        let (key, operation) = (self.key, self.operation);
+        let fingerprint = self.fingerprint.unwrap_or_else(|| fingerprint(&operation));
         let user = tx.actor()?;
         let used = key::UsedKey { user, key };
         // Repeats are rare, so the engine need not cache this read.
@@ -111,7 +98,6 @@ impl Reply {
     pub(crate) fn with_text_of(mut self, operation: Operation) -> Self {
         match operation {
             Operation::Idempotent(it) => return self.with_text_of(*it.operation),
-            Operation::Fingerprinted(it) => return self.with_text_of(*it.write.operation),
             Operation::WithLink(it) => return self.with_text_of(*it.operation),
             Operation::AddComment(it) => self.put_text(Some(it.text)),
             Operation::AddReply(it) => self.put_text(Some(it.text)),
@@ -140,22 +126,25 @@ impl Reply {
 /// Returns a hash of what the client sent. Never change it: replicas compare it with stored ones.
 #[must_use]
 pub fn fingerprint(operation: &Operation) -> u64 {
-    let sent = match operation {
+    match operation {
         // The entry node makes up the names of the files, and the cover.
-        Operation::Publish(it) => postcard::to_stdvec(&(&it.title, it.video.sha256)),
-        Operation::CreateUpload(it) => postcard::to_stdvec(&(it.length, &it.metadata)),
-        Operation::SetAvatar(SetAvatar { image: Some(it) }) => postcard::to_stdvec(&it.sha256),
-        Operation::EditVideo(it) => postcard::to_stdvec(&(
-            it.video,
-            &it.title,
-            it.sharing.audience,
-            it.sharing.comments_off,
-            it.labels,
-        )),
-        Operation::EditDetails(it) => {
-            postcard::to_stdvec(&(fingerprint(&it.edit.clone().into()), &it.changes))
+        Operation::Publish(it) if !it.is_current && it.upload.is_none() => {
+            hash(&(&it.title, it.video.sha256))
         }
-        other => postcard::to_stdvec(other),
-    };
-    slot::fnv1a(&sent.expect("our commands are plain data, which postcard always encodes"))
+        Operation::CreateUpload(it) => hash(&(it.length, &it.metadata)),
+        Operation::SetAvatar(SetAvatar { image: Some(it) }) => hash(&it.sha256),
+        Operation::EditVideo(it) => {
+            let (audience, comments_off) = (it.sharing.audience, it.sharing.comments_off);
+            let edit = hash(&(it.video, &it.title, audience, comments_off, it.labels));
+            it.details
+                .as_ref()
+                .map_or(edit, |changes| hash(&(edit, changes)))
+        }
+        other => hash(other),
+    }
+}
+
+fn hash(value: &impl Serialize) -> u64 {
+    let bytes = postcard::to_stdvec(value);
+    slot::fnv1a(&bytes.expect("our commands are plain data, which postcard always encodes"))
 }

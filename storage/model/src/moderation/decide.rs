@@ -34,28 +34,14 @@ pub struct Decide {
     pub reason: String,
     /// The command came through a node's admin socket, and has no actor.
     pub is_operator: bool,
-}
-
-/// Makes a decision only if its subject still has the [`case::version`] that the moderator saw. Measures that hide
-/// the subject apply in any case, so that constant edits cannot prevent them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DecideUnchanged {
-    pub version: u64,
-    pub decision: Decide,
-}
-
-impl DecideUnchanged {
-    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        self.decision.decide(tx, Some(self.version))
-    }
+    /// The [`case::version`] that the moderator saw, which the subject must still have. Measures that hide the subject
+    /// apply in any case, so that constant edits cannot prevent them.
+    #[serde(skip)]
+    pub version: Option<u64>,
 }
 
 impl Decide {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        self.decide(tx, None)
-    }
-
-    fn decide(self, tx: &mut Transaction<'_, impl View>, seen: Option<u64>) -> RuleResult {
         let by = (!self.is_operator).then(|| self.moderator(tx));
         let (by, is_automated) = by.transpose()?.unzip();
         let (target, case) = self.target(&tx.db)?;
@@ -74,7 +60,8 @@ impl Decide {
             self.measure,
             Measure::TakeDown | Measure::Hold | Measure::Suspend(_) | Measure::LegalHold
         );
-        if !hides && seen.is_some() && seen != Some(case::version(&tx.db, target)?) {
+        if !hides && self.version.is_some() && self.version != Some(case::version(&tx.db, target)?)
+        {
             return Err(Rejection::SubjectChanged.into());
         }
         let (measure, has_effect) = match self.appeal {

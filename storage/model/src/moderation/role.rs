@@ -110,6 +110,7 @@ impl IssueServiceToken {
             measure: Measure::SetRole(Role::Moderator),
             reason: "a service token was issued".to_owned(),
             is_operator: true,
+            version: None,
         };
         promote.apply(tx)?;
 

@@ -26,14 +26,10 @@ use crate::time::Timestamp;
 pub struct SendMessage {
     pub to: UserId,
     pub text: String,
-}
-
-/// The actor sends a video that the actor may see. The text may be empty. The recipient sees the video only if the
-/// visibility rule allows it; the message contains the link of an unlisted video.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SendVideo {
-    pub message: SendMessage,
-    pub video: VideoId,
+    /// A video that the actor may see; the text may then be empty. The recipient sees it only if the visibility rule
+    /// allows it. The message contains the link of an unlisted video.
+    #[serde(skip)]
+    pub video: Option<VideoId>,
 }
 
 /// One message of a conversation.
@@ -285,18 +281,14 @@ pub(crate) fn find(
         .map(|it| (key, it)))
 }
 
-impl SendVideo {
-    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let id = self.video;
-        let record = tx.visible_video(tx.active_actor()?, id, Context::Interaction)?;
-        let link = Some(record.access.link).filter(|link| *link != 0);
-        self.message.send(tx, Some(VideoRef { id, link }))
-    }
-}
-
 impl SendMessage {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        self.send(tx, None)
+        let Some(id) = self.video else {
+            return self.send(tx, None);
+        };
+        let record = tx.visible_video(tx.active_actor()?, id, Context::Interaction)?;
+        let link = Some(record.access.link).filter(|link| *link != 0);
+        self.send(tx, Some(VideoRef { id, link }))
     }
 
     /// Returns the sender, if the recipient accepts this message.
@@ -322,7 +314,7 @@ impl SendMessage {
 
     fn send(self, tx: &mut Transaction<'_, impl View>, video: Option<VideoRef>) -> RuleResult {
         let from = self.sender(tx)?;
-        let Self { to, text } = self;
+        let Self { to, text, .. } = self;
         let pair = UserPair::of(from, to);
         let head = tx.db.read(&pair.head())?;
         if head.is_none() {

@@ -16,7 +16,7 @@ use crate::error::{Error, Fault, Rejection};
 use crate::id::{NodeId, VideoId};
 use crate::social::notification;
 use crate::video::job::{self, Task, Transcoders};
-use crate::video::{self, EditVideo, ladder};
+use crate::video::{self, ladder};
 use crate::{moderation, text, time};
 
 /// The maximum number of languages in which a video has captions.
@@ -74,13 +74,6 @@ pub struct Changes {
     pub description: Option<String>,
     pub language: Option<String>,
     pub is_opted_out: Option<bool>,
-}
-
-/// An [`EditVideo`] that also changes the video's details.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EditDetails {
-    pub edit: EditVideo,
-    pub changes: Changes,
 }
 
 /// The author replaces the captions in one language. Without cues, this removes them, if there are any.
@@ -275,22 +268,23 @@ impl Changes {
     }
 }
 
-impl EditDetails {
-    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let video = self.edit.video;
-        self.edit.apply(tx)?;
-        let (mut record, mut details) = (video::own(tx, video)?, get(&tx.db, video)?);
+/// Changes the details of one of the actor's videos.
+pub(super) fn edit(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    changes: Changes,
+) -> RuleResult {
+    let (mut record, mut details) = (video::own(tx, video)?, get(&tx.db, video)?);
 
-        let description = self.changes.description.as_ref();
-        if description.is_some_and(|it| !it.is_empty() && *it != details.description) {
-            moderation::review_again(tx, video, &mut record)?;
-        }
-        self.changes.apply_to(tx, (video, &record), &mut details)?;
-        if store(tx, video, &details)? {
-            ladder::queue_transcript(tx, video, &record)?;
-        }
-        Ok(Reply::Done)
+    let description = changes.description.as_ref();
+    if description.is_some_and(|it| !it.is_empty() && *it != details.description) {
+        moderation::review_again(tx, video, &mut record)?;
     }
+    changes.apply_to(tx, (video, &record), &mut details)?;
+    if store(tx, video, &details)? {
+        ladder::queue_transcript(tx, video, &record)?;
+    }
+    Ok(Reply::Done)
 }
 
 impl SetCaptions {

@@ -8,12 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::engine::key;
 use crate::engine::read::Read;
-use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::VideoId;
 use crate::time::Timestamp;
-use crate::video::viewing::{self, RecordViews};
 
 /// The counts by day are kept for this many days.
 pub const DAYS_MAX: u64 = 90;
@@ -30,7 +29,7 @@ pub struct Plays {
     pub ends: [u64; 11],
 }
 
-/// At most [`viewing::BATCH_MAX`] videos with their plays.
+/// At most [`super::viewing::BATCH_MAX`] videos with their plays.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlayList(pub Vec<(VideoId, Plays)>);
 
@@ -39,13 +38,6 @@ pub struct Statistics {
     pub plays: Plays,
     /// The views and the plays of guests, by days since the Unix epoch.
     pub days: BTreeMap<u64, (u64, u64)>,
-}
-
-/// A [`RecordViews`] with the plays of the same period. Unlike views, they would count again if they were repeated.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RecordPlays {
-    pub views: RecordViews,
-    pub plays: PlayList,
 }
 
 /// Returns the statistics of a video. The caller checks that the viewer is its author.
@@ -113,13 +105,4 @@ pub(super) fn add(
     }
     tx.db.put(&key::StatisticsOf { video }, &statistics);
     Ok(())
-}
-
-impl RecordPlays {
-    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let reply = self.views.apply(tx)?;
-        let id = viewing::progress(&tx.db)?.last;
-        tx.db.put(&key::PlayBatch { id }, &self.plays);
-        Ok(reply)
-    }
 }

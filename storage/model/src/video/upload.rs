@@ -15,7 +15,6 @@ use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{UserId, VideoId};
 use crate::time::Timestamp;
-use crate::video::Publish;
 
 /// The maximum number of uploads of one user.
 pub const UPLOADS_MAX: usize = 32;
@@ -75,13 +74,6 @@ pub struct AppendUpload {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndUpload {
     pub upload: u64,
-}
-
-/// The actor publishes the video that the entry node made from a complete upload. A repeat gets the first reply.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PublishUpload {
-    pub upload: u64,
-    pub video: Publish,
 }
 
 impl Upload {
@@ -267,29 +259,32 @@ impl EndUpload {
     }
 }
 
-impl PublishUpload {
-    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let earlier = get(&tx.db, tx.actor()?, self.upload, tx.now)?;
-        if let Some((video, published)) = earlier.and_then(|it| it.published) {
-            return Ok(Reply::Published { video, published });
-        }
-        let (key, upload) = own(tx, self.upload)?;
-        let offset = upload.offset();
-        if upload.length != Some(offset) {
-            return Err(Rejection::UploadOffset { offset }.into());
-        }
-
-        let mut stub = Upload {
-            expires: upload.expires,
-            ..Upload::default()
-        };
-        // First, so that the upload and its video do not both count against the quota.
-        tx.db.put(&key, &stub);
-        let reply = self.video.apply(tx)?;
-        if let Reply::Published { video, published } = reply {
-            stub.published = Some((video, published));
-        }
-        tx.db.put(&key, &stub);
-        Ok(reply)
+/// Ends the actor's complete upload `id` with the video that `insert` publishes. A repeat gets the first reply.
+pub(super) fn publish<'a, V: View>(
+    tx: &mut Transaction<'a, V>,
+    id: u64,
+    insert: impl FnOnce(&mut Transaction<'a, V>) -> RuleResult,
+) -> RuleResult {
+    let earlier = get(&tx.db, tx.actor()?, id, tx.now)?;
+    if let Some((video, published)) = earlier.and_then(|it| it.published) {
+        return Ok(Reply::Published { video, published });
     }
+    let (key, upload) = own(tx, id)?;
+    let offset = upload.offset();
+    if upload.length != Some(offset) {
+        return Err(Rejection::UploadOffset { offset }.into());
+    }
+
+    let mut stub = Upload {
+        expires: upload.expires,
+        ..Upload::default()
+    };
+    // First, so that the upload and its video do not both count against the quota.
+    tx.db.put(&key, &stub);
+    let reply = insert(tx)?;
+    if let Reply::Published { video, published } = reply {
+        stub.published = Some((video, published));
+    }
+    tx.db.put(&key, &stub);
+    Ok(reply)
 }

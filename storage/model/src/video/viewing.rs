@@ -78,6 +78,9 @@ pub struct Preferences {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordViews {
     pub groups: Vec<Group>,
+    /// The plays of the same period. Unlike views, they would count again if they were repeated.
+    #[serde(skip)]
+    pub plays: Option<statistics::PlayList>,
 }
 
 /// Adds the views of the batches after the first id, up to the second. Rejected with `JobTaken` unless the first is
@@ -197,6 +200,9 @@ impl RecordViews {
         (progress.last, progress.stored) = (id, progress.stored + size(&groups));
         tx.db
             .put(&key::ViewBatch { id }, &Batch { created, groups });
+        if let Some(plays) = &self.plays {
+            tx.db.put(&key::PlayBatch { id }, plays);
+        }
         store(tx, progress);
         Ok(Reply::Done)
     }

@@ -14,7 +14,7 @@ use model::moderation::case::{CaseSummary, Evidence};
 use model::moderation::copies::Fingerprint;
 use model::moderation::reversal::Prior;
 use model::moderation::spam::RemoveSpam;
-use model::moderation::{Decide, DecideUnchanged, Subject};
+use model::moderation::{Decide, Subject};
 use model::privacy::visibility::Labels;
 use model::time::Timestamp;
 use model::video::job::{ClaimJob, FinishJob, JobId, JobResult, Task};
@@ -37,9 +37,9 @@ pub(crate) fn operations() -> [Operation; 4] {
     let (user, created) = (UserId(300), Timestamp(9));
     let decision = decision(Subject::User(user), M::Dismiss);
     [
-        DecideUnchanged {
-            version: 1,
-            decision,
+        Decide {
+            version: Some(1),
+            ..decision
         }
         .into(),
         spam(user),
@@ -171,6 +171,7 @@ pub(crate) fn decision(subject: Subject, measure: M) -> Decide {
         measure,
         reason: "r".to_owned(),
         is_operator: false,
+        version: None,
     }
 }
 

@@ -49,7 +49,14 @@ fn world() -> World {
             world.run(name, Operation::Follow(Follow { user: *user }));
             for text in ["one", "two"] {
                 let (to, text) = (*user, text.to_owned());
-                world.run(name, Operation::SendMessage(SendMessage { to, text }));
+                world.run(
+                    name,
+                    Operation::SendMessage(SendMessage {
+                        to,
+                        text,
+                        video: None,
+                    }),
+                );
             }
         }
         for video in &videos {
@@ -67,6 +74,7 @@ fn world() -> World {
     let again = Idempotent {
         key: idempotency_key("k"),
         operation: Box::new(Operation::Like(Like { video: videos[0] })),
+        fingerprint: None,
     };
     world.run("alice", Operation::Idempotent(again));
     let records = vec![OldRecord::User(OldUser {

@@ -145,11 +145,13 @@ impl Fixture {
                 SendMessage {
                     to: user,
                     text: name.to_owned(),
+                    video: None,
                 }
                 .into(),
                 SendMessage {
                     to: user,
                     text: name.to_owned(),
+                    video: None,
                 }
                 .into(),
             ] {
@@ -184,6 +186,7 @@ impl Fixture {
             Idempotent {
                 key: idempotency_key("k"),
                 operation,
+                fingerprint: None,
             },
         );
     }
@@ -318,6 +321,7 @@ fn racing(user: UserId, video: VideoId) -> [Operation; 10] {
         SendMessage {
             to: user,
             text: text(),
+            video: None,
         }
         .into(),
         IssueResetCode {

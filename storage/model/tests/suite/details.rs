@@ -3,9 +3,7 @@ use model::engine::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::{NodeId, VideoId};
 use model::video::EditVideo;
-use model::video::details::{
-    self, AnnounceTranscriber, Captions, Changes, Cue, Cues, EditDetails, SetCaptions,
-};
+use model::video::details::{self, AnnounceTranscriber, Captions, Changes, Cue, Cues, SetCaptions};
 
 use crate::scripts::line::Args;
 use crate::world::World;
@@ -31,7 +29,11 @@ pub(crate) fn operations(video: VideoId) -> [Operation; 3] {
     };
     let (edit, captions) = (EditVideo::title(video, None), captions("en", Some("c")));
     [
-        EditDetails { edit, changes }.into(),
+        EditVideo {
+            details: Some(changes),
+            ..edit
+        }
+        .into(),
         SetCaptions { video, captions }.into(),
         AnnounceTranscriber { node: NodeId(1) }.into(),
     ]
@@ -46,9 +48,9 @@ pub(crate) fn operation(word: &str, args: &Args, video: VideoId) -> Option<Opera
                 language: text("language"),
                 is_opted_out: args.option("automatic").map(|it| it == "no"),
             };
-            EditDetails {
-                edit: EditVideo::title(video, None),
-                changes,
+            EditVideo {
+                details: Some(changes),
+                ..EditVideo::title(video, None)
             }
             .into()
         }

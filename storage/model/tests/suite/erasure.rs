@@ -134,6 +134,7 @@ fn a_repeat_gets_the_text_although_only_the_comment_stores_it() {
     let keyed = Idempotent {
         key: idempotency_key("k"),
         operation: Box::new(AddComment { video, text }.into()),
+        fingerprint: None,
     };
     let command = world.command(Some("anna"), keyed.clone().into());
     let first = world.apply(command.clone()).reply;

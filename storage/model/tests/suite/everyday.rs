@@ -10,7 +10,7 @@ use model::social::conversation::{AnswerRequest, Folder};
 use model::social::message::{self, DeleteMessage, Part, SendMessage};
 use model::social::saved::{Collection, Saved, SetSaved};
 use model::time::Timestamp;
-use model::video::statistics::{PlayList, Plays, RecordPlays, Statistics};
+use model::video::statistics::{PlayList, Plays, Statistics};
 use model::video::viewing::{self, CountViews, Group, MuteWords, RecordViews, Signal};
 
 use crate::formats::line;
@@ -39,6 +39,7 @@ fn all(
         Vec::from_iter(is_on.then(|| "w".to_owned())),
         RecordViews {
             groups: vec![Group::new(user, 0, vec![(video, Signal::Skipped)])],
+            plays: None,
         },
     );
     [
@@ -53,9 +54,9 @@ fn all(
             personalize: None,
         }
         .into(),
-        RecordPlays {
-            views,
-            plays: plays(video),
+        RecordViews {
+            plays: Some(plays(video)),
+            ..views
         }
         .into(),
         LikeComment {
@@ -109,8 +110,15 @@ pub(crate) fn operation(word: &str, args: &Args, ids: Ids) -> Option<Operation> 
 /// `video` is by alice and has comments. Carol has written to her.
 pub(crate) fn add_data(world: &mut World, video: VideoId, carol: UserId) {
     let text = "deleted".to_owned();
-    let Reply::Sent { message, .. } = world.run("alice", SendMessage { to: carol, text }.into())
-    else {
+    let Reply::Sent { message, .. } = world.run(
+        "alice",
+        SendMessage {
+            to: carol,
+            text,
+            video: None,
+        }
+        .into(),
+    ) else {
         panic!("the message was not sent");
     };
     assert_eq!(
@@ -217,6 +225,7 @@ fn a_restore_deletes_a_message_again() {
         SendMessage {
             to,
             text: "secret".to_owned(),
+            video: None,
         }
         .into(),
     ) else {

@@ -54,9 +54,32 @@ fn commands_are_encoded_as_before() {
 }
 
 #[test]
+fn only_the_tags_of_0_9_are_encoded_below_level_11() {
+    for operation in samples::operations() {
+        let (tag, _) =
+            postcard::take_from_bytes::<u32>(&postcard::to_stdvec(&operation).unwrap()).unwrap();
+        assert_eq!(
+            operation.level() <= level::OLDEST,
+            tag <= 90,
+            "{operation:?}"
+        );
+    }
+}
+
+#[test]
+fn retired_tags_are_not_decoded() {
+    for tag in [0, 1, 3, 17, 30, 44] {
+        postcard::from_bytes::<Operation>(&[vec![tag], vec![0; 256]].concat()).unwrap_err();
+    }
+}
+
+#[test]
 fn there_is_a_sample_of_each_variant() {
-    let names: Vec<_> = samples::operations().iter().map(Operation::name).collect();
-    assert_eq!(names, Operation::NAMES);
+    let mut sampled: Vec<_> = samples::operations().iter().map(Operation::name).collect();
+    let mut names = Operation::NAMES.to_vec();
+    sampled.sort_unstable();
+    names.sort_unstable();
+    assert_eq!(sampled, names);
     all_variants(&samples::replies());
     all_variants(&samples::rejections());
 }

@@ -8,7 +8,7 @@ use model::video::job::{self, ATTEMPTS_MAX, ClaimJob, FinishJob, JobResult, Sett
 use model::video::ladder::{self, QueueJobs, Transcoded};
 use model::video::media::{Fragments, Media, Need, Rendition, Status, Trim};
 use model::video::viewing::CountViews;
-use model::video::{self, BlobRef, Publish, PublishVideo, feed};
+use model::video::{self, BlobRef, Publish, feed};
 
 use crate::samples::{blob, properties};
 use crate::world::World;
@@ -44,24 +44,19 @@ pub(crate) fn add_failure(world: &mut World, author: &str) {
 }
 
 pub(crate) fn trimmed() -> Operation {
-    let video = Publish {
+    Publish {
         video: BlobRef {
             sha256: [72; 32],
             ..blob("whole", "video/mp4")
         },
         cover: blob("poster", "image/png"),
         properties: properties(Need::Withheld),
-        ..Publish::default()
-    };
-    PublishVideo {
-        video,
-        upload: None,
-        details: Default::default(),
-        captions: Vec::new(),
+        is_current: true,
         trim: Trim {
             start_ms: 1,
             end_ms: Some(2),
         },
+        ..Publish::default()
     }
     .into()
 }

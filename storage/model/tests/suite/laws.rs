@@ -72,7 +72,7 @@ proptest! {
             world.now = now;
             let (from, to) = if is_alice { ("alice", bob) } else { ("bob", alice) };
             let text = format!("{number}");
-            let send = message::SendMessage { to, text: text.clone() };
+            let send = message::SendMessage { to, text: text.clone(), video: None };
             world.run(from, Operation::SendMessage(send));
             sent.push((is_alice, text));
         }

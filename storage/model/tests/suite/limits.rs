@@ -1,4 +1,5 @@
 //! Limits, and the faults that stop a replica.
+use model::account::login::Proof;
 use model::account::token::{self, SESSIONS_PER_USER_MAX};
 use model::account::user::Login;
 use model::cluster::setting::{self, ChangeSettings, SettingEdit};
@@ -26,6 +27,8 @@ fn login(world: &mut World, user: UserId, label: &str) -> Reply {
         rehashed: None,
         token: token_of(label),
         user_agent: String::new(),
+        proof: Proof::Password,
+        code: None,
     };
     world.run("nobody", Operation::Login(login))
 }
@@ -94,6 +97,7 @@ fn a_read_mark_in_a_long_backlog_advances_in_bounded_steps() {
         SendMessage {
             to,
             text: "m".to_owned(),
+            video: None,
         }
         .into(),
     ) {

@@ -1,12 +1,10 @@
 //! Samples and the script syntax for login methods and API tokens. `scripts/login.txt` has their rules.
 use model::account::CodeHash;
 use model::account::api_token::{API_TOKENS_MAX, CreateApiToken, Scope};
-use model::account::login::{
-    Authenticate, Challenge, ConfirmSession, ConsumeChallenge, Proof, SecondFactor,
-};
+use model::account::login::{Challenge, ConfirmSession, ConsumeChallenge, Proof, SecondFactor};
 use model::account::methods::{
     ChangeLoginMethod, ExternalIdentity, LinkIdentity, LoginMethods, MethodChange, PASSKEYS_MAX,
-    Passkey, RegisterIdentity, Totp, TotpSecret,
+    Passkey, Totp, TotpSecret,
 };
 use model::account::registration::Register;
 use model::account::token::{self, SESSIONS_PER_USER_MAX};
@@ -106,15 +104,16 @@ pub(crate) fn operation(word: &str, args: &Args, user: UserId) -> Option<Operati
                 .option("code")
                 .map(|it| SecondFactor::RecoveryCode(CodeHash(self::token(it).0)));
             let code = recovery.or(args.number("step").map(|_| SecondFactor::Totp(totp)));
-            let login = Login {
+            Login {
                 user,
                 verified_hash,
                 rehashed: None,
                 token,
                 user_agent: String::new(),
-            };
-            let proof = proof(args, challenge);
-            Authenticate { login, proof, code }.into()
+                proof: proof(args, challenge),
+                code,
+            }
+            .into()
         }
         "change_login_method" => {
             let change = match first {
@@ -134,10 +133,9 @@ pub(crate) fn operation(word: &str, args: &Args, user: UserId) -> Option<Operati
         }
         "register_identity" => {
             let register = Register::new(first.to_owned(), verified_hash, token);
-            RegisterIdentity {
-                register,
-                identity,
-                challenge,
+            Register {
+                identity: Some((identity, challenge)),
+                ..register
             }
             .into()
         }

@@ -82,6 +82,7 @@ fn decide(subject: Subject, measure: Measure) -> Operation {
         measure,
         reason: "r".to_owned(),
         is_operator: true,
+        version: None,
     }
     .into()
 }

@@ -8,7 +8,7 @@ use model::privacy::visibility::VideoRef;
 use model::social::comment::AddComment;
 use model::social::conversation;
 use model::social::favorite::Like;
-use model::social::message::{SendMessage, SendVideo};
+use model::social::message::SendMessage;
 use model::social::notification::{
     self, Actor, KEPT, Kind, LIKERS_MAX, Notification, ReadNotifications, STORED_MAX,
     SetNotifications, Summary, Topic,
@@ -21,11 +21,22 @@ use crate::world::World;
 
 pub(crate) fn operations() -> Vec<Operation> {
     let (to, video, text) = (UserId(1025), VideoId(2049), "m".to_owned());
-    let (message, kinds) = (SendMessage { to, text }, vec![(Kind::Upload, false)]);
+    let (message, kinds) = (
+        SendMessage {
+            to,
+            text,
+            video: None,
+        },
+        vec![(Kind::Upload, false)],
+    );
     vec![
         ReadNotifications { up_to: Some(300) }.into(),
         SetNotifications { kinds }.into(),
-        SendVideo { message, video }.into(),
+        SendMessage {
+            video: Some(video),
+            ..message
+        }
+        .into(),
     ]
 }
 
@@ -35,11 +46,19 @@ pub(crate) fn operation(word: &str, args: &Args, to: UserId, video: VideoId) -> 
     let kinds = kinds.filter_map(|it| Some((it, args.option(it.name())? == "yes")));
     let (kinds, up_to) = (kinds.collect(), args.number("up_to"));
     let text = args.words.get(1).cloned().unwrap_or_default();
-    let message = SendMessage { to, text };
+    let message = SendMessage {
+        to,
+        text,
+        video: None,
+    };
     Some(match word {
         "read_notifications" => ReadNotifications { up_to }.into(),
         "set_notifications" => SetNotifications { kinds }.into(),
-        "send_video" => SendVideo { message, video }.into(),
+        "send_video" => SendMessage {
+            video: Some(video),
+            ..message
+        }
+        .into(),
         _ => return None,
     })
 }
@@ -159,7 +178,15 @@ fn messages_since_an_id_come_from_a_bounded_number_of_conversations() {
     for number in 0..=conversation::CONVERSATIONS_MAX {
         let text = format!("fan{number}");
         world.register(&text);
-        world.run(&text.clone(), SendMessage { to, text }.into());
+        world.run(
+            &text.clone(),
+            SendMessage {
+                to,
+                text,
+                video: None,
+            }
+            .into(),
+        );
     }
     let since = |world: &World, id, limit| {
         conversation::messages_since(&world.memory, to, MessageId(id), limit).unwrap()
@@ -172,7 +199,15 @@ fn messages_since_an_id_come_from_a_bounded_number_of_conversations() {
     assert!(texts.eq(["fan1", "fan2"]));
     for _ in 0..conversation::BACKLOG_MAX {
         let text = "more".to_owned();
-        world.run("fan1", SendMessage { to, text }.into());
+        world.run(
+            "fan1",
+            SendMessage {
+                to,
+                text,
+                video: None,
+            }
+            .into(),
+        );
     }
     assert!(since(&world, 2047, 2).is_some() && since(&world, 2047, 999).is_none());
 }

@@ -61,6 +61,7 @@ pub(crate) fn operations() -> Vec<Operation> {
             title: None,
             sharing,
             labels,
+            details: None,
         }
         .into(),
         WithLink { link, operation }.into(),
@@ -123,6 +124,7 @@ pub(crate) fn add_data(world: &mut World, bob: UserId, video: VideoId) {
             title: None,
             sharing,
             labels: Labels::default(),
+            details: None,
         }
         .into(),
     );

@@ -135,7 +135,12 @@ fn two_users() -> (World, UserId, UserId) {
 
 fn message(to: UserId, text: &str) -> Operation {
     let text = text.to_owned();
-    SendMessage { to, text }.into()
+    SendMessage {
+        to,
+        text,
+        video: None,
+    }
+    .into()
 }
 
 fn subscription(endpoint: &str) -> Subscription {

@@ -1,4 +1,5 @@
 //! One command of each operation and one reply of each kind, for the tests of formats.
+use model::account::login::Proof;
 use model::account::profile::{EditProfile, SetAvatar};
 use model::account::token::{EndSession, SessionId, TokenHash};
 use model::account::user::{Login, Logout};
@@ -23,7 +24,7 @@ use model::cluster::{
 use model::engine::command::{Command, Operation, Reply, RequestId};
 use model::engine::compat::ClaimBucket;
 use model::engine::compat::Rendition;
-use model::engine::idempotency::{Fingerprinted, IdempotencyKey, Idempotent};
+use model::engine::idempotency::{IdempotencyKey, Idempotent};
 use model::engine::level::RaiseLevel;
 use model::engine::sweep::{RetireBlob, Sweep};
 use model::error::Rejection;
@@ -88,6 +89,7 @@ fn idempotent() -> Idempotent {
     Idempotent {
         key: IdempotencyKey([4; 16]),
         operation: Box::new(Operation::Like(Like { video })),
+        fingerprint: None,
     }
 }
 
@@ -177,7 +179,7 @@ pub(crate) fn identity() -> Identity {
     }
 }
 
-/// One of each, in the order of variants.
+/// One of each command and form, in the order of tags.
 pub(crate) fn operations() -> Vec<Operation> {
     let mut operations = operations_of_users();
     operations.extend(later_operations());
@@ -195,9 +197,9 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::upload::operations());
     operations.push(crate::acme::update(300));
     operations.push(
-        Fingerprinted {
-            fingerprint: 300,
-            write: idempotent(),
+        Idempotent {
+            fingerprint: Some(300),
+            ..idempotent()
         }
         .into(),
     );
@@ -324,6 +326,8 @@ fn account_operations() -> Vec<Operation> {
             rehashed: Some(text("$i")),
             token: TokenHash([5; 32]),
             user_agent: text("u"),
+            proof: Proof::Password,
+            code: None,
         }
         .into(),
         EndSession {
@@ -387,6 +391,7 @@ fn operations_of_users() -> Vec<Operation> {
         Operation::SendMessage(SendMessage {
             to: user,
             text: "m".to_owned(),
+            video: None,
         }),
     ]
 }

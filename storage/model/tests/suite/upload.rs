@@ -4,9 +4,8 @@ use model::engine::level;
 use model::error::Rejection;
 use model::id::VideoId;
 use model::time::Timestamp;
-use model::video::upload::{
-    AppendUpload, CreateUpload, EndUpload, Piece, PublishUpload, UPLOADS_MAX, Upload,
-};
+use model::video::Publish;
+use model::video::upload::{AppendUpload, CreateUpload, EndUpload, Piece, UPLOADS_MAX, Upload};
 
 use crate::samples::{self, publish_video};
 use crate::scripts::line::Args;
@@ -26,7 +25,7 @@ fn commands(upload: u64, offset: u64, length: Option<u64>, bytes: Option<u64>) -
         CreateUpload { upload, length, metadata: "m".to_owned(), lifetime_ms: 1_000 }.into(),
         AppendUpload { upload, offset, length, piece }.into(),
         EndUpload { upload }.into(),
-        PublishUpload { upload, video }.into(),
+        Publish { upload: Some(upload), ..video }.into(),
     ]
 }
 

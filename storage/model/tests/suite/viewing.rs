@@ -13,7 +13,11 @@ use crate::world::World;
 fn record() -> Operation {
     let signals = [Signal::Skipped, Signal::Watched, Signal::Liked].map(|it| (VideoId(2049), it));
     let groups = vec![Group::new(UserId(1025), 1, signals.into())];
-    RecordViews { groups }.into()
+    RecordViews {
+        groups,
+        plays: None,
+    }
+    .into()
 }
 
 fn count(video: VideoId, after: u64, until: u64) -> Operation {

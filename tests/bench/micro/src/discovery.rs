@@ -36,7 +36,14 @@ pub fn fill(filler: &mut Filler, videos: usize) -> Result<Value> {
         let video = group.signals[number % 2].0;
         filler.push(Some(token(number % users)), Like { video }.into())?;
         let groups = vec![group];
-        filler.push(None, RecordViews { groups }.into())?;
+        filler.push(
+            None,
+            RecordViews {
+                groups,
+                plays: None,
+            }
+            .into(),
+        )?;
     }
     // On a running node, no view stays uncounted for more than a minute.
     filler.flush()?;

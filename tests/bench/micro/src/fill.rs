@@ -195,6 +195,7 @@ fn happening(
         Kind::Message => Operation::SendMessage(SendMessage {
             to: world.users[plan.peer(user, step)],
             text: format!("message number {count}, as long as most of them are"),
+            video: None,
         }),
     };
     (user, operation)

@@ -112,6 +112,7 @@ fn add_entries(filler: &mut Filler, users: impl Iterator<Item = usize> + Clone) 
             SendMessage {
                 to: owner,
                 text: text(),
+                video: None,
             }
             .into(),
         )?;
@@ -127,6 +128,7 @@ fn decide(user: UserId, measure: Measure) -> Operation {
         measure,
         reason: "spam".to_owned(),
         is_operator: true,
+        version: None,
     }
     .into()
 }

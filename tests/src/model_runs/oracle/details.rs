@@ -5,7 +5,7 @@ use model::engine::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::privacy::visibility::VideoState;
-use model::video::details::{Captions, Cues, EditDetails, SetCaptions};
+use model::video::details::{Captions, Changes, Cues, SetCaptions};
 use model::video::job::Task;
 
 use super::{Expected, MINUTE_MS, Oracle};
@@ -45,7 +45,6 @@ impl Oracle {
         time: u64,
     ) -> Option<Expected> {
         let done = match operation {
-            Operation::EditDetails(it) => actor.clone().and_then(|me| self.edit_details(me, it)),
             Operation::SetCaptions(it) => actor.clone().and_then(|me| self.set_captions(me, it)),
             Operation::AnnounceTranscriber(_) => {
                 self.processing.transcribing = time + 3 * MINUTE_MS;
@@ -74,9 +73,12 @@ impl Oracle {
         is_needed
     }
 
-    fn edit_details(&mut self, me: UserId, it: &EditDetails) -> Result<(), Rejection> {
-        self.edit_video(me, &it.edit)?;
-        let (id, changes) = (it.edit.video, it.changes.clone());
+    pub(super) fn edit_details(
+        &mut self,
+        me: UserId,
+        id: VideoId,
+        changes: Changes,
+    ) -> Result<(), Rejection> {
         let details = &mut self.video(id)?.details;
         let old = details.clone();
         details.description = changes.description.unwrap_or(old.description.clone());

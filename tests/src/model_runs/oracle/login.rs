@@ -1,7 +1,8 @@
 //! The oracle's rules for second factors, external identities and API tokens.
 use model::account::api_token::{NEVER, Scope};
-use model::account::login::{Authenticate, Challenge, Proof, SecondFactor};
+use model::account::login::{Challenge, Proof, SecondFactor};
 use model::account::methods::{ExternalIdentity, MethodChange};
+use model::account::user::Login;
 use model::engine::command::{Command, Operation, Reply};
 use model::error::Rejection;
 use model::id::UserId;
@@ -34,8 +35,8 @@ impl Oracle {
     ) -> Option<Expected> {
         let challenge = match &command.operation {
             Operation::ConsumeChallenge(it) => Some(it.0),
-            Operation::RegisterIdentity(it) => Some(it.challenge),
-            Operation::Authenticate(it) => match it.proof {
+            Operation::Register(it) => it.identity.as_ref().map(|it| it.1),
+            Operation::Login(it) => match it.proof {
                 Proof::Identity(_, challenge) | Proof::Passkey { challenge, .. } => Some(challenge),
                 Proof::Password => None,
             },
@@ -73,7 +74,7 @@ impl Oracle {
     ) -> Expected {
         let actor = self.actor(command.actor, now);
         match &command.operation {
-            Operation::Authenticate(it) => return self.authenticate(it, fresh, now),
+            Operation::Login(it) => return self.authenticate(it, fresh, now),
             Operation::ChangeLoginMethod(it) => {
                 let user = self.verified(actor?, &it.verified_hash)?;
                 let (user, old) = (user.id, user.account.methods.clone());
@@ -92,16 +93,19 @@ impl Oracle {
                     }));
                 }
             }
-            Operation::RegisterIdentity(it) => {
+            Operation::Register(it) => {
                 // Histories give each of these an identity of its own.
-                let reply = fresh.and_then(|()| self.join(&it.register, now))?;
+                let reply = fresh.and_then(|()| self.join(it, now))?;
+                let Some((identity, _)) = &it.identity else {
+                    return Ok(reply);
+                };
                 let methods = &mut self
                     .users
                     .last_mut()
                     .expect("it has joined")
                     .account
                     .methods;
-                (methods.is_passwordless, methods.identity) = (true, Some(it.identity.clone()));
+                (methods.is_passwordless, methods.identity) = (true, Some(identity.clone()));
                 return Ok(reply);
             }
             Operation::LinkIdentity(it) => {
@@ -139,20 +143,14 @@ impl Oracle {
         Ok(Reply::Done)
     }
 
-    pub(super) fn authenticate(
-        &mut self,
-        it: &Authenticate,
-        fresh: Result<(), Rejection>,
-        now: u64,
-    ) -> Expected {
-        let Authenticate { login, proof, code } = it;
+    fn authenticate(&mut self, login: &Login, fresh: Result<(), Rejection>, now: u64) -> Expected {
         if self.user(login.user)?.password != login.verified_hash {
             return Err(Rejection::PasswordChanged);
         }
         self.is_token_free(login.token).and(fresh)?;
         let user = self.user(login.user)?;
         let own = &mut user.account;
-        match (proof, *code) {
+        match (&login.proof, login.code) {
             (Proof::Identity(sent, _), _) if own.methods.identity.as_ref() != Some(sent) => {
                 return Err(Rejection::UserNotFound);
             }

@@ -5,9 +5,7 @@ use model::engine::slot;
 use model::error::Rejection::{self, RoleRequired};
 use model::id::UserId;
 use model::moderation::action::Measure as M;
-use model::moderation::{
-    Decide, DecideUnchanged, FileHash, FileReport, IssueServiceToken, Subject,
-};
+use model::moderation::{Decide, FileHash, FileReport, IssueServiceToken, Subject};
 use model::privacy::visibility::{Labels, Role, Standing, UserState, VideoState};
 use model::time::Timestamp;
 
@@ -56,9 +54,8 @@ impl Oracle {
             Operation::FileReport(it) => {
                 unless(it.is_guest).and_then(|by| self.file_report(it, by, now))
             }
-            // The steps wrap only measures that ignore the version.
-            Operation::Decide(it)
-            | Operation::DecideUnchanged(DecideUnchanged { decision: it, .. }) => {
+            // The steps set a version only for measures that ignore it.
+            Operation::Decide(it) => {
                 unless(it.is_operator).and_then(|by| self.decide(it, by, stamp, now))
             }
             Operation::RemoveSpam(it) => actor
@@ -266,6 +263,7 @@ impl Oracle {
             measure: M::SetRole(Role::Moderator),
             reason: String::new(),
             is_operator: true,
+            version: None,
         };
         self.decide(&promote, None, stamp, now)?;
         let reply = self.end(user, |_| true);

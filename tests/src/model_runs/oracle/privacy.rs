@@ -26,14 +26,9 @@ impl Oracle {
     ) -> Option<Expected> {
         let actor = self.actor(command.actor, now);
         let run = |oracle: &mut Self, operation: Operation| {
-            oracle.act(
-                &Command {
-                    operation,
-                    ..command.clone()
-                },
-                now,
-                time,
-            )
+            let mut inner = command.clone();
+            inner.operation = operation;
+            oracle.act(&inner, now, time)
         };
         let done = match &command.operation {
             Operation::Publish(it) => {
@@ -48,9 +43,12 @@ impl Oracle {
                 model::video::EditVideo::title(it.video, it.title.clone()).into(),
             )
             .map(drop),
-            Operation::EditVideo(it) => actor.and_then(|me| self.edit_video(me, it)).map(|_| {
+            Operation::EditVideo(it) => actor.and_then(|me| {
+                self.edit_video(me, it)?;
                 let edited = self.videos.iter_mut().filter(|video| video.id == it.video);
                 edited.for_each(|video| share(&mut video.access, it.sharing, it.labels));
+                let details = it.details.clone();
+                details.map_or(Ok(()), |changes| self.edit_details(me, it.video, changes))
             }),
             Operation::WithLink(it) => {
                 self.link = Some(it.link);

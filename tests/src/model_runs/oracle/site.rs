@@ -31,7 +31,6 @@ impl Oracle {
             .actor(command.actor, now)
             .and_then(|user| self.moderator(user));
         Some(match &command.operation {
-            Operation::Register(it) => self.join(it, now),
             Operation::IndexNames(it) => {
                 self.site.forms.extend(&it.forms);
                 Ok(Reply::Done)

@@ -2,6 +2,7 @@
 use model::engine::command::{Command, Operation, Reply};
 use model::error::Rejection;
 use model::id::UserId;
+use model::video::Publish;
 use model::video::upload::{AppendUpload, CreateUpload};
 
 use super::{Expected, Oracle};
@@ -31,9 +32,13 @@ impl Oracle {
                 self.uploads.remove(&(me, it.upload));
                 Ok(Reply::Done)
             }),
-            Operation::PublishVideo(it) => {
+            Operation::Publish(it) if it.is_current && it.upload.is_none() => {
                 let mut publish = command.clone();
-                publish.operation = it.video.clone().into();
+                publish.operation = Publish {
+                    is_current: false,
+                    ..it.clone()
+                }
+                .into();
                 let reply = self.act(&publish, now, time);
                 if let (Ok(_), Some(media)) = (
                     &reply,
@@ -46,22 +51,31 @@ impl Oracle {
                 }
                 reply
             }
-            Operation::PublishUpload(it) => actor.and_then(|me| {
-                let known = self.uploads.get(&(me, it.upload));
+            Operation::Publish(
+                it @ Publish {
+                    upload: Some(id), ..
+                },
+            ) => actor.and_then(|me| {
+                let id = *id;
+                let known = self.uploads.get(&(me, id));
                 let known = known.filter(|it| it.expires > now);
                 if let Some(reply) = known.and_then(|it| it.published.clone()) {
                     return Ok(reply);
                 }
-                let mut upload @ Upload { offset, .. } = self.unfinished(me, it.upload)?;
+                let mut upload @ Upload { offset, .. } = self.unfinished(me, id)?;
                 if upload.length != Some(offset) {
                     return Err(Rejection::UploadOffset { offset });
                 }
-                self.uploads.remove(&(me, it.upload));
+                self.uploads.remove(&(me, id));
                 let mut share = command.clone();
-                share.operation = it.video.clone().into();
+                share.operation = Publish {
+                    upload: None,
+                    ..it.clone()
+                }
+                .into();
                 let reply = self.act(&share, now, time);
                 upload.published = reply.clone().ok();
-                self.uploads.insert((me, it.upload), upload);
+                self.uploads.insert((me, id), upload);
                 reply
             }),
             _ => return None,

@@ -4,7 +4,7 @@ use model::engine::command::{Command, Operation, Reply};
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::time::Timestamp;
-use model::video::statistics::{PlayList, Plays, RecordPlays};
+use model::video::statistics::{PlayList, Plays};
 use model::video::viewing::{CountViews, Group, RecordViews, Signal, TuneFeed};
 
 use super::{Expected, Oracle};
@@ -23,7 +23,7 @@ impl Oracle {
     ) -> Option<Expected> {
         let (actor, Batches(last, counted)) = (self.actor(command.actor, now), self.batches);
         match &command.operation {
-            Operation::RecordViews(_) | Operation::RecordPlays(_) => {
+            Operation::RecordViews(_) => {
                 self.batches.0.0 = time.max(last.0 + 1);
             }
             Operation::CountViews(it) => match it.batches {
@@ -47,7 +47,11 @@ impl Oracle {
         let (batches, views) = ((after, until), vec![(video, 1)]);
         let groups = vec![Group::new(UserId(1), 0, vec![(video, Signal::Watched)])];
         match rng.below(6) {
-            0 => RecordViews { groups }.into(),
+            0 => RecordViews {
+                groups,
+                plays: None,
+            }
+            .into(),
             1 => {
                 let plays = PlayList(vec![(
                     video,
@@ -56,9 +60,9 @@ impl Oracle {
                         ..Plays::default()
                     },
                 )]);
-                RecordPlays {
-                    views: RecordViews { groups },
-                    plays,
+                RecordViews {
+                    groups,
+                    plays: Some(plays),
                 }
                 .into()
             }

@@ -2,13 +2,12 @@
 use harness::rng::Rng;
 use model::account::CodeHash;
 use model::account::api_token::{CreateApiToken, Scope};
-use model::account::login::{
-    Authenticate, Challenge, ConfirmSession, ConsumeChallenge, Proof, SecondFactor,
-};
+use model::account::login::{Challenge, ConfirmSession, ConsumeChallenge, Proof, SecondFactor};
 use model::account::methods::{
-    ChangeLoginMethod, ExternalIdentity, LinkIdentity, MethodChange, Passkey, RegisterIdentity,
-    Totp, TotpSecret,
+    ChangeLoginMethod, ExternalIdentity, LinkIdentity, MethodChange, Passkey, Totp, TotpSecret,
 };
+use model::account::registration::Register;
+use model::account::user::Login;
 use model::engine::command::{Operation, RequestId};
 use model::id::UserId;
 use model::time::Timestamp;
@@ -38,7 +37,7 @@ impl Steps {
             8 => change(MethodChange::Unlink),
             9 => ConsumeChallenge(challenge).into(),
             10 => LinkIdentity { user: user(rng, oracle), identity }.into(),
-            11 => RegisterIdentity { register: self.register(rng, oracle), identity: named(2 + self.requests), challenge }.into(),
+            11 => Register { identity: Some((named(2 + self.requests), challenge)), ..self.register(rng, oracle) }.into(),
             12..15 => ConfirmSession { token: rng.choose(&oracle.tokens()).copied().unwrap_or_else(|| self.token()) }.into(),
             15 => {
                 let (token, scopes) = (self.some_token(rng, oracle), [Scope::ALL[rng.index(4)]].into_iter().collect());
@@ -47,7 +46,7 @@ impl Steps {
             _ => {
                 let proofs = [Proof::Password, Proof::Identity(identity, challenge), Proof::Passkey { id, credential: text(), challenge }];
                 let codes = [None, Some(SecondFactor::Totp(totp)), Some(SecondFactor::RecoveryCode(CodeHash([1; 32])))];
-                Authenticate { login: self.login(rng, oracle), proof: proofs[rng.index(3)].clone(), code: codes[rng.index(3)] }.into()
+                Login { proof: proofs[rng.index(3)].clone(), code: codes[rng.index(3)], ..self.login(rng, oracle) }.into()
             }
         }
     }

@@ -9,16 +9,14 @@ use model::id::{NodeId, UserId, VideoId};
 use model::privacy::erasure::{Place, ReportErasure};
 use model::time::Timestamp;
 use model::video::BlobRef;
-use model::video::details::{
-    AnnounceTranscriber, Captions, Changes, Cue, Cues, EditDetails, SetCaptions,
-};
+use model::video::details::{AnnounceTranscriber, Captions, Changes, Cue, Cues, SetCaptions};
 use model::video::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
 use model::video::ladder::{QueueJobs, Transcoded};
-use model::video::media::{ChooseCover, Need, Properties, RecordCleaning, Trim};
+use model::video::media::{ChooseCover, Need, Properties, RecordCleaning};
 use model::video::replaced::HoldBlobs;
-use model::video::{EditVideo, Publish, PublishVideo};
+use model::video::{EditVideo, Publish};
 
 use super::{MINUTE_MS, Oracle, Steps, video};
 
@@ -82,12 +80,9 @@ impl Steps {
                     repeats_failed: flag,
                 }
                 .into(),
-                _ => PublishVideo {
-                    video: publish,
-                    upload: None,
-                    trim: Trim::default(),
-                    details: Changes::default(),
-                    captions: Vec::new(),
+                _ => Publish {
+                    is_current: true,
+                    ..publish
                 }
                 .into(),
             };
@@ -176,7 +171,11 @@ fn details_operation(rng: &mut Rng, video: VideoId, node: NodeId) -> Operation {
     };
     let (edit, captions) = (EditVideo::title(video, None), captions(rng));
     match rng.below(3) {
-        0 => EditDetails { edit, changes }.into(),
+        0 => EditVideo {
+            details: Some(changes),
+            ..edit
+        }
+        .into(),
         1 => SetCaptions { video, captions }.into(),
         _ => AnnounceTranscriber { node }.into(),
     }

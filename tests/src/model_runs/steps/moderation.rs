@@ -6,9 +6,7 @@ use model::engine::command::Operation;
 use model::moderation::action::Measure as M;
 use model::moderation::report::Category;
 use model::moderation::spam::RemoveSpam;
-use model::moderation::{
-    Decide, DecideUnchanged, FileAppeal, FileReport, IssueServiceToken, Subject,
-};
+use model::moderation::{Decide, FileAppeal, FileReport, IssueServiceToken, Subject};
 use model::privacy::visibility::{Labels, Role};
 use model::time::Timestamp;
 
@@ -73,6 +71,7 @@ impl Steps {
                 measure: measures[rng.index(measures.len())],
                 reason: text,
                 is_operator: flag,
+                version: None,
             }
             .into(),
         }
@@ -87,6 +86,7 @@ fn rare_operation(rng: &mut Rng, oracle: &Oracle, subject: Subject) -> Operation
         measure: M::Hold,
         reason: String::new(),
         is_operator: true,
+        version: None,
     };
     match rng.below(3) {
         0 => AckMail {
@@ -95,9 +95,9 @@ fn rare_operation(rng: &mut Rng, oracle: &Oracle, subject: Subject) -> Operation
             created,
         }
         .into(),
-        1 => DecideUnchanged {
-            version: 0,
-            decision,
+        1 => Decide {
+            version: Some(0),
+            ..decision
         }
         .into(),
         _ => SecureAccount {
@@ -117,5 +117,6 @@ fn promotion(rng: &mut Rng, oracle: &Oracle) -> Decide {
         measure: M::SetRole(Role::ALL[1 + rng.index(2)]),
         reason: String::new(),
         is_operator: true,
+        version: None,
     }
 }

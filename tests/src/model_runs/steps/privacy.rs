@@ -57,6 +57,7 @@ impl Steps {
                     title: rng.in_thousand(300).then(|| rng.below(1000).to_string()),
                     sharing,
                     labels,
+                    details: None,
                 }
                 .into()
             }

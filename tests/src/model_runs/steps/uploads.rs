@@ -2,7 +2,8 @@
 use harness::rng::Rng;
 use model::engine::command::Operation;
 use model::id::UserId;
-use model::video::upload::{AppendUpload, CreateUpload, EndUpload, Piece, PublishUpload};
+use model::video::Publish;
+use model::video::upload::{AppendUpload, CreateUpload, EndUpload, Piece};
 
 use super::{MINUTE_MS, Oracle, Steps};
 
@@ -16,7 +17,7 @@ impl Steps {
         let lifetime_ms = rng.below(200 * MINUTE_MS);
         match (rng.below(if known.is_some() { 6 } else { 2 }), self.privacy_operation(rng, oracle, me)) {
             (0, _) => CreateUpload { upload, length, metadata: String::new(), lifetime_ms }.into(),
-            (_, Operation::Publish(video)) => PublishUpload { upload, video }.into(),
+            (_, Operation::Publish(video)) => Publish { upload: Some(upload), ..video }.into(),
             (2, _) => EndUpload { upload }.into(),
             _ => AppendUpload { upload, offset, length, piece }.into(),
         }

@@ -3,13 +3,13 @@ use model::engine::command::Operation;
 use model::id::{NodeId, UserId, VideoId};
 use model::moderation::copies::Fingerprint;
 use model::time::Timestamp;
+use model::video::Publish;
 use model::video::details::Changes;
 use model::video::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
-use model::video::media::{ChooseCover, Need, RecordCleaning, Trim};
+use model::video::media::{ChooseCover, Need, RecordCleaning};
 use model::video::replaced::HoldBlobs;
-use model::video::{Publish, PublishVideo};
 
 use super::line::Args;
 use crate::samples::{blob, properties, rendition};
@@ -97,16 +97,14 @@ fn result(args: &Args, task: Task) -> JobResult {
     }
 }
 
-fn publish_video(args: &Args) -> PublishVideo {
-    PublishVideo {
-        video: publish(args),
-        upload: None,
-        trim: Trim::default(),
+fn publish_video(args: &Args) -> Publish {
+    Publish {
+        is_current: true,
         details: Changes {
             description: args.option("description").map(str::to_owned),
             ..Changes::default()
         },
-        captions: Vec::new(),
+        ..publish(args)
     }
 }
 

@@ -5,9 +5,7 @@ use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::moderation::action::Measure as M;
 use model::moderation::report::Category;
 use model::moderation::spam::RemoveSpam;
-use model::moderation::{
-    Decide, DecideUnchanged, FileAppeal, FileReport, IssueServiceToken, Subject,
-};
+use model::moderation::{Decide, FileAppeal, FileReport, IssueServiceToken, Subject};
 use model::privacy::visibility::{Labels, Role};
 use model::time::Timestamp;
 
@@ -56,12 +54,13 @@ pub(super) fn operation(word: &str, args: &Args, named: Named) -> Option<Operati
             measure: measures.into_iter().find(|it| has(it.name()))?,
             reason: "r".to_owned(),
             is_operator: has("operator"),
+            version: None,
         }
         .into(),
         "decide_unchanged" => match operation("decide", args, named)? {
-            Operation::Decide(decision) => DecideUnchanged {
-                version: 0,
-                decision,
+            Operation::Decide(decision) => Decide {
+                version: Some(0),
+                ..decision
             }
             .into(),
             _ => return None,

@@ -2,6 +2,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use model::account::login::Proof;
 use model::account::profile::{EditProfile, SetAvatar};
 use model::account::registration::NameForms;
 use model::account::registration::Register;
@@ -20,7 +21,7 @@ use model::cluster::{
 };
 use model::engine::command::{Command, Operation, Reply};
 use model::engine::compat::ClaimBucket;
-use model::engine::idempotency::{Fingerprinted, Idempotent};
+use model::engine::idempotency::Idempotent;
 use model::engine::level::RaiseLevel;
 use model::engine::sweep::{RetireBlob, Sweep};
 use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
@@ -237,6 +238,7 @@ impl Player {
             "send_message" => Operation::SendMessage(SendMessage {
                 to: user(),
                 text: text(1),
+                video: None,
             }),
             "retire_blob" => Operation::RetireBlob(RetireBlob { key: text(0) }),
             "sweep" => {
@@ -248,13 +250,12 @@ impl Player {
             "idempotent" => Operation::Idempotent(Idempotent {
                 key: idempotency_key(args.word(0)),
                 operation: Box::new(self.operation(args.word(1), &args.after(2))),
+                fingerprint: None,
             }),
-            "fingerprinted" => Operation::Fingerprinted(Fingerprinted {
-                fingerprint: args.word(1).parse().expect("a number"),
-                write: Idempotent {
-                    key: idempotency_key(args.word(0)),
-                    operation: Box::new(self.operation(args.word(2), &args.after(3))),
-                },
+            "fingerprinted" => Operation::Idempotent(Idempotent {
+                key: idempotency_key(args.word(0)),
+                operation: Box::new(self.operation(args.word(2), &args.after(3))),
+                fingerprint: Some(args.word(1).parse().expect("a number")),
             }),
             "with_link" => Operation::WithLink(model::privacy::WithLink {
                 link: args.word(0).parse().expect("a number"),
@@ -279,6 +280,8 @@ impl Player {
             rehashed: args.option("rehashed").map(str::to_owned),
             token,
             user_agent: "app".to_owned(),
+            proof: Proof::Password,
+            code: None,
         }
     }
 
@@ -604,6 +607,7 @@ fn register(args: &Args) -> Register {
             own: Vec::from_iter(args.number("form")),
             conflicting: Vec::from_iter(args.number("form")),
         },
+        identity: None,
     }
 }
 
