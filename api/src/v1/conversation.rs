@@ -3,7 +3,7 @@ use model::engine::command::Reply;
 use model::id::{MessageId, UserId, VideoId};
 use model::page::Page;
 use model::privacy::visibility::VideoRef;
-use model::social::conversation::{self, AnswerRequest, Folder, MarkRead};
+use model::social::conversation::{self, Folder, MarkRead, ResolveMessageRequest};
 use model::social::message::{self, ChatMessage, DeleteMessage, Part};
 use model::video;
 use serde::{Deserialize, Serialize};
@@ -279,7 +279,7 @@ pub(super) async fn delete_message(call: V1Call) -> HandlerResult {
     responses((status = 204, description = "The conversation is in the folder `accepted`"))
 )]
 pub(super) async fn accept_message_request(call: V1Call) -> HandlerResult {
-    call.write_about_user(|peer| AnswerRequest {
+    call.write_about_user(|peer| ResolveMessageRequest {
         peer,
         is_accepted: true,
     })
@@ -294,7 +294,7 @@ pub(super) async fn accept_message_request(call: V1Call) -> HandlerResult {
     responses((status = 204, description = "The conversation is in the folder `declined`"))
 )]
 pub(super) async fn decline_message_request(call: V1Call) -> HandlerResult {
-    call.write_about_user(|peer| AnswerRequest {
+    call.write_about_user(|peer| ResolveMessageRequest {
         peer,
         is_accepted: false,
     })

@@ -76,7 +76,7 @@ pub(crate) async fn revoke(
             "node {node} is revoked, but the subsequent checks failed: run the command again"
         ))
     })?;
-    let tickets = model::cluster::tickets(&view).map_err(unavailable)?;
+    let tickets = model::cluster::join_tokens(&view).map_err(unavailable)?;
     let nodes = model::cluster::nodes(&view).map_err(unavailable)?;
     let standing = &members.standing;
     let unreached = members.unavailable.keys();
@@ -98,7 +98,7 @@ async fn newest_view(admin: &AdminContext) -> Result<SharedView, Response> {
 /// Withdraws all join tokens, since the log does not record which one a node used. Returns their ids. A failure
 /// must not delay the revocation; the caller reports the tokens that remain.
 async fn withdraw_tokens(admin: &AdminContext) -> Result<Vec<String>, Response> {
-    let tickets = model::cluster::tickets(&newest_view(admin).await?).map_err(unavailable)?;
+    let tickets = model::cluster::join_tokens(&newest_view(admin).await?).map_err(unavailable)?;
     let mut withdrawn = Vec::new();
     for token in tickets.into_iter().map(|ticket| ticket.token) {
         let id = tokens::id(&token);

@@ -95,7 +95,7 @@ pub(crate) async fn list(
     let reading = admin.replica.read(Consistency::Linearizable, TIMEOUT).await;
     let view = reading.map_err(unavailable)?.view;
     let now = model::time::log_time(&view).map_err(unavailable)?;
-    let tickets = model::cluster::tickets(&view).map_err(unavailable)?;
+    let tickets = model::cluster::join_tokens(&view).map_err(unavailable)?;
     let shapes = tickets.iter().map(|ticket| JoinTokenInfo {
         id: id(&ticket.token),
         uses: ticket.uses,
@@ -110,7 +110,7 @@ pub(crate) async fn withdraw(
 ) -> Result<Json<()>, Response> {
     let reading = admin.replica.read(Consistency::Linearizable, TIMEOUT).await;
     let view = reading.map_err(unavailable)?.view;
-    let tickets = model::cluster::tickets(&view).map_err(unavailable)?;
+    let tickets = model::cluster::join_tokens(&view).map_err(unavailable)?;
     let Some(ticket) = tickets.iter().find(|ticket| id(&ticket.token) == wanted) else {
         return Err(failure(
             StatusCode::NOT_FOUND,

@@ -211,10 +211,10 @@ pub fn renewals(view: &impl View) -> Result<BTreeMap<NodeId, Renewal>, Fault> {
 }
 
 /// Returns the join tokens that are valid now, in no particular order.
-pub fn tickets(view: &impl View) -> Result<Vec<ValidJoinToken>, Fault> {
+pub fn join_tokens(view: &impl View) -> Result<Vec<ValidJoinToken>, Fault> {
     let now = crate::time::log_time(view)?;
     let listed = view.list::<key::Joining>((), None);
-    let tickets = listed.map(|entry| {
+    let join_tokens = listed.map(|entry| {
         let (key::Joining { token }, record::JoinToken { expires, uses }) = entry?;
         Ok(ValidJoinToken {
             token,
@@ -222,11 +222,11 @@ pub fn tickets(view: &impl View) -> Result<Vec<ValidJoinToken>, Fault> {
             uses,
         })
     });
-    let is_valid = |ticket: &Result<ValidJoinToken, Fault>| match ticket {
-        Ok(ticket) => ticket.expires > now,
+    let is_valid = |join_token: &Result<ValidJoinToken, Fault>| match join_token {
+        Ok(join_token) => join_token.expires > now,
         Err(_) => true,
     };
-    tickets.filter(is_valid).collect()
+    join_tokens.filter(is_valid).collect()
 }
 
 /// Returns only `chat.friends_only`, which each message needs.
@@ -274,8 +274,8 @@ impl CreateJoinToken {
 
 impl AdmitNode {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let ticket = match self.token {
-            Some(token) => Some((token, valid_ticket(tx, token)?)),
+        let join_token = match self.token {
+            Some(token) => Some((token, valid_join_token(tx, token)?)),
             None => None,
         };
         let replaced = match self.replaces {
@@ -288,12 +288,12 @@ impl AdmitNode {
             None => None,
         };
         let may_replace = replaced.as_ref().is_some_and(|(_, node)| !node.is_retired);
-        if ticket.is_none() && !may_replace {
+        if join_token.is_none() && !may_replace {
             return Err(Rejection::InvalidJoinToken.into());
         }
 
-        if let Some((token, ticket)) = ticket {
-            use_once(tx, token, ticket);
+        if let Some((token, join_token)) = join_token {
+            use_once(tx, token, join_token);
         }
         if let Some((node, mut old)) = replaced {
             old.is_retired = true;
@@ -342,8 +342,8 @@ impl RenewNode {
 impl WithdrawJoinToken {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { token } = self;
-        let ticket = tx.db.read(&key::Joining { token })?;
-        let record::JoinToken { expires, .. } = ticket.ok_or(Rejection::InvalidJoinToken)?;
+        let join_token = tx.db.read(&key::Joining { token })?;
+        let record::JoinToken { expires, .. } = join_token.ok_or(Rejection::InvalidJoinToken)?;
 
         tx.db.delete(&key::Joining { token });
         tx.db.delete(&key::Expiry { expires, token });
@@ -351,17 +351,17 @@ impl WithdrawJoinToken {
     }
 }
 
-fn valid_ticket(
+fn valid_join_token(
     tx: &Transaction<'_, impl View>,
     token: TokenHash,
 ) -> Result<record::JoinToken, Error> {
-    let ticket = tx.db.read(&key::Joining { token })?;
-    let valid = ticket.filter(|ticket| ticket.uses > 0 && ticket.expires > tx.now);
+    let join_token = tx.db.read(&key::Joining { token })?;
+    let valid = join_token.filter(|join_token| join_token.uses > 0 && join_token.expires > tx.now);
     Ok(valid.ok_or(Rejection::InvalidJoinToken)?)
 }
 
-fn use_once(tx: &mut Transaction<'_, impl View>, token: TokenHash, ticket: record::JoinToken) {
-    let record::JoinToken { expires, uses } = ticket;
+fn use_once(tx: &mut Transaction<'_, impl View>, token: TokenHash, join_token: record::JoinToken) {
+    let record::JoinToken { expires, uses } = join_token;
     if uses > 1 {
         tx.db.put(
             &key::Joining { token },

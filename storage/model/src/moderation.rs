@@ -173,7 +173,7 @@ pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), E
                 if is_admin(old)
                     && !is_admin(new)
                     && !tx.db.has(&key::ServiceAccount { user })?
-                    && role::people(&tx.db, Role::Admin)?.is_empty() =>
+                    && role::holders(&tx.db, Role::Admin)?.is_empty() =>
             {
                 return Err(Rejection::LastAdmin.into());
             }

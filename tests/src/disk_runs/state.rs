@@ -45,7 +45,7 @@ pub(super) fn play(rng: &mut Rng, dir: &Path, me: &Path) -> Result<Stats, Failur
     for _ in 0..KILLS {
         let wait = Duration::from_micros(rng.below(20_000));
         output.take_in(commit_until_killed(me, &live, seed, wait)?);
-        let found = evaluate(&live, seed, &output)?;
+        let found = check_recovered(&live, seed, &output)?;
         stats += Stats {
             state_kills: 1,
             commits_lost: output.committed.saturating_sub(found) as u64,
@@ -122,7 +122,7 @@ fn commit_until_killed(
 }
 
 /// Opens what is left and checks it. Returns the last commit that it holds.
-fn evaluate(dir: &Path, seed: u64, output: &ReportedCommits) -> Result<usize, Failure> {
+fn check_recovered(dir: &Path, seed: u64, output: &ReportedCommits) -> Result<usize, Failure> {
     let (marker, found) = contents(&open(dir)?)?;
     if marker < output.durable {
         let what = format!("commit {marker} of {} durable ones", output.durable);

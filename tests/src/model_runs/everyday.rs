@@ -5,7 +5,7 @@ use model::engine::memory::Memory;
 use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::privacy::visibility::Audience;
 use model::social::comment::change::{EditComment, LikeComment, PinComment};
-use model::social::conversation::AnswerRequest;
+use model::social::conversation::ResolveMessageRequest;
 use model::social::message::DeleteMessage;
 use model::social::saved::{self, Collection, SetSaved};
 use model::video::following;
@@ -63,7 +63,7 @@ pub(super) fn operation(
         }
         .into(),
         10 => DeleteMessage { to: peer, message }.into(),
-        _ => AnswerRequest {
+        _ => ResolveMessageRequest {
             peer,
             is_accepted: !is_on,
         }

@@ -122,7 +122,7 @@ pub(super) struct Oracle {
     scopes: BTreeMap<TokenHash, Scopes>,
     /// Whether the running command has an API token.
     is_api_token: bool,
-    tickets: BTreeMap<TokenHash, ValidJoinToken>,
+    join_tokens: BTreeMap<TokenHash, ValidJoinToken>,
     videos: Vec<Video>,
     comments: Vec<Comment>,
     /// All comments that ever were: a page may end at any of them.
@@ -326,7 +326,7 @@ impl Oracle {
     }
 
     fn is_token_free(&self, token: TokenHash) -> Result<(), Rejection> {
-        if self.sessions.contains_key(&token) || self.tickets.contains_key(&token) {
+        if self.sessions.contains_key(&token) || self.join_tokens.contains_key(&token) {
             return Err(Rejection::InvalidToken);
         }
         Ok(())
@@ -385,14 +385,17 @@ impl Oracle {
         }
         self.keyed.retain(|_, first| !due.contains(&first.request));
         let sessions = self.sessions.iter().map(|(token, it)| (it.1, *token));
-        let tickets = self.tickets.iter().map(|(token, it)| (it.expires, *token));
-        let mut expired: Vec<_> = sessions.chain(tickets).collect();
+        let join_tokens = self
+            .join_tokens
+            .iter()
+            .map(|(token, it)| (it.expires, *token));
+        let mut expired: Vec<_> = sessions.chain(join_tokens).collect();
         expired.retain(|(expires, _)| *expires <= now);
         expired.sort_unstable();
         expired.truncate(limit - due.len());
         for (_, token) in &expired {
             self.sessions.remove(token);
-            self.tickets.remove(token);
+            self.join_tokens.remove(token);
         }
         Reply::Swept {
             removed: (due.len() + expired.len()) as u64,

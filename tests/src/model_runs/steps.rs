@@ -179,13 +179,13 @@ impl Steps {
             _ => rng.below(30),
         };
         if rng.in_thousand(40) {
-            let timeout = if rng.in_thousand(100) {
+            let skew_max = if rng.in_thousand(100) {
                 20 * MINUTE_MS
             } else {
                 4_000
             };
-            let skew = i64::try_from(rng.below(2 * timeout)).unwrap_or(0);
-            self.skew = skew - i64::try_from(timeout).unwrap_or(0);
+            let skew = i64::try_from(rng.below(2 * skew_max)).unwrap_or(0);
+            self.skew = skew - i64::try_from(skew_max).unwrap_or(0);
         }
     }
 
@@ -406,7 +406,7 @@ impl Steps {
             }),
             9 => Operation::WithdrawJoinToken(WithdrawJoinToken {
                 token: rng
-                    .choose(&oracle.tickets())
+                    .choose(&oracle.join_tokens())
                     .copied()
                     .unwrap_or_else(|| self.token()),
             }),
@@ -430,7 +430,7 @@ impl Steps {
                 uses: u32::try_from(rng.below(4)).unwrap_or(1),
             }),
             2 => Operation::AdmitNode(AdmitNode {
-                token: rng.choose(&oracle.tickets()).copied(),
+                token: rng.choose(&oracle.join_tokens()).copied(),
                 replaces: rng
                     .in_thousand(400)
                     .then(|| NodeId(rng.below(oracle.nodes() + 2))),

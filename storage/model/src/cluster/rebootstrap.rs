@@ -53,8 +53,8 @@ pub fn rebootstrap(
     }
     // Join tokens name the CA of the old cluster.
     for entry in view.list::<key::Joining>((), None) {
-        let (key::Joining { token }, ticket) = entry?;
-        let expires = ticket.expires;
+        let (key::Joining { token }, join_token) = entry?;
+        let expires = join_token.expires;
         db.delete(&key::Joining { token });
         db.delete(&key::Expiry { expires, token });
     }

@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_are_read_by_people() {
+    fn ranges_are_described_as_text() {
         assert_eq!(VOTERS.kind.range(), "1, 3 or 5");
         assert_eq!(SettingKind::Choice(&[7]).range(), "7");
         let words = SettingKind::Word(&["pass", "mask", "reject"]);

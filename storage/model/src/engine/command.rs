@@ -269,7 +269,7 @@ commands! {
     115 EditComment in social::comment::change [since V0_10],
     116 PinComment in social::comment::change [since V0_10],
     117 DeleteMessage in social::message [since V0_10],
-    118 AnswerRequest in social::conversation [since V0_10],
+    118 ResolveMessageRequest in social::conversation [since V0_10],
 
     forms:
     82 SendVideo of SendMessage,
@@ -326,7 +326,7 @@ impl Operation {
             | O::RemoveSpam(_) | O::SecureAccount(_) | O::ReportWarnings(_)
             | O::FileAppeal(_) | O::EditProfile(_) | O::Unlike(_) | O::Unfollow(_)
             // What a user does not want to see.
-            | O::SetMute(_) | O::MuteWords(_) | O::TuneFeed(_) | O::AnswerRequest(_) | O::SetNotifications(_)
+            | O::SetMute(_) | O::MuteWords(_) | O::TuneFeed(_) | O::ResolveMessageRequest(_) | O::SetNotifications(_)
             | O::MarkRead(_) | O::ReadNotifications(_)
             // Without these, webhooks and push messages would be sent again and again.
             | O::AckEvents(_) | O::SettlePushes(_) | O::AckMail(_)

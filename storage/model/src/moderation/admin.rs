@@ -68,7 +68,7 @@ pub fn author_id(author: &str) -> Option<UserId> {
 
 /// Returns whether the site has an admin who can be alerted.
 pub fn has_admin(view: &impl View) -> Result<bool, Fault> {
-    Ok(!role::people(view, Role::Admin)?.is_empty())
+    Ok(!role::holders(view, Role::Admin)?.is_empty())
 }
 
 /// Returns the hash of the stored icon's files; `None` if there are none.
@@ -144,7 +144,7 @@ impl ReportWarnings {
             .extend(self.topics.iter().map(|topic| (*topic, tx.now)));
         tx.db.put(&key::Warned {}, &known);
         if known.0.len() > count {
-            for admin in role::people(&tx.db, Role::Admin)? {
+            for admin in role::holders(&tx.db, Role::Admin)? {
                 Alert::SiteWarning.send(tx, admin)?;
             }
         }

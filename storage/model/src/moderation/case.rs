@@ -167,7 +167,7 @@ pub(super) fn store(
     tx.db.put(&key::OpenCaseOf { user, case }, summary);
     if summary.is_urgent() && !tx.db.has(&Queue::urgent_key(case))? {
         tx.db.put(&Queue::urgent_key(case), &());
-        for member in role::people(&tx.db, Role::Moderator)? {
+        for member in role::holders(&tx.db, Role::Moderator)? {
             if member != user {
                 Alert::UrgentReport.send(tx, member)?;
             }

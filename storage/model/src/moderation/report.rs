@@ -152,7 +152,7 @@ impl FileReport {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let reporter = (!self.is_guest).then(|| tx.actor()).transpose()?;
         let subject = self.subject;
-        let (user, text) = self.look(&tx.db, reporter)?;
+        let (user, text) = self.visible_subject(&tx.db, reporter)?;
         let open = tx.db.read(&subject.open_case())?;
         let target = Target { user, subject };
         if let Some((user, case)) = reporter.zip(open.map(Newest))
@@ -229,7 +229,11 @@ impl FileReport {
 
     /// Returns the author and the text of the subject, if `reporter` can see it. Whatever guests can see
     /// can always be reported, so that a block does not prevent it.
-    fn look(&self, view: &impl View, reporter: Option<UserId>) -> Result<(UserId, String), Error> {
+    fn visible_subject(
+        &self,
+        view: &impl View,
+        reporter: Option<UserId>,
+    ) -> Result<(UserId, String), Error> {
         let video = |id| {
             let link = self.link;
             let find =

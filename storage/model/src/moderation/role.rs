@@ -52,7 +52,7 @@ pub fn lacks_second_factor(view: &impl View, user: UserId) -> Result<bool, Fault
 }
 
 /// Returns the active users with at least the role `needed`, without service accounts.
-pub(crate) fn people(view: &impl View, needed: Role) -> Result<Vec<UserId>, Fault> {
+pub(crate) fn holders(view: &impl View, needed: Role) -> Result<Vec<UserId>, Fault> {
     let mut found = Vec::new();
     for entry in view.list::<key::Staff>((), None) {
         let user = entry?.0.user;

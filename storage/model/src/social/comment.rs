@@ -299,7 +299,7 @@ fn post(
     author: UserId,
     text: String,
     reply_to: Option<CommentId>,
-    responded: &[UserId],
+    parent_authors: &[UserId],
 ) -> Result<PostedComment, Error> {
     quota::spend_comment(tx, author, &text)?;
     let id = CommentId(tx.next_id(|totals| &mut totals.comments, slot::of_id(video.0))?);
@@ -317,7 +317,7 @@ fn post(
     tx.db.put(&key::CommentBy { author, comment }, &video);
     tx.emit(Event::CommentAdded { video, comment: id });
     tx.count_video(video, |counts| up(&mut counts.comment_count))?;
-    notification::commented(tx, (video, id), &record, responded)?;
+    notification::commented(tx, (video, id), &record, parent_authors)?;
     Ok(PostedComment {
         id,
         video,
@@ -410,7 +410,7 @@ impl AddReply {
             found.ok_or(Error::Rejected(Rejection::CommentNotFound))
         };
         let target = find(self.reply_to)?;
-        let responded = target.author;
+        let target_author = target.author;
         let (reply_to, mut parent) = match target.reply_to {
             Some(parent) => (parent, find(parent)?),
             None => (self.reply_to, target),
@@ -419,8 +419,15 @@ impl AddReply {
             return Err(Rejection::ThreadFull.into());
         }
 
-        let responded = [responded, parent.author];
-        let comment = post(tx, video, author, self.text, Some(reply_to), &responded)?;
+        let parent_authors = [target_author, parent.author];
+        let comment = post(
+            tx,
+            video,
+            author,
+            self.text,
+            Some(reply_to),
+            &parent_authors,
+        )?;
         up(&mut parent.reply_count)?;
         tx.db.put(&comment_key(video, reply_to), &parent);
         tx.db.put(&reply_key(video, reply_to, comment.id), &());

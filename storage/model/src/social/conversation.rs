@@ -48,7 +48,7 @@ pub enum Folder {
 
 /// The actor accepts or declines the conversation with `peer`, who is not told.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AnswerRequest {
+pub struct ResolveMessageRequest {
     pub peer: UserId,
     pub is_accepted: bool,
 }
@@ -265,7 +265,7 @@ pub(crate) fn move_to(
     Ok(())
 }
 
-impl AnswerRequest {
+impl ResolveMessageRequest {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let (user, peer) = (tx.actor()?, self.peer);
         if !message::is_readable(&tx.db, user, peer)?

@@ -44,7 +44,7 @@ pub enum Task {
     Transcode,
     /// Replaces the cover.
     Cover,
-    /// The same for a video that is already [`Status::Ready`], or has waited for a transcoder.
+    /// Like [`Task::Transcode`], for a video that is already [`Status::Ready`], or has waited for a transcoder.
     Backfill,
     /// Hashes the frames of a video that was taken down; see [`copies`].
     Fingerprint,

@@ -6,7 +6,7 @@ use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::privacy::journal;
 use model::privacy::visibility::VideoRef;
 use model::social::comment::change::{EditComment, LikeComment, PinComment};
-use model::social::conversation::{AnswerRequest, Folder};
+use model::social::conversation::{Folder, ResolveMessageRequest};
 use model::social::message::{self, DeleteMessage, Part, SendMessage};
 use model::social::saved::{Collection, Saved, SetSaved};
 use model::time::Timestamp;
@@ -78,7 +78,7 @@ fn all(
         }
         .into(),
         DeleteMessage { to: user, message }.into(),
-        AnswerRequest {
+        ResolveMessageRequest {
             peer: user,
             is_accepted: is_on,
         }

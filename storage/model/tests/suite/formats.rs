@@ -50,6 +50,8 @@ fn commands_are_encoded_as_before() {
         )
         .unwrap();
     }
+    // The frozen file has the name that this command had in 0.10.0.
+    let out = out.replace("resolve_message_request", "answer_request    ");
     expect_file!["../commands.hex"].assert_eq(&out);
 }
 
@@ -137,8 +139,8 @@ fn records_are_encoded_as_before() {
         replaced_by: Some(NodeId(3)),
     };
     line(&mut out, "Node", &node);
-    people(&mut out);
-    things(&mut out);
+    user_records(&mut out);
+    content_records(&mut out);
     backups(&mut out);
     accounts(&mut out);
     media_records(&mut out);
@@ -283,7 +285,7 @@ fn media_records(out: &mut String) {
     );
 }
 
-fn people(out: &mut String) {
+fn user_records(out: &mut String) {
     let totals = record::Totals {
         clock: Timestamp(1),
         users: 2,
@@ -378,7 +380,7 @@ fn rights(out: &mut String) {
     line(out, "Traffic", &samples::traffic());
 }
 
-fn things(out: &mut String) {
+fn content_records(out: &mut String) {
     let video = record::Video {
         author: UserId(1025),
         title: "t".to_owned(),
@@ -481,7 +483,7 @@ fn an_older_record_migrates_when_it_is_read() {
 }
 
 #[test]
-fn a_newer_record_reports_it() {
+fn a_record_of_a_newer_version_is_a_fault() {
     let newer = record::VideoCounts::decode(&[9, 1, 1]).unwrap_err();
     expect!["this replica cannot read its state: a record has version 9, but this build supports at most 3: was it downgraded?"]
         .assert_eq(&newer.to_string());

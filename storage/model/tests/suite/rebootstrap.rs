@@ -18,12 +18,12 @@ fn users_stay_and_nodes_go() {
         node: info,
     };
     world.run("", Operation::Bootstrap(found));
-    let ticket = CreateJoinToken {
+    let join_token = CreateJoinToken {
         token: token("join"),
         expires: Timestamp(1_000_000),
         uses: 3,
     };
-    world.run("", Operation::CreateJoinToken(ticket));
+    world.run("", Operation::CreateJoinToken(join_token));
     let anna = world.register("anna");
     let video = world.publish("anna", "one");
 
@@ -43,7 +43,7 @@ fn users_stay_and_nodes_go() {
     let nodes = cluster::nodes(&world.memory).unwrap();
     let retired: Vec<bool> = nodes.values().map(|node| node.is_retired).collect();
     assert_eq!(retired, [true, false]);
-    assert!(cluster::tickets(&world.memory).unwrap().is_empty());
+    assert!(cluster::join_tokens(&world.memory).unwrap().is_empty());
     // The old token still works, and no id comes twice, not even one of the old cluster's next ones.
     let liked = world.run("anna", Operation::Like(Like { video }));
     assert_eq!(liked, Reply::Done);

@@ -21,11 +21,11 @@ impl Oracle {
                     return Err(Rejection::InvalidJoinToken);
                 }
                 self.is_token_free(it.token)?;
-                let ticket = ValidJoinToken {
+                let join_token = ValidJoinToken {
                     expires: it.expires.0,
                     uses: it.uses,
                 };
-                self.tickets.insert(it.token, ticket);
+                self.join_tokens.insert(it.token, join_token);
                 Ok(Reply::Done)
             }
             Operation::AdmitNode(it) => self.admit_node(it.token, it.replaces, now),
@@ -53,8 +53,8 @@ impl Oracle {
                 retired.map(|_| Reply::Done).ok_or(Rejection::NodeNotFound)
             }
             Operation::WithdrawJoinToken(it) => {
-                let ticket = self.tickets.remove(&it.token);
-                ticket
+                let join_token = self.join_tokens.remove(&it.token);
+                join_token
                     .map(|_| Reply::Done)
                     .ok_or(Rejection::InvalidJoinToken)
             }
@@ -68,9 +68,10 @@ impl Oracle {
         replaces: Option<NodeId>,
         now: u64,
     ) -> Expected {
-        let is_valid = |ticket: &ValidJoinToken| ticket.uses > 0 && ticket.expires > now;
+        let is_valid =
+            |join_token: &ValidJoinToken| join_token.uses > 0 && join_token.expires > now;
         if let Some(token) = token
-            && !self.tickets.get(&token).is_some_and(is_valid)
+            && !self.join_tokens.get(&token).is_some_and(is_valid)
         {
             return Err(Rejection::InvalidJoinToken);
         }
@@ -82,11 +83,11 @@ impl Oracle {
             return Err(Rejection::InvalidJoinToken);
         }
         if let Some(token) = token
-            && let Some(ticket) = self.tickets.get_mut(&token)
+            && let Some(join_token) = self.join_tokens.get_mut(&token)
         {
-            ticket.uses -= 1;
-            if ticket.uses == 0 {
-                self.tickets.remove(&token);
+            join_token.uses -= 1;
+            if join_token.uses == 0 {
+                self.join_tokens.remove(&token);
             }
         }
         if let Some(retired) = replaces.and_then(|node| self.member(node)) {
@@ -166,7 +167,7 @@ impl Oracle {
         self.members.len() as u64
     }
 
-    pub(in super::super) fn tickets(&self) -> Vec<TokenHash> {
-        self.tickets.keys().copied().collect()
+    pub(in super::super) fn join_tokens(&self) -> Vec<TokenHash> {
+        self.join_tokens.keys().copied().collect()
     }
 }

@@ -45,7 +45,7 @@ impl Oracle {
                 sent.map(|it| (it.text, it.is_unread) = (String::new(), false))
                     .ok_or(Rejection::MessageNotFound)
             }),
-            Operation::AnswerRequest(it) => actor.and_then(|me| {
+            Operation::ResolveMessageRequest(it) => actor.and_then(|me| {
                 if self.between(me, it.peer).is_empty()
                     || !(self.finds(Some(me), it.peer) || self.finds(None, it.peer))
                 {

@@ -526,7 +526,7 @@ impl Player {
             "notifications" => crate::notifications::query(view, self.user(args.word(0))),
             "bucket" => self.bucket(),
             "cluster" => self.cluster(),
-            "tickets" => list(cluster::tickets(view).ok(), |it| format!("{it:?}")),
+            "join_tokens" => list(cluster::join_tokens(view).ok(), |it| format!("{it:?}")),
             "traffic" => self.traffic(args),
             other => panic!("there is no query `{other}`"),
         }
