@@ -5,12 +5,12 @@
 //! batches, crashes and snapshots ([`replicas`]), and must give the same replies and end with the
 //! same bytes. An independent oracle must expect each reply ([`oracle`]), and queries must agree
 //! with it ([`queries`]).
-mod everyday;
 mod notifications;
 mod oracle;
 mod purges;
 mod queries;
 mod replicas;
+mod saved;
 mod steps;
 
 use std::fmt;

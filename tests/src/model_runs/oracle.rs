@@ -4,16 +4,18 @@ mod abuse;
 mod accounts;
 mod admin;
 mod cluster;
+mod comments;
 mod decisions;
 mod deletion;
 mod details;
-mod everyday;
 mod import;
 mod login;
 mod media;
+mod messages;
 mod moderation;
 mod privacy;
 mod push;
+mod saved;
 mod site;
 mod social;
 mod uploads;
@@ -31,6 +33,7 @@ use model::engine::slot;
 use model::error::Rejection;
 use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::privacy::visibility::{Access, Standing};
+use model::social::conversation::Folder;
 use model::time::Timestamp;
 use model::verify::Report;
 
@@ -131,7 +134,13 @@ pub(super) struct Oracle {
     likes: Vec<(UserId, VideoId)>,
     follows: Vec<(UserId, UserId)>,
     pub(super) relations: privacy::Relations,
-    pub(super) everyday: everyday::Everyday,
+    pub(super) bookmarks: Vec<(UserId, VideoId)>,
+    /// Each with the number of videos at its time.
+    pub(super) reposts: Vec<(UserId, VideoId, usize)>,
+    pub(super) comment_likes: Vec<(UserId, VideoId, CommentId)>,
+    pub(super) pins: Vec<(VideoId, CommentId)>,
+    /// By user and peer.
+    folders: BTreeMap<(UserId, UserId), Folder>,
     /// The link of the running command.
     link: Option<u64>,
     /// Whether the running command is an import, which is exempt from quotas and review.
@@ -266,7 +275,14 @@ impl Oracle {
                 }
                 self.send(actor?, it, stamp)
             }
+            Operation::DeleteMessage(it) => self.delete_message(actor?, it),
+            Operation::ResolveMessageRequest(it) => self.resolve_request(actor?, it),
+            Operation::SetSaved(it) => self.set_saved(actor?, it),
+            Operation::LikeComment(it) => self.like_comment(actor?, it),
+            Operation::EditComment(it) => self.edit_comment(actor?, it),
+            Operation::PinComment(it) => self.pin_comment(actor?, it),
             Operation::LimitReach(_)
+            | Operation::MuteWords(_)
             | Operation::ReadNotifications(_)
             | Operation::SetNotifications(_) => actor.map(|_| Reply::Done),
             Operation::Administer(it) => self.administer(it, actor?, (now, request_time)),
@@ -277,7 +293,6 @@ impl Oracle {
             other => self
                 .act_on_media(other, &actor, (now, request_time))
                 .or_else(|| self.act_on_details(other, &actor, request_time))
-                .or_else(|| self.act_on_everyday(other, &actor))
                 .or_else(|| push::act(other, &actor))
                 .or_else(|| self.act_on_uploads(command, now, request_time))
                 .or_else(|| self.act_on_privacy(command, now, request_time))

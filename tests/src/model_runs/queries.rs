@@ -29,7 +29,7 @@ pub(super) fn check(rng: &mut Rng, oracle: &Oracle, view: &Memory) -> Result<(),
         return Ok(());
     };
     if rng.in_thousand(100) && oracle.finds(Some(me), me) {
-        super::everyday::check(oracle, view, me)?;
+        super::saved::check(oracle, view, me)?;
         return super::notifications::check(rng, oracle, view, me);
     }
     let viewer = rng.in_thousand(850).then_some(me);
@@ -468,10 +468,10 @@ impl Query<'_> {
             .iter()
             .rev()
             .filter(|it| it.video == video && it.reply_to.is_none());
-        let everyday = &self.oracle.everyday;
-        let is_pinned = |id| everyday.pins.contains(&(video, id));
+
+        let is_pinned = |id| self.oracle.pins.contains(&(video, id));
         let top = top.filter(|it| after.is_none_or(|after| it.id < after && !is_pinned(it.id)));
-        let likes = |id| count(&everyday.comment_likes, |it| it.2 == id);
+        let likes = |id| count(&self.oracle.comment_likes, |it| it.2 == id);
         let mut known: Vec<_> = top
             .map(|it| {
                 (

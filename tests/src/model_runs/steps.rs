@@ -7,6 +7,7 @@ mod moderation;
 mod privacy;
 mod push;
 mod site;
+mod social;
 mod uploads;
 
 use harness::rng::Rng;
@@ -103,7 +104,7 @@ impl Steps {
             super::notifications::operation(rng, to, video)
         } else if rng.in_thousand(120) {
             let others = (user(rng, oracle), video(rng, oracle));
-            super::everyday::operation(rng, oracle, me, others)
+            social::operation(rng, oracle, me, others)
         } else if rng.in_thousand(40) {
             push::operation(rng, me)
         } else if rng.in_thousand(100) {

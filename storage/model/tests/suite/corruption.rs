@@ -89,7 +89,7 @@ fn world() -> World {
     add_media_data(&mut world, users[2], videos[5]);
     crate::details::add_data(&mut world, "alice", videos[0]);
     crate::viewing::add_data(&mut world);
-    crate::everyday::add_data(&mut world, videos[0], users[2]);
+    add_interactions(&mut world, videos[0], users[2]);
     crate::privacy::add_data(&mut world, users[1], videos[1]);
     crate::deletion::add_data(&mut world, videos[4]);
     crate::ladder::add_failure(&mut world, "carol");
@@ -157,6 +157,15 @@ fn a_replaced_blob_that_is_in_use_or_retired_is_found() {
         let change = (replaced.encode(), Some(Timestamp(9).encode()));
         assert!(found(&memory, change).is_none(), "{key}");
     }
+}
+
+/// `video` is by alice and has comments. Carol has written to her.
+fn add_interactions(world: &mut World, video: VideoId, carol: UserId) {
+    crate::messages::add_data(world, carol);
+    crate::saved::add_data(world, video);
+    crate::comments::add_data(world, video);
+    world.run("bob", crate::viewing::mute_words());
+    crate::viewing::add_plays(world, video, carol);
 }
 
 /// Adds a thread with two replies, an avatar, and a session and recovery codes for a new user.

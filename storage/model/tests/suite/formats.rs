@@ -12,11 +12,16 @@ use model::engine::level;
 use model::engine::record::{self, Record, read_body};
 use model::error::{Fault, Rejection};
 use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
+use model::privacy::visibility::VideoRef;
+use model::social::conversation::Folder;
+use model::social::saved::Saved;
 use model::time::Timestamp;
+use model::video::statistics::Statistics;
 use model::video::{job, media, replaced};
 use serde::{Deserialize, Serialize};
 
 use crate::samples;
+use crate::viewing::plays;
 use crate::world::World;
 use model::privacy::visibility::Access;
 
@@ -161,7 +166,7 @@ fn records_are_encoded_as_before() {
     crate::ladder::records(&mut out);
     crate::details::records(&mut out);
     crate::login::records(&mut out);
-    crate::everyday::records(&mut out);
+    interaction_records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()
@@ -378,6 +383,68 @@ fn rights(out: &mut String) {
     };
     line(out, "SettingChange", &with_author);
     line(out, "Traffic", &samples::traffic());
+}
+
+fn interaction_records(out: &mut String) {
+    let (video, time) = (VideoId(2049), Timestamp(9));
+    line(
+        out,
+        "Saved",
+        &Saved {
+            bookmark: 1,
+            repost: 300,
+        },
+    );
+    line(
+        out,
+        "VideoRef",
+        &VideoRef {
+            id: video,
+            link: Some(300),
+        },
+    );
+    line(out, "Vec<String>", &vec!["w".to_owned()]);
+    line(out, "CommentId", &CommentId(3073));
+    line(out, "Folder", &Folder::Declined);
+    line(out, "PlayList", &plays(video));
+    line(
+        out,
+        "Statistics",
+        &Statistics {
+            plays: plays(video).0[0].1,
+            days: [(300, (2, 1))].into(),
+        },
+    );
+    line(
+        out,
+        "VideoCounts",
+        &record::VideoCounts {
+            guest_play_count: 300,
+            ..Default::default()
+        },
+    );
+    line(
+        out,
+        "Preferences",
+        &model::video::viewing::Preferences {
+            cleared: 300,
+            ..Default::default()
+        },
+    );
+    let (author, text, edited) = (UserId(1025), "e".to_owned(), Some(time));
+    line(
+        out,
+        "Comment",
+        &record::Comment {
+            author,
+            text,
+            created: time,
+            reply_to: None,
+            reply_count: 0,
+            like_count: 300,
+            edited,
+        },
+    );
 }
 
 fn content_records(out: &mut String) {

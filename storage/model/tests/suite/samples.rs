@@ -208,7 +208,11 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::admin::operations());
     operations.extend(crate::details::operations(VideoId(2)));
     operations.extend(crate::login::operations());
-    operations.extend(crate::everyday::operations());
+    operations.push(crate::saved::sample());
+    operations.push(crate::viewing::mute_words());
+    operations.push(crate::viewing::record_plays(VideoId(2), UserId(4)));
+    operations.extend(crate::comments::operations(VideoId(2), CommentId(3), true));
+    operations.extend(crate::messages::operations(UserId(4), MessageId(300), true));
     operations
 }
 

@@ -1,10 +1,11 @@
-//! Samples, script syntax and stored data of views and feed preferences.
-use model::engine::command::Operation;
+//! Samples, script syntax and stored data of views, statistics and feed preferences.
+use model::engine::command::{Operation, Reply};
 use model::engine::level;
 use model::id::{UserId, VideoId};
 use model::privacy::journal;
 use model::time::Timestamp;
-use model::video::viewing::{self, CountViews, Group, RecordViews, Signal, TuneFeed};
+use model::video::statistics::{PlayList, Plays};
+use model::video::viewing::{self, CountViews, Group, MuteWords, RecordViews, Signal, TuneFeed};
 
 use crate::formats::line;
 use crate::scripts::line::Args;
@@ -20,6 +21,27 @@ fn record() -> Operation {
     .into()
 }
 
+pub(crate) fn plays(video: VideoId) -> PlayList {
+    PlayList(vec![(
+        video,
+        Plays {
+            guests: 1,
+            ..Plays::one(300, 1_000)
+        },
+    )])
+}
+
+pub(crate) fn record_plays(video: VideoId, user: UserId) -> Operation {
+    let groups = vec![Group::new(user, 0, vec![(video, Signal::Skipped)])];
+    let plays = Some(plays(video));
+    RecordViews { groups, plays }.into()
+}
+
+pub(crate) fn mute_words() -> Operation {
+    let (words, personalize) = (vec!["w".to_owned()], None);
+    MuteWords { words, personalize }.into()
+}
+
 fn count(video: VideoId, after: u64, until: u64) -> Operation {
     let (batches, views) = ((Timestamp(after), Timestamp(until)), vec![(video, 2)]);
     CountViews { batches, views }.into()
@@ -33,6 +55,8 @@ pub(crate) fn operations() -> [Operation; 3] {
 pub(crate) fn operation(word: &str, args: &Args, video: VideoId) -> Option<Operation> {
     Some(match word {
         "record_views" => record(),
+        "record_plays" => record_plays(video, UserId(999)),
+        "mute_words" => mute_words(),
         "count_views" => count(video, args.number("after")?, args.number("until")?),
         "tune_feed" if args.words.is_empty() => TuneFeed::ClearHistory.into(),
         "tune_feed" => TuneFeed::Dismiss(video).into(),
@@ -43,6 +67,15 @@ pub(crate) fn operation(word: &str, args: &Args, video: VideoId) -> Option<Opera
 pub(crate) fn add_data(world: &mut World) {
     world.run("", record());
     world.run("alice", TuneFeed::ClearHistory.into());
+}
+
+/// Adds a batch of plays that is counted, and one that is not.
+pub(crate) fn add_plays(world: &mut World, video: VideoId, user: UserId) {
+    assert_eq!(world.run("", record_plays(video, user)), Reply::Done);
+    let last = viewing::progress(&world.memory).unwrap().last;
+    let (batches, views) = ((Timestamp(0), last), Vec::new());
+    world.run("", CountViews { batches, views }.into());
+    world.run("", record_plays(video, user));
 }
 
 /// Also checks that a restore clears a history again.

@@ -108,8 +108,8 @@ impl Oracle {
         self.moderation.reports.retain(|it| it.1 != owner);
         self.release_avatars(owner);
         self.likes.retain(|it| it.0 != owner);
-        self.everyday.comment_likes.retain(|it| it.0 != owner);
-        self.everyday.reposts.retain(|it| it.0 != owner);
+        self.comment_likes.retain(|it| it.0 != owner);
+        self.reposts.retain(|it| it.0 != owner);
         self.follows.retain(|it| it.0 != owner);
         self.relations.requests.retain(|it| it.0 != owner);
         self.remove_comments(owner, self.moderation.spam_comments[&owner]);

@@ -76,7 +76,7 @@ impl Oracle {
         match part {
             Part::Video => {
                 self.likes.retain(|like| like.1 != video);
-                self.everyday.comment_likes.retain(|it| it.1 != video);
+                self.comment_likes.retain(|it| it.1 != video);
                 self.comments.retain(|it| it.video != video);
                 for it in self.videos.iter_mut().filter(|it| it.id == video) {
                     it.access.audience = Audience::Public;
@@ -97,7 +97,7 @@ impl Oracle {
                 }
                 self.forget_appeals(owner);
                 self.likes.retain(|like| like.0 != owner);
-                self.everyday.comment_likes.retain(|it| it.0 != owner);
+                self.comment_likes.retain(|it| it.0 != owner);
                 let relations = &mut self.relations;
                 for edges in [
                     &mut self.follows,

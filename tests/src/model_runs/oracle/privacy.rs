@@ -78,7 +78,7 @@ impl Oracle {
                 self.reach(self.active(me)?, it.user)?;
                 let edge = (it.user, me);
                 if self.relations.requests.contains(&edge) {
-                    self.everyday.folders.remove(&edge);
+                    self.folders.remove(&edge);
                 } else if !self.follows.contains(&edge) {
                     return Err(Rejection::UserNotFound);
                 }

@@ -183,7 +183,7 @@ impl Oracle {
         self.reach(actor, user)?;
         let is_allowed = self.is_inside(Some(actor), user);
         if is_allowed && !self.follows.contains(&(actor, user)) {
-            self.everyday.folders.remove(&(actor, user));
+            self.folders.remove(&(actor, user));
         }
         set(&mut self.follows, (actor, user), is_allowed);
         set(&mut self.relations.requests, (actor, user), !is_allowed);
@@ -227,10 +227,10 @@ impl Oracle {
         if self.between(from, to).is_empty() {
             self.spend(from, Daily::Conversations, None)?;
             if self.has_v0_10() && !self.is_import && !self.follows.contains(&(to, from)) {
-                self.everyday.folders.insert((to, from), Folder::Requests);
+                self.folders.insert((to, from), Folder::Requests);
             }
         }
-        self.everyday.folders.remove(&(from, to));
+        self.folders.remove(&(from, to));
         let id = MessageId(numbered(self.messages.len() + 1, slot::of_pair(from, to)));
         let last = self.between(from, to).last().map(|last| last.created.0 + 1);
         let created = Timestamp(stamp.0.max(last.unwrap_or(0)));

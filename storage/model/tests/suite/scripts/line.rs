@@ -65,6 +65,10 @@ impl Line {
 }
 
 impl Args {
+    pub(crate) fn has(&self, word: &str) -> bool {
+        self.words.iter().any(|it| it == word)
+    }
+
     fn of(all: Vec<String>) -> Self {
         let mut args = Self::default();
         for word in all {

@@ -364,19 +364,13 @@ impl Player {
             _ => {
                 let record = video::record(&self.world.memory, video).unwrap();
                 let author = record.map_or(UserId(999), |it| it.author);
+                let (_, comment, _, message) = self.subject(args);
                 super::media::operation(word, args, video, author)
                     .or_else(|| crate::push::operation(word, args, self.user(name)))
                     .or_else(|| crate::upload::operation(word, args))
-                    .or_else(|| {
-                        let (_, comment, _, message) = self.subject(args);
-                        let ids = (
-                            video,
-                            comment.unwrap_or(CommentId(999)),
-                            self.user(name),
-                            message.unwrap_or(MessageId(999)),
-                        );
-                        crate::everyday::operation(word, args, ids)
-                    })
+                    .or_else(|| crate::saved::operation(word, args, video))
+                    .or_else(|| crate::comments::operation(word, args, video, comment))
+                    .or_else(|| crate::messages::operation(word, args, self.user(name), message))
                     .or_else(|| crate::privacy::operation(word, args, self.user(name), video))
                     .or_else(|| crate::viewing::operation(word, args, video))
                     .or_else(|| super::moderation::operation(word, args, self.subject(args)))

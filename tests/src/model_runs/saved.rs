@@ -1,75 +1,13 @@
-//! Random bookmarks, reposts, and changes to comments and messages, and the queries that show them.
-use harness::rng::Rng;
-use model::engine::command::Operation;
+//! Checks the queries that show bookmarks and reposts.
 use model::engine::memory::Memory;
-use model::id::{CommentId, MessageId, UserId, VideoId};
+use model::id::{UserId, VideoId};
 use model::privacy::visibility::Audience;
-use model::social::comment::change::{EditComment, LikeComment, PinComment};
-use model::social::conversation::ResolveMessageRequest;
-use model::social::message::DeleteMessage;
-use model::social::saved::{self, Collection, SetSaved};
+use model::social::saved::{self, Collection};
 use model::video::following;
-use model::video::viewing::MuteWords;
 
 use super::oracle::Oracle;
 use super::replicas::faulty;
 use super::{Broken, same};
-
-pub(super) fn operation(
-    rng: &mut Rng,
-    oracle: &Oracle,
-    me: UserId,
-    (peer, any): (UserId, VideoId),
-) -> Operation {
-    let comment = rng.choose(oracle.comments()).map(|it| (it.video, it.id));
-    let (video, comment) = comment.unwrap_or((any, CommentId(3)));
-    let message = rng
-        .choose(&oracle.between(me, peer))
-        .map_or(MessageId(3), |it| it.id);
-    let (is_on, text) = (rng.in_thousand(750), rng.below(3).to_string());
-    let collection = [
-        Collection::Bookmarks,
-        Collection::Reposts,
-        Collection::Reposts,
-    ][rng.index(3)];
-    match rng.below(12) {
-        0..5 => SetSaved {
-            collection,
-            video: any,
-            is_on,
-        }
-        .into(),
-        5 => MuteWords {
-            words: Vec::from_iter(is_on.then_some(text)),
-            personalize: Some(is_on),
-        }
-        .into(),
-        6 | 7 => LikeComment {
-            video,
-            comment,
-            is_on,
-        }
-        .into(),
-        8 => EditComment {
-            video,
-            comment,
-            text,
-        }
-        .into(),
-        9 => PinComment {
-            video,
-            comment,
-            is_on,
-        }
-        .into(),
-        10 => DeleteMessage { to: peer, message }.into(),
-        _ => ResolveMessageRequest {
-            peer,
-            is_accepted: !is_on,
-        }
-        .into(),
-    }
-}
 
 /// Checks the bookmarks of `me`, and the following feed in pages of two.
 pub(super) fn check(oracle: &Oracle, view: &Memory, me: UserId) -> Result<(), Broken> {
@@ -80,7 +18,6 @@ pub(super) fn check(oracle: &Oracle, view: &Memory, me: UserId) -> Result<(), Br
     // The oracle does not keep the links of bookmarks.
     seen.retain(|it| it.access.audience != Audience::Unlisted);
     let known = oracle
-        .everyday
         .bookmarks
         .iter()
         .rev()
@@ -121,7 +58,7 @@ fn following_feed(oracle: &Oracle, me: UserId) -> Vec<VideoId> {
                 .labels
                 .intersects(oracle.standing(me).privacy.hidden_labels);
         entries.extend((is_shown && is_followed(it.author)).then_some(((index + 1, 0), it.id)));
-        for (number, &(user, video, videos)) in (1..).zip(&oracle.everyday.reposts) {
+        for (number, &(user, video, videos)) in (1..).zip(&oracle.reposts) {
             let is_separated = [(user, it.author), (it.author, user)]
                 .iter()
                 .any(|it| oracle.relations.blocks.contains(it));

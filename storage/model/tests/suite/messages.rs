@@ -1,0 +1,67 @@
+//! Samples and script syntax of deleted messages and message requests.
+use model::engine::command::{Operation, Reply};
+use model::engine::level;
+use model::id::{MessageId, UserId};
+use model::privacy::journal;
+use model::social::conversation::ResolveMessageRequest;
+use model::social::message::{self, DeleteMessage, Part, SendMessage};
+
+use crate::scripts::line::Args;
+use crate::world::World;
+
+pub(crate) fn operations(peer: UserId, message: MessageId, is_accepted: bool) -> [Operation; 2] {
+    [
+        DeleteMessage { to: peer, message }.into(),
+        ResolveMessageRequest { peer, is_accepted }.into(),
+    ]
+}
+
+pub(crate) fn operation(
+    word: &str,
+    args: &Args,
+    peer: UserId,
+    message: Option<MessageId>,
+) -> Option<Operation> {
+    let all = operations(peer, message.unwrap_or(MessageId(999)), !args.has("off"));
+    all.into_iter().find(|it| crate::samples::word(it) == word)
+}
+
+/// Alice deletes a message to `to`, and declines their conversation.
+pub(crate) fn add_data(world: &mut World, to: UserId) {
+    let (text, video) = ("deleted".to_owned(), None);
+    let Reply::Sent { message, .. } = world.run("alice", SendMessage { to, text, video }.into())
+    else {
+        panic!("the message was not sent");
+    };
+    for operation in operations(to, message, false) {
+        assert_eq!(world.run("alice", operation), Reply::Done);
+    }
+}
+
+#[test]
+fn a_restore_deletes_a_message_again() {
+    let mut world = World::at(1_000);
+    world.run("", level::raise(level::LATEST));
+    let (alice, to) = (world.register("alice"), world.register("bob"));
+    let Reply::Sent { message, .. } = world.run(
+        "alice",
+        SendMessage {
+            to,
+            text: "secret".to_owned(),
+            video: None,
+        }
+        .into(),
+    ) else {
+        panic!("the message was not sent");
+    };
+    let mut restored = world.memory.clone();
+    world.run("alice", DeleteMessage { to, message }.into());
+    let entries = journal::entries(&world.memory, 1..=1).unwrap();
+    restored.commit(journal::repeat(&restored, &entries).unwrap());
+    assert!(
+        message::between(&restored, to, alice, Part::Latest, 1)
+            .unwrap()
+            .unwrap()[0]
+            .is_deleted()
+    );
+}

@@ -1,0 +1,67 @@
+//! Chooses bookmarks, reposts, muted words, and changes to comments and messages.
+use harness::rng::Rng;
+use model::engine::command::Operation;
+use model::id::{CommentId, MessageId, UserId, VideoId};
+use model::social::comment::change::{EditComment, LikeComment, PinComment};
+use model::social::conversation::ResolveMessageRequest;
+use model::social::message::DeleteMessage;
+use model::social::saved::{Collection, SetSaved};
+use model::video::viewing::MuteWords;
+
+use super::Oracle;
+
+pub(super) fn operation(
+    rng: &mut Rng,
+    oracle: &Oracle,
+    me: UserId,
+    (peer, any): (UserId, VideoId),
+) -> Operation {
+    let comment = rng.choose(oracle.comments()).map(|it| (it.video, it.id));
+    let (video, comment) = comment.unwrap_or((any, CommentId(3)));
+    let message = rng
+        .choose(&oracle.between(me, peer))
+        .map_or(MessageId(3), |it| it.id);
+    let (is_on, text) = (rng.in_thousand(750), rng.below(3).to_string());
+    let collection = [
+        Collection::Bookmarks,
+        Collection::Reposts,
+        Collection::Reposts,
+    ][rng.index(3)];
+    match rng.below(12) {
+        0..5 => SetSaved {
+            collection,
+            video: any,
+            is_on,
+        }
+        .into(),
+        5 => MuteWords {
+            words: Vec::from_iter(is_on.then_some(text)),
+            personalize: Some(is_on),
+        }
+        .into(),
+        6 | 7 => LikeComment {
+            video,
+            comment,
+            is_on,
+        }
+        .into(),
+        8 => EditComment {
+            video,
+            comment,
+            text,
+        }
+        .into(),
+        9 => PinComment {
+            video,
+            comment,
+            is_on,
+        }
+        .into(),
+        10 => DeleteMessage { to: peer, message }.into(),
+        _ => ResolveMessageRequest {
+            peer,
+            is_accepted: !is_on,
+        }
+        .into(),
+    }
+}
