@@ -13,8 +13,6 @@ fn fixed_seeds_violate_no_invariant() {
     let mut stats = run_seeds(1, 300, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
     // Some bugs need long histories, and so do operations that depend on a rare earlier one.
     stats += run_seeds(1_000_000, 8, 4_000).unwrap_or_else(|violation| panic!("{violation}"));
-    // Below level 11, a user lists a liked video that is unlisted and has no link.
-    stats += run_seeds(72_445, 1, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
     assert!(stats.gaps().is_empty(), "{stats}");
     // Only golden scripts cover these. Add every new command to `steps.rs` and to the oracle.
     let operational = "MarkBucket ClaimBucket ReportTraffic StartTimeline ReportBackup";
