@@ -13,6 +13,7 @@ mod replicas;
 mod saved;
 mod steps;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::AddAssign;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -63,7 +64,7 @@ impl fmt::Display for Violation {
 }
 
 /// Counts of events. A run in which one of them is 0 proves little.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     pub commands: u64,
     pub done: u64,
@@ -76,8 +77,8 @@ pub struct Stats {
     pub replayed: u64,
     pub snapshots: u64,
     pub queries: u64,
-    /// Bit `n` is set if the operation `Operation::NAMES[n]` succeeded.
-    succeeded: u128,
+    /// The names of the operations that succeeded.
+    succeeded: BTreeSet<&'static str>,
 }
 
 impl AddAssign for Stats {
@@ -93,7 +94,7 @@ impl AddAssign for Stats {
         self.replayed += other.replayed;
         self.snapshots += other.snapshots;
         self.queries += other.queries;
-        self.succeeded |= other.succeeded;
+        self.succeeded.extend(other.succeeded);
     }
 }
 
@@ -101,9 +102,8 @@ impl Stats {
     /// Returns the names of the operations that never succeeded.
     #[must_use]
     pub fn untested(&self) -> Vec<&'static str> {
-        let names = Operation::NAMES.iter().enumerate();
-        let never = names.filter(|(number, _)| self.succeeded >> number & 1 == 0);
-        never.map(|(_, name)| *name).collect()
+        let names = Operation::NAMES.iter().copied();
+        names.filter(|it| !self.succeeded.contains(it)).collect()
     }
 
     /// Returns the names of the events that never happened.
@@ -245,9 +245,7 @@ impl History {
         self.check_events(&outcome.events)?;
         let reply = outcome.reply;
         if !matches!(reply, Reply::Rejected(_)) {
-            let name = command.operation.name();
-            let number = Operation::NAMES.iter().position(|it| *it == name);
-            self.stats.succeeded |= number.map_or(0, |number| 1 << number);
+            self.stats.succeeded.insert(command.operation.name());
         }
         self.stats.commands += 1;
         self.stats.repeats += u64::from(is_repeat);

@@ -46,6 +46,9 @@ impl Replicas {
 
     /// Appends a command and applies it at the first replica.
     pub(super) fn first(&mut self, command: Command) -> Result<Outcome, Broken> {
+        let decoded =
+            postcard::to_stdvec(&command).and_then(|it| postcard::from_bytes::<Command>(&it));
+        super::same("encoding", &decoded.as_ref(), &Ok(&command))?;
         let outcome = apply(&self.first, command.clone()).map_err(faulty)?;
         self.first.commit(outcome.changes.clone());
         self.log.push(Entry {

@@ -9,19 +9,31 @@ use tests::model_runs::{run_seed, run_seeds};
 const STEPS: u64 = 300;
 
 #[test]
-fn fixed_seeds_violate_no_invariant() {
-    let mut stats = run_seeds(1, 300, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
+fn twenty_histories_violate_no_invariant() {
+    run_seeds(1, 20, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+#[test]
+fn slow_fixed_seeds_violate_no_invariant() {
+    let mut stats = run_seeds(21, 280, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
     // Some bugs need long histories, and so do operations that depend on a rare earlier one.
     stats += run_seeds(1_000_000, 8, 4_000).unwrap_or_else(|violation| panic!("{violation}"));
-    assert!(stats.gaps().is_empty(), "{stats}");
     // Only golden scripts cover these. Add every new command to `steps.rs` and to the oracle.
     let operational = "MarkBucket ClaimBucket ReportTraffic StartTimeline ReportBackup";
+    // Continues until everything is covered, so that a change of the generator cannot lose a rare case by chance.
+    for from in (301..5_000).step_by(20) {
+        if stats.gaps().is_empty() && stats.untested().join(" ") == operational {
+            break;
+        }
+        stats += run_seeds(from, 20, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
+    }
+    assert!(stats.gaps().is_empty(), "{stats}");
     assert_eq!(stats.untested().join(" "), operational);
 }
 
 /// The seeds follow from `YIN_SEED`. A failure prints the command that repeats it.
 #[test]
-fn new_seeds_violate_no_invariant() {
+fn slow_new_seeds_violate_no_invariant() {
     let from = tier::seed() << 16;
     let seeds = if tier::is_long() { 20_000 } else { 500 };
     let played = run_seeds(from, seeds, STEPS);
@@ -39,11 +51,15 @@ fn a_seed_is_a_history() {
 
 /// Corrupts, cuts and kills the log and RocksDB on a real directory.
 #[test]
-fn engines_violate_no_invariant() {
+fn slow_engines_violate_no_invariant() {
     let scratch = tempfile::tempdir().expect("a directory for the files");
     let me = Path::new(env!("CARGO_BIN_EXE_disk"));
     let mut stats = disk_runs::Stats::default();
-    for seed in 1..=12 {
+    // What a kill loses depends on timing, so this continues until every kind of outcome has occurred.
+    for seed in 1..=120 {
+        if seed > 12 && stats.is_conclusive() {
+            break;
+        }
         let played = disk_runs::run_seed(seed, scratch.path(), me);
         stats += played.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
     }

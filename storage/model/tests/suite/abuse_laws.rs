@@ -321,9 +321,12 @@ fn assert_laws_hold(histories: u64) {
 
 #[test]
 fn each_law_fails_on_the_rules_of_0_9() {
-    let violated: BTreeSet<_> = (0..100)
-        .flat_map(|seed| History::run(seed, level::OLDEST))
-        .collect();
+    let (mut violated, mut seeds) = (BTreeSet::new(), 0..5_000);
+    while violated.len() < 6
+        && let Some(seed) = seeds.next()
+    {
+        violated.extend(History::run(seed, level::OLDEST));
+    }
     assert_eq!(violated.len(), 6, "{violated:?}");
 }
 
