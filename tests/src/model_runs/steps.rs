@@ -90,6 +90,9 @@ impl Steps {
             .unwrap_or(UserId(1));
         let mut operation = if rng.in_thousand(150) {
             self.privacy_operation(rng, oracle, me)
+        } else if !oracle.join_tokens().is_empty() && rng.in_thousand(150) {
+            // Few histories have a join token, and it expires soon.
+            self.cluster_operation(rng, oracle)
         } else if rng.in_thousand(40) {
             let video = video(rng, oracle);
             oracle.views_operation(rng, video)

@@ -10,7 +10,7 @@ use super::{Expected, Oracle};
 #[derive(Clone, Debug, Default)]
 pub(in super::super) struct Upload {
     pub(super) expires: u64,
-    length: Option<u64>,
+    pub(in super::super) length: Option<u64>,
     pub(in super::super) offset: u64,
     published: Option<Reply>,
 }
