@@ -81,10 +81,13 @@ fn bytes_behind_a_whole_video_do_no_harm() {
     }
 }
 
+/// One more than the default limit on samples.
+const TOO_MANY: u32 = 4_000_001;
+
 #[test]
-fn counts_that_lie_cost_nothing() {
-    // Four billion samples of one byte.
-    let bomb = rejection(&patched("clip1.mp4", b"stsz", 4, &[1, u32::MAX]));
+fn false_counts_are_rejected() {
+    // Samples of one byte.
+    let bomb = rejection(&patched("clip1.mp4", b"stsz", 4, &[1, TOO_MANY]));
     assert!(
         matches!(
             bomb,
@@ -96,14 +99,14 @@ fn counts_that_lie_cost_nothing() {
     );
     for list in [b"stsz", b"stts", b"stco", b"stsc", b"stss"] {
         let offset = if list == b"stsz" { 8 } else { 4 };
-        let bomb = rejection(&patched("clip1.mp4", list, offset, &[u32::MAX]));
+        let bomb = rejection(&patched("clip1.mp4", list, offset, &[TOO_MANY]));
         assert!(
             matches!(bomb, InvalidVideo::Corrupt { .. }),
             "{list:?}: {bomb}"
         );
     }
     // A run without lists: its samples cost the sender nothing.
-    let bomb = rejection(&patched("fragmented.mp4", b"trun", 0, &[0, u32::MAX]));
+    let bomb = rejection(&patched("fragmented.mp4", b"trun", 0, &[0, TOO_MANY]));
     assert!(
         matches!(
             bomb,
@@ -116,7 +119,7 @@ fn counts_that_lie_cost_nothing() {
 #[test]
 fn empty_samples_without_end_are_too_much() {
     // Runs of empty samples, which fit into any file.
-    let mut bytes = patched("fragmented.mp4", b"trun", 0, &[0, u32::MAX]);
+    let mut bytes = patched("fragmented.mp4", b"trun", 0, &[0, TOO_MANY]);
     let tfhd = find(&bytes, b"tfhd") + 4;
     let flags = u32::from_be_bytes(bytes[tfhd..tfhd + 4].try_into().unwrap());
     assert_eq!(
