@@ -131,9 +131,9 @@ test: test-deps rocksdb ## runs the tests; ends with "N passed, N failed" (ALL=1
 
 test-long: long-deps release ## runs all tests, all chaos profiles and the timing assertions (three hours or more)
 	@$(RELEASE_ENV); YIN_LONG=1 YIN_RELEASE="$$CARGO_TARGET_DIR/release/yin" YIN_FEATURES=node/jemalloc \
-		YIN_CURRENT_FFMPEG="$$(tests/scripts/current-ffmpeg.sh)" \
 		YIN_WHISPER="$$(tests/scripts/whisper.sh)" \
 		TEST_TIMEOUT=$${TEST_TIMEOUT:-14400} tests/scripts/test.sh
+	@tests/scripts/ffmpeg-versions.sh
 	@tests/scripts/foreign-s3.sh
 	@tests/stores/run.sh
 	@if $(HAS_NODE_20); then $(MAKE) clients; else echo "SKIPPED make clients: it needs Node.js 20"; fi

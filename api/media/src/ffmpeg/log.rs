@@ -64,7 +64,7 @@ impl<F: FnMut(&str)> Log<F> {
                 self.last.clear();
             }
             Phase::Describing if !self.stderr.is_empty() || message.starts_with(b" ") => {
-                self.read_description(message)
+                self.read_description(message);
             }
             Phase::Opening => self.read_message(message),
             Phase::Describing | Phase::Running => {

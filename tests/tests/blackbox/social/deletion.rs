@@ -70,7 +70,7 @@ fn assert_only_stubs_remain(data: &Path, user: UserId) {
         .iter()
         .filter(|row| !["Request", "ViewBatch"].contains(&row.name))
     {
-        for pair in view.scan(&[row.tag], &[]) {
+        for pair in view.scan(row.tag, &[]) {
             let (key, value) = pair.expect("readable");
             let value = (row.describe_value)(&value).expect("a record");
             let text = format!("{} = {value}", key::describe(&key));

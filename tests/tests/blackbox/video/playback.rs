@@ -234,7 +234,7 @@ async fn in_chromium(urls: [&str; 2], folder: &Path) -> Vec<Start> {
     let urls = (0..2 * ROUNDS).map(|n| format!("{}?{n}", urls[n % 2]));
     let urls: Vec<String> = urls.collect();
     let page = include_str!("playback.html").replace("URLS = []", &format!("URLS = {urls:?}"));
-    let responses = browser::send_request(page, folder, urls.len()).await;
+    let responses = browser::run_page(page, folder, urls.len()).await;
     let starts = responses
         .iter()
         .map(|response| serde_json::from_str(response));
