@@ -106,6 +106,10 @@ elif [ "$mode" != all ]; then
     done < <(cargo test --quiet "${cargo_flags[@]}" "$@" --list | sed -n 's/: test$//p' | grep -E "$slow")
 fi
 
+# Nodes run background transcodes at nice 19. Beside tests at nice 0, those would get a seventieth of a test's CPU
+# time, and might time out; this way they get a third. The long tier runs one test at a time, and measures priorities.
+[ -n "${YIN_LONG:-}" ] || runner=(nice -n 14 "${runner[@]}")
+
 status=0
 # With --foreground, Ctrl-C reaches the runner.
 YIN_PREBUILT=1 YIN_SKIP_LOG=$log timeout --foreground --kill-after=30 "$limit" \
