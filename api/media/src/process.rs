@@ -160,19 +160,42 @@ async fn drain(
     stderr: UnixDatagram,
     mut on_output: impl FnMut(Printed<'_>),
 ) -> [Vec<u8>; 2] {
-    let (mut beginnings, mut is_open) = ([Vec::new(), Vec::new()], [true; 2]);
+    let (mut beginnings, mut empty_reads) = ([Vec::new(), Vec::new()], [0; 2]);
     let (mut chunk, mut message) = (vec![0; 4096], vec![0; WRITE_BYTES_MAX]);
     loop {
-        // An error counts as the end of the stream.
+        // An error counts as the end of the stream. One empty read does not prove the end: on the socket, it can be an
+        // empty write, or precede a message that the child sent while it exited.
+        let is_open = empty_reads.map(|count| count < 2);
         let (stream, printed) = tokio::select! {
             read = stdout.read(&mut chunk), if is_open[0] => (0, Printed::Stdout(&chunk[..read.unwrap_or(0)])),
             read = stderr.recv(&mut message), if is_open[1] => (1, Printed::Stderr(&message[..read.unwrap_or(0)])),
             else => return beginnings,
         };
         let (Printed::Stdout(bytes) | Printed::Stderr(bytes)) = printed;
-        is_open[stream] = !bytes.is_empty();
+        if bytes.is_empty() {
+            empty_reads[stream] += 1;
+            continue;
+        }
+        empty_reads[stream] = 0;
         let space = OUTPUT_BYTES_MAX - beginnings[stream].len();
         beginnings[stream].extend_from_slice(&bytes[..bytes.len().min(space)]);
         on_output(printed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_empty_write_does_not_end_the_output() {
+        let (stderr, writer) = message_channel().unwrap();
+        for message in ["first", "", " last"] {
+            rustix::io::write(&writer, message.as_bytes()).unwrap();
+        }
+        drop(writer);
+        let mut child = Command::new("true").stdout(Stdio::piped()).spawn().unwrap();
+        let [_, printed] = drain(child.stdout.take().unwrap(), stderr, |_| {}).await;
+        assert_eq!(printed, b"first last");
     }
 }
