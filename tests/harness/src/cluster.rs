@@ -5,11 +5,13 @@
 use std::ffi::{OsStr, OsString};
 use std::io::Write as _;
 use std::net::SocketAddr;
+use std::os::fd::AsRawFd as _;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
+use rustix::fs::{Mode, OFlags, open};
 use serde_json::Value;
 
 use crate::client::{Client, admin_request, admin_socket};
@@ -73,7 +75,13 @@ pub fn serve(data: &Path, http: SocketAddr, cluster: &str, s3: SocketAddr) -> Ve
 
 /// [`Node::query`] for the node with this data directory.
 pub fn query(data: &Path, what: &str) -> Result<Value> {
-    let mut socket = UnixStream::connect(admin_socket(data))?;
+    // A socket address holds only 107 bytes, so this goes through a descriptor.
+    let file = open(
+        admin_socket(data),
+        OFlags::PATH | OFlags::CLOEXEC,
+        Mode::empty(),
+    )?;
+    let mut socket = UnixStream::connect(format!("/proc/self/fd/{}", file.as_raw_fd()))?;
     socket.set_read_timeout(Some(TIMEOUT))?;
     // An HTTP/1.0 response has no chunks, and ends with the connection.
     write!(socket, "GET /{what} HTTP/1.0\r\nhost: admin\r\n\r\n")?;
