@@ -19,7 +19,10 @@ tests=("${@:2}")
     state_snapshot:: accidents::)
 while [ "$SECONDS" -lt $((60 * $1)) ]; do
     seed=$((RANDOM << 15 | RANDOM))
-    if ! YIN_SEED=$seed tests/scripts/test.sh --tests -- --include-ignored "${tests[@]}"; then
+    export YIN_SEED=$seed
+    # The simulator's test of new seeds is ignored by default.
+    if ! tests/scripts/test.sh --tests -- "${tests[@]}" ||
+        { [ $# -eq 1 ] && ! tests/scripts/test.sh --test seeds -- --include-ignored new_seeds; }; then
         awk '/^ +(FAIL|FL|TIMEOUT|SIG|ABORT)[^[]* \[/ { print $NF } /^test [^ ]+ \.\.\. FAILED/ { print $2 }' \
             "$CARGO_TARGET_DIR/test-log.txt" | sort -u | while read -r name; do
             echo "explore: repeat it with: YIN_SEED=$seed tests/scripts/test.sh $name -- --include-ignored" >&2

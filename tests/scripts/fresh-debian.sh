@@ -75,7 +75,7 @@ if [ "$(id -u)" -ne 0 ] || ! command -v mmdebstrap >/dev/null; then
 fi
 
 root=$(mktemp -d /var/tmp/yin-debian-XXXXXX)
-trap 'rm -rf --one-file-system "$root"' EXIT
+trap 'echo "fresh-debian: failed; inspect $root, and then delete it" >&2' ERR
 chmod 755 "$root"
 unshare --mount mmdebstrap --variant=minbase --include=ca-certificates,git,make,sudo "${1:-trixie}" "$root"
 cp -L /etc/hosts /etc/resolv.conf "$root/etc"
@@ -84,3 +84,4 @@ echo 'newcomer ALL=(ALL) NOPASSWD: ALL' >"$root/etc/sudoers.d/newcomer"
 git clone --quiet --no-hardlinks . "$root/home/newcomer/yin"
 chroot "$root" sh -ec 'update-ca-certificates; useradd newcomer; chown -R newcomer: /home/newcomer'
 unshare --mount --pid --kill-child bash -euc "$(declare -f enter); enter \"\$@\"" - "$root" "$(rustc --print sysroot)"
+rm -rf --one-file-system "$root"
