@@ -3,6 +3,7 @@
 //! The server starts its own executable with an `Invocation`. That child limits its resources, enters the
 //! sandbox and executes ffmpeg. `rendition` and `cover` build the invocations. `whisper` runs its program likewise.
 
+mod color_tags;
 mod cover;
 mod error;
 mod filters;

@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use tokio::io::AsyncReadExt;
 
 use super::error::TranscodeError;
-use super::filters::{ColorCorrection, CoverFilters, video_stream};
+use super::filters::{ColorCorrection, CoverFilters};
+use super::log::video_stream;
 use super::tone_map::{TableFile, Transfer};
 use super::transcoder::{
     INPUT, Invocation, OutputAccess, Transcoder, input_args, inspect_in_background, words,

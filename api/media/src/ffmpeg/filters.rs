@@ -87,13 +87,6 @@ impl CoverFilters<'_> {
     }
 }
 
-/// Returns the description in a line like `Stream #0:0: Video: vp8, yuv420p(tv, bt709, progressive), 1280x720`.
-/// JPEG and PNG streams are ignored: they are cover art, or our output.
-pub(super) fn video_stream(line: &str) -> Option<String> {
-    let (_, video) = line.strip_prefix("  Stream #")?.split_once(": Video: ")?;
-    (!video.starts_with("mjpeg") && !video.starts_with("png")).then(|| video.to_owned())
-}
-
 /// Returns the options with which `scale` interprets an SDR stream as browsers do.
 pub(super) fn source_colors(video: &str, lines: u32) -> String {
     let corrected = ColorCorrection::better(video, lines).matrix;
@@ -190,7 +183,8 @@ fn light() -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{ColorCorrection, video_stream};
+    use super::ColorCorrection;
+    use crate::ffmpeg::log::video_stream;
 
     #[test]
     fn colours_are_corrected_where_browsers_differ_from_ffmpeg() {

@@ -128,6 +128,13 @@ impl<F: FnMut(&str)> Log<F> {
     }
 }
 
+/// Returns the description in a line like `Stream #0:0: Video: vp8, yuv420p(tv, bt709, progressive), 1280x720`.
+/// JPEG and PNG streams are ignored: they are cover art, or our output.
+pub(super) fn video_stream(line: &str) -> Option<String> {
+    let (_, video) = line.strip_prefix("  Stream #")?.split_once(": Video: ")?;
+    (!video.starts_with("mjpeg") && !video.starts_with("png")).then(|| video.to_owned())
+}
+
 /// Continues `line` with `bytes`, and passes on each line that is complete.
 fn split_lines(line: &mut Vec<u8>, bytes: &[u8], mut on_line: impl FnMut(&str)) {
     for part in bytes.split_inclusive(|byte| *byte == b'\n') {

@@ -4,13 +4,14 @@ use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
+use super::color_tags;
 use super::error::TranscodeError;
 use super::ladder::Codec;
-use super::log::Log;
+use super::log::{Log, video_stream};
 use crate::clip::Clip;
 use crate::container::Container;
 use crate::inspect::inspect;
@@ -43,7 +44,7 @@ pub(super) enum OutputAccess {
 }
 
 /// One run of ffmpeg.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Invocation {
     pub(super) args: Vec<String>,
     pub(super) limits: ResourceLimits,
@@ -127,23 +128,52 @@ impl Transcoder {
     }
 
     /// Runs ffmpeg, and fails unless it succeeds. `on_line` receives the lines that [`Log`] passes on.
+    ///
+    /// If ffmpeg rejects the [`color_tags`] of the video, it runs once more with others, and lines can repeat.
     pub(super) async fn run(
         &self,
         invocation: &Invocation,
         files: [&Path; 2],
         timeout: Duration,
-        on_line: impl FnMut(&str),
+        mut on_line: impl FnMut(&str),
     ) -> Result<ChildOutput, TranscodeError> {
+        let (began, mut video) = (Instant::now(), None);
+        let first = self.run_once(invocation, files, timeout, |line| {
+            video = video.take().or_else(|| video_stream(line));
+            on_line(line);
+        });
+        let (mut child, mut errors) = first.await?;
+        if !child.status.success()
+            && let Some(args) =
+                video.and_then(|it| color_tags::replace(&invocation.args, &it, &errors))
+        {
+            let second = Invocation {
+                args,
+                ..invocation.clone()
+            };
+            let timeout = timeout.saturating_sub(began.elapsed());
+            (child, errors) = self.run_once(&second, files, timeout, on_line).await?;
+        }
+        TranscodeError::check(child.status, &errors, || {
+            restricts_memory(&invocation.limits)
+        })?;
+        Ok(child)
+    }
+
+    /// Returns the child's output and [`Log::errors`], whatever its exit status.
+    async fn run_once(
+        &self,
+        invocation: &Invocation,
+        files: [&Path; 2],
+        timeout: Duration,
+        on_line: impl FnMut(&str),
+    ) -> Result<(ChildOutput, String), TranscodeError> {
         let message = (std::process::id(), &self.ffmpeg, invocation);
         let message = serde_json::to_string(&message).map_err(TranscodeError::retry)?;
         let args = [&self.args[..], &[FLAG.into(), message.into()]].concat();
         let mut log = Log::new(invocation.args.iter().any(|it| it == INPUT), on_line);
         let child = process::run(&self.program, &args, files, timeout, |it| log.read(it)).await;
-        let child = child.map_err(TranscodeError::retry)?;
-        TranscodeError::check(child.status, &log.errors(), || {
-            restricts_memory(&invocation.limits)
-        })?;
-        Ok(child)
+        Ok((child.map_err(TranscodeError::retry)?, log.errors()))
     }
 
     /// Returns which codecs ffmpeg encodes, or why it must not be used at all.

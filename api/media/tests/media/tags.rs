@@ -1,4 +1,4 @@
-//! Tags that look like ffmpeg's own output change nothing.
+//! Tags that look like ffmpeg's own output, and colour tags that it rejects, make no video fail.
 
 use std::path::Path;
 use std::process::Command;
@@ -100,4 +100,31 @@ async fn a_tagged_video_has_subtitles_frame_hashes_and_a_thumbnail() {
     assert_eq!(hashes.unwrap().len(), 5);
     transcoder.cover(&input, None, &cover).await.unwrap();
     transcoder.thumbnail(&cover, &output).await.unwrap();
+}
+
+#[tokio::test]
+async fn slow_unusual_color_tags_are_accepted() {
+    let Some(ffmpeg) = ffmpeg() else { return };
+    let (transcoder, target) = (transcoder(&ffmpeg), Target::default());
+    let folder = tempfile::tempdir().unwrap();
+    let [input, output] = ["in", "out"].map(|it| folder.path().join(it));
+    for (codec, tag) in [
+        ("h264", "matrix_coefficients=3"),
+        ("hevc", "matrix_coefficients=3:colour_primaries=0"),
+        ("h264", "matrix_coefficients=10"),
+        ("h264", "transfer_characteristics=9"),
+    ] {
+        let tagged = format!("-c:v {codec} -bsf:v {codec}_metadata={tag} -f mp4 in");
+        run(
+            folder.path(),
+            &format!("-f lavfi -i testsrc2=64x64:r=5:d=1 {tagged}"),
+        );
+        let made = transcoder.transcode(&input, &target, &output, &|_| {});
+        made.await.expect(tag);
+        let frames = run(folder.path(), "-i out -s 2x2 -pix_fmt gray -f rawvideo -");
+        assert_eq!(frames.len(), 5 * 4, "{tag}");
+        transcoder.cover(&input, None, &output).await.expect(tag);
+        let hashes = transcoder.frame_hashes(&input, 5, &output).await;
+        assert_eq!(hashes.expect(tag).len(), 5);
+    }
 }
