@@ -45,4 +45,11 @@ else
 fi
 CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$YIN_CACHE/target}
 
+# A proxy that serves the downloads cannot reach the servers of the demo and the tests.
+no_proxy=${no_proxy:-${NO_PROXY:-}}
+if [[ $no_proxy != "*" && $no_proxy != *127.0.0.0/8* ]]; then
+    no_proxy=${no_proxy:+$no_proxy,}localhost,127.0.0.1,127.0.0.0/8,::1
+fi
+export no_proxy NO_PROXY=$no_proxy
+
 export YIN_ROOT YIN_CACHE YIN_ROCKSDB_VERSION YIN_ROCKSDB_HOME CARGO_TARGET_DIR ROCKSDB_LIB_DIR

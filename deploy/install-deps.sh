@@ -82,6 +82,8 @@ fi
 
 as_root=()
 [ "$(id -u)" -eq 0 ] || as_root=(sudo)
+# sudo would drop the proxy settings.
+[ "$(id -u)" -eq 0 ] || [ -z "${http_proxy:-}${https_proxy:-}" ] || as_root+=("--preserve-env=http_proxy,https_proxy")
 apt() { "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 -q "$@"; }
 apt_install() {
     log "installing $* with apt-get"
