@@ -76,12 +76,17 @@ impl BackupProgress {
     /// Returns a warning if videos or covers are missing or corrupt.
     pub(crate) fn blob_warning(&self) -> Option<String> {
         let (missing, corrupt) = (self.missing_blobs, self.corrupt_blobs);
-        (missing + corrupt > 0).then(|| {
-            format!(
-                "files of videos or images are missing or corrupt: the backup lacks {missing}, and may have no \
-                 intact copy of {corrupt} more. `yin verify --blobs --hashes` lists them"
-            )
-        })
+        let found = match (missing, corrupt) {
+            (0, 0) => return None,
+            (_, 0) => format!("missing: the backup lacks {missing}"),
+            (0, _) => format!("corrupt: there may be no intact copy of {corrupt}"),
+            _ => format!(
+                "missing or corrupt: the backup lacks {missing}, and there may be no intact copy of {corrupt} more"
+            ),
+        };
+        Some(format!(
+            "files of videos or images are {found}. `yin verify --blobs --hashes` lists them"
+        ))
     }
 }
 

@@ -173,7 +173,10 @@ async fn one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
             .await;
         assert_eq!(stats["has_backups"], has_backups);
         let status = cluster.nodes[0].query("status").unwrap().to_string();
-        assert_eq!(!status.contains("there are no backups"), has_backups);
+        assert_eq!(
+            !status.contains("there are no scheduled backups"),
+            has_backups
+        );
         let set = format!("config set backup.to {}", path(&backups));
         run_admin(&cluster, &set).await.unwrap();
     }
