@@ -83,7 +83,7 @@ export function request(method, path, { query = {}, body, token, key, keepalive,
 }
 
 /**
- * Calls `send(node, signal)` for one node after the other until one responses.
+ * Calls `send(node, signal)` for one node after the other until one responds.
  *
  * `isSlow`: silence is no reason to query another node. `isOnce`: the request is not safe to retry, and is sent once.
  */

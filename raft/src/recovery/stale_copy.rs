@@ -192,7 +192,7 @@ pub(crate) async fn notify_all(core: Arc<Core>) {
 }
 
 async fn keep_announcing(core: &Core) {
-    let timeout = Instant::now() + Duration::from_millis(core.options.timing.election_max_ms);
+    let deadline = Instant::now() + Duration::from_millis(core.options.timing.election_max_ms);
     let mut reported = BTreeSet::new();
     loop {
         let untold: Vec<PeerId> = match voters(core) {
@@ -215,7 +215,7 @@ async fn keep_announcing(core: &Core) {
         let responded = untold.iter().zip(&responses).filter(|(_, it)| it.is_ok());
         reported.extend(responded.map(|(peer, _)| peer.0));
         let is_all = responses.iter().all(Result::is_ok);
-        if is_all || Instant::now() >= timeout {
+        if is_all || Instant::now() >= deadline {
             core.starts.are_reported.send_replace(true);
         }
         let pause = if *core.starts.are_reported.borrow() {
