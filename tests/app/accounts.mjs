@@ -159,7 +159,7 @@ export async function accountStory({ browser, home, out, sample, step }) {
   });
 }
 
-/** The browser alters the responses, since the node runs the current build. */
+/** The browser alters the responses, since all three nodes run the same build. */
 export function upgradeStory({ browser, home, out, step }) {
   const headers = { "Access-Control-Allow-Origin": "*" };
   const pretend = async (context) => {

@@ -48,7 +48,7 @@ fn unpacked(file: &[u8]) -> String {
 
 /// Long runs also check a profile with Go's own tool, whose table must have this word.
 fn read_by_go(folder: &Path, profile: &[u8], word: &str) {
-    if !tier::is_long() {
+    if !tier::is_long() || tier::lacks(&["go"]) {
         return;
     }
     let file = folder.join("profile.pb.gz");

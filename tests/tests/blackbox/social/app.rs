@@ -51,7 +51,7 @@ stories! {
     slow_playback: 3,
     slow_processing: 1,
     slow_screens: 1,
-    slow_upgrade: 1,
+    slow_upgrade: 3,
     slow_viewers: 1,
 }
 

@@ -140,6 +140,9 @@ async fn alerts_about_a_slow_line() {
 #[tokio::test]
 #[ignore = "long: waits for alerts to fire"]
 async fn an_alert_about_uploads_that_wait_for_a_dead_transcoder() {
+    if harness::tier::lacks(&["ffmpeg"]) {
+        return;
+    }
     let idle =
         |_: &std::path::Path, node: &mut Node| node.extra.extend(words(&["--media-jobs-max", "0"]));
     let Some(mut watched) = Watched::start(3, idle).await else {
