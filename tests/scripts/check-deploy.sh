@@ -40,6 +40,13 @@ printf '#!/bin/bash\nrm -rf $1/*\n' >"$broken/script.sh"
 must_reject shellcheck shellcheck "$broken/script.sh"
 shellcheck -x -P SCRIPTDIR "${scripts[@]}"
 
+echo "check: install-deps.sh where nothing can be installed"
+mkdir "$broken/bin"
+for program in bash c++ cargo curl git id make python3; do ln -s "$(command -v "$program")" "$broken/bin"; done
+warnings=$(PATH=$broken/bin deploy/install-deps.sh --tests 2>&1)
+grep 'warning: oathtool .* is skipped' <<<"$warnings"
+must_reject "install-deps.sh --ci" env PATH="$broken/bin" deploy/install-deps.sh --ci
+
 echo "check: hadolint deploy/Dockerfile"
 sed 's/^FROM debian.*/FROM debian:latest/; s/ --no-install-recommends//' deploy/Dockerfile \
     >"$broken/Dockerfile"
