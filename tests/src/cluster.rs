@@ -214,14 +214,17 @@ impl Cluster {
         .await
     }
 
-    /// Waits until the first running node reports exactly `count` voters.
+    /// Waits until every running node reports exactly `count` voters. The change must be complete: during the step
+    /// from two voters to three, neither of the first two may fail.
     pub async fn voters(&self, count: usize) {
-        wait::until(&format!("{count} voters"), TIMEOUT, || async {
-            let node = self.nodes.iter().find(|node| node.process.is_some())?;
-            let status = node.query("status").ok()?;
-            (status["voters"].as_array()?.len() == count).then_some(())
-        })
-        .await;
+        for node in self.nodes.iter().filter(|node| node.process.is_some()) {
+            wait::until(&format!("{count} voters"), TIMEOUT, || async {
+                let status = node.query("status").ok()?;
+                let is_complete = status["voters_changing"] != true;
+                (is_complete && status["voters"].as_array()?.len() == count).then_some(())
+            })
+            .await;
+        }
     }
 
     /// Waits until all running nodes have applied the same index, then recounts the counters on

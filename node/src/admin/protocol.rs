@@ -24,6 +24,9 @@ pub(crate) struct StatusResponse {
     /// Why each member is a voter or a learner. Empty while the node cannot read its state.
     #[serde(default)]
     pub(crate) roles: BTreeMap<u64, String>,
+    /// Whether a change of the voters is in progress. Writes then need a majority of both the old and the new ones.
+    #[serde(default)]
+    pub(crate) voters_changing: bool,
     /// Voters that are alive according to gossip, this node included.
     pub(crate) voters_alive: usize,
     /// How many more voters may fail before writes stop. Negative if they have already stopped.

@@ -80,6 +80,7 @@ pub(crate) async fn show(
             .into_iter()
             .map(|(node, reason)| (node.0, reason))
             .collect(),
+        voters_changing: status.is_changing,
         voters_alive,
         failures_left,
         disk_free_bytes: disk.free_bytes,
