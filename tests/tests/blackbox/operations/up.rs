@@ -155,12 +155,8 @@ async fn one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
     cluster.kill(0);
     assert_eq!(up(&mut cluster).await.as_ref(), Some(&code));
     let ada = sign_up(&client, "ada", Some(&code)).await.unwrap();
-    assert_eq!(
-        cluster.nodes[0]
-            .call(&ada.token, "GET /me", Value::Null, 200)
-            .await["role"],
-        "admin"
-    );
+    let me = cluster.nodes[0].call(&ada.token, "GET /me", Value::Null, 200);
+    assert_eq!(me.await["role"], "admin");
     let second = sign_up(&client, "eve", Some(&code)).await;
     assert_eq!(second.err().unwrap(), 2062, "the invitation is used up");
     let mut uploads = Uploads::new();
@@ -193,12 +189,8 @@ async fn one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
 
     assert_eq!(up(&mut cluster).await, None);
 
-    assert_eq!(
-        cluster.nodes[0]
-            .call(&ada.token, "GET /site", Value::Null, 200)
-            .await["registration"],
-        "open"
-    );
+    let site = cluster.nodes[0].call(&ada.token, "GET /site", Value::Null, 200);
+    assert_eq!(site.await["registration"], "open");
     watch(&client, &ada, &uploads).await;
 
     let too_early = run_admin(&cluster, "token").await.unwrap_err();
