@@ -33,7 +33,8 @@ install_tool() {
     echo "check-deps: installing $name $version into $tools"
     if [ $# -lt 3 ] || ! get_published "$name" "$3==$version"; then
         rm -f "$tools/bin/$name"
-        cargo install --locked --debug --force --root "$tools" --target-dir "$tools/build" "$name@$version"
+        CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=false \
+            cargo install --locked --debug --force --root "$tools" --target-dir "$tools/build" "$name@$version"
         rm -rf "$tools/build"
     fi
 }
