@@ -121,7 +121,9 @@ impl Steps {
         };
         if oracle.level() == level::UNSET {
             // Some histories start at the oldest level, and upgrade with existing data.
-            operation = level::raise([level::OLDEST, level::LATEST, level::LATEST][rng.index(3)]);
+            operation = level::raise(
+                [level::OLDEST, level::V0_10, level::LATEST, level::LATEST][rng.index(4)],
+            );
         } else if rng.in_thousand(2) {
             operation = level::raise(level::LATEST);
         } else if rng.in_thousand(70) {
@@ -400,7 +402,7 @@ impl Steps {
         // Most of these operations need a member, so the first of them usually creates one.
         let is_first = oracle.nodes() == 0 && rng.in_thousand(700);
         match if is_first { 0 } else { rng.below(10) } {
-            6 => level::raise([level::OLDEST, level::LATEST][rng.index(2)]),
+            6 => level::raise([level::OLDEST, level::V0_10, level::LATEST][rng.index(3)]),
             8 => Operation::RenewNode(RenewNode {
                 node: NodeId(rng.below(oracle.nodes() + 2)),
                 renewal: Renewal {

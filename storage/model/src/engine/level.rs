@@ -21,8 +21,10 @@ pub const UNSET: u32 = 0;
 pub const OLDEST: u32 = 10;
 /// The level of release 0.10.0.
 pub const V0_10: u32 = 11;
+/// The level of release 0.11.0.
+pub const V0_11: u32 = 12;
 /// The highest level that this build supports.
-pub const LATEST: u32 = V0_10;
+pub const LATEST: u32 = V0_11;
 
 /// Raises the level to `to`. The leader proposes it when every member's build supports that level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -142,6 +142,11 @@ impl<'a, V: View> Transaction<'a, V> {
         self.totals.level >= level::V0_10
     }
 
+    /// Returns whether the rules of release 0.11 are in effect.
+    pub(crate) fn has_v0_11(&self) -> bool {
+        self.totals.level >= level::V0_11
+    }
+
     /// Returns whether the running rule applies an imported record.
     pub(crate) fn is_import(&self) -> bool {
         self.acting.is_some()

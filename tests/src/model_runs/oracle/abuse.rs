@@ -12,6 +12,10 @@ impl Oracle {
         self.level >= 11
     }
 
+    pub(in super::super) fn has_v0_11(&self) -> bool {
+        self.level >= 12
+    }
+
     pub(in super::super) fn viewer_standing(&self, viewer: Option<UserId>) -> ViewerStanding {
         match viewer.filter(|_| self.has_v0_10()) {
             Some(me) if self.active(me).is_err() => ViewerStanding::Suspended,
