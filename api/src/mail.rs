@@ -212,10 +212,14 @@ impl Mailer {
             Alert::LoginMethodsChanged => "A way to log in was added or removed",
             Alert::RecoveryCodeUsed => "A recovery code was used to log in",
             Alert::ApiTokenCreated => "An API token was created",
+            Alert::TotpExposed => "Set up your authenticator app again",
         };
         let advice = match mail.alert {
             Alert::UrgentReport => format!("Review it here:\n\n{url}/#/moderation"),
             Alert::SiteWarning => format!("Read it here:\n\n{url}/#/admin"),
+            Alert::TotpExposed => format!(
+                "A copy of the site's data, with the app's secret, may have been stolen. Replace it here:\n\n{url}/#/settings/login"
+            ),
             Alert::ResetLinkCreated => format!(
                 "If you did not ask for it, secure the account, which cancels the link:\n\n{url}/#/settings/secure"
             ),

@@ -57,6 +57,20 @@ await step("she adds an authenticator app", async () => {
   assert.match(yin("show", "key", "MethodsOf"), /not shown/);
 });
 
+await step("after a key rotation she is asked to set up the app again", async () => {
+  yin("rotate-keys");
+  await ada.open("/inbox");
+  await ada.page.getByText("Set up your authenticator app again.").click();
+  await ada.sees("may have been stolen");
+  await look("totp-exposed");
+  await ada.button("Set up the app again").click();
+  await ada.submit({ Password: PASSWORD });
+  secret = (await ada.page.locator(".codes code").textContent()).replaceAll(" ", "");
+  usedStep = 0;
+  await ada.submit({ Code: await nextCode() });
+  await ada.button("Set up the app again").waitFor({ state: "detached" });
+});
+
 await step("a change that needs a recent login asks for one, and then takes place", async () => {
   await ada.open("/settings/tokens");
   await ada.button("New token").click();

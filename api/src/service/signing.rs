@@ -12,8 +12,14 @@ use crate::http::error::{ApiError, Code};
 pub(crate) struct SigningKey(pub(crate) hmac::Key);
 
 impl SigningKey {
-    /// Derives the key from the cluster's identity. A signature is not valid for another `purpose`.
+    /// Derives the key from the secret that a key rotation replaces. A signature is not valid for another `purpose`.
     pub(crate) fn of(view: &impl View, purpose: &str) -> Result<Self, ApiError> {
+        let secret = cluster::secrets::signing_secret(view)?.ok_or(Code::Unavailable)?;
+        Ok(Self::derive(&secret.0, purpose))
+    }
+
+    /// Derives a key that never changes. Every backup reveals it, so it must not grant access.
+    pub(crate) fn permanent(view: &impl View, purpose: &str) -> Result<Self, ApiError> {
         let identity = cluster::identity(view)?.ok_or(Code::Unavailable)?;
         Ok(Self::derive(&identity.position_key, purpose))
     }

@@ -1,7 +1,8 @@
-//! The export of a user's data: a signed URL, and the ZIP archive that any node streams for it.
+//! The export of a user's data: a secret URL, and the ZIP archive that any node streams for it.
 //!
-//! Nothing is stored. The signature covers the password hash, so a URL stops working when the password changes
-//! or the account is deleted. It is in the query, which access logs omit.
+//! The state has only a hash of the URL's random secret. That hash also covers the password hash, so a URL stops working
+//! when the password changes. The secret is in the query, which access logs omit. Below feature level 12 it is a
+//! signature instead, which gave the parameter its name.
 mod archive;
 mod contents;
 #[cfg(test)]
@@ -18,7 +19,9 @@ use flate2::Compression;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use http::Method;
 use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
-use model::account;
+use model::account::export_link::{self, CreateExportLink};
+use model::account::{self, CodeHash};
+use model::engine::level;
 use model::error::Fault;
 use model::id::UserId;
 use model::privacy::visibility::{self, UserState};
@@ -26,6 +29,7 @@ use model::time::Timestamp;
 use raft::interface::Consistency;
 use serde::Serialize;
 use serde_json::Value;
+use sha2::{Digest as _, Sha256};
 use storage::state::SharedView;
 use utoipa::ToSchema;
 
@@ -70,14 +74,15 @@ struct Download {
     app: App,
     origin: Origin,
     user: UserId,
-    /// The hash that the URL was signed with.
+    /// The hash at the creation of the URL.
     password_hash: String,
     _slot: Share<IpAddr>,
 }
 
 /// Export your data
 ///
-/// Returns a URL that is valid for 15 minutes, or until your password changes. Requires the feature `privacy`.
+/// Returns a URL that is valid for 15 minutes, unless your password changes, or this session ends or requests another
+/// export. Requires the feature `privacy`.
 #[utoipa::path(
     post, path = "/v1/me/exports", tag = "accounts", request_body = PasswordConfirmation,
     responses((status = 201, description = "The URL of the archive", body = Export))
@@ -87,8 +92,19 @@ pub(super) async fn create_export(call: V1Call) -> HandlerResult {
     let PasswordConfirmation { password } = call.json()?;
     let password_hash = confirm_password(&call, caller, Input::new("password", &password)).await?;
     let (user, expires) = (caller.user, call.app.parts.clock.now().0 + URL_LIFETIME_MS);
-    let view = call.read_locally().await?.view;
-    let signature = SigningKey::of(&view, PURPOSE)?.sign(&message(user, expires, &password_hash));
+    let message = message(user, expires, &password_hash);
+    let signature = if call.has_level(level::V0_11).await? {
+        let secret = format!(
+            "{:032x}",
+            u128::from_be_bytes(runtime::random(&*call.app.parts.random))
+        );
+        let hash = link_hash(&message, &secret);
+        call.write(Some(caller.token), CreateExportLink { hash }.into())
+            .await?;
+        secret
+    } else {
+        SigningKey::of(&call.read_locally().await?.view, PURPOSE)?.sign(&message)
+    };
     tracing::info!(target: "audit", user = user.0, "an export was requested");
     let site = call.site().as_str();
     Ok(created(&Export {
@@ -111,7 +127,13 @@ pub(super) async fn download(method: Method, call: V1Call) -> HandlerResult {
     // The password may have been changed through another node.
     let view = call.read_behind_barrier().await?.view;
     let password_hash = current_hash(&view, user)?.ok_or_else(invalid)?;
-    if !SigningKey::of(&view, PURPOSE)?.verify(&message(user, expires, &password_hash), signature) {
+    let message = message(user, expires, &password_hash);
+    let is_valid = if level::of(&view)? >= level::V0_11 {
+        export_link::is_valid(&view, user, link_hash(&message, signature))?
+    } else {
+        SigningKey::of(&view, PURPOSE)?.verify(&message, signature)
+    };
+    if !is_valid {
         return Err(invalid());
     }
     let slot = call.api.downloads.slot(call.origin.client);
@@ -137,7 +159,11 @@ pub(super) async fn download(method: Method, call: V1Call) -> HandlerResult {
     Ok(response)
 }
 
-/// Returns what a URL's signature covers.
+fn link_hash(message: &[u8], secret: &str) -> CodeHash {
+    CodeHash(Sha256::digest([message, b" ", secret.as_bytes()].concat()).into())
+}
+
+/// Returns what a URL's secret is valid for.
 fn message(user: UserId, expires: u64, password_hash: &str) -> Vec<u8> {
     format!("{user} {expires} {password_hash}").into_bytes()
 }

@@ -56,6 +56,8 @@ struct OwnSettings {
     /// False for an account that OpenID Connect created, until it sets one.
     has_password: bool,
     has_totp: bool,
+    /// Whether the secret of your authenticator app may have been stolen from the site. Enrol again to replace it.
+    totp_exposed: bool,
     passkey_count: u64,
     /// The issuer of the linked OpenID identity.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -97,6 +99,7 @@ fn respond(call: &V1Call, reader: &Reader, caller: Caller) -> HandlerResult {
             recovery_code_count: recovery.codes.len() as u64,
             has_password: !methods.is_passwordless,
             has_totp: methods.totp.is_some(),
+            totp_exposed: account::methods::is_totp_exposed(&reader.view, caller.user)?,
             passkey_count: methods.passkeys.len() as u64,
             identity_issuer: methods.identity.map(|it| it.issuer),
             needs_second_factor: is_staff && role::lacks_second_factor(&reader.view, caller.user)?,

@@ -48,7 +48,7 @@ pub(super) struct Notification {
     #[schema(value_type = Option<String>, nullable = false)]
     action_id: Option<Id>,
     /// For `alert`. Known values: `password_changed`, `password_reset`, `recovery_codes_changed`, `email_requested`,
-    /// `email_changed`, `reset_link_created`, for staff `urgent_report`, and for admins `site_warning`.
+    /// `email_changed`, `reset_link_created`, `totp_exposed`, for staff `urgent_report`, and for admins `site_warning`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     alert: Option<&'static str>,

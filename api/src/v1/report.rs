@@ -201,7 +201,8 @@ pub(super) async fn get_report(call: V1Call) -> HandlerResult {
     let receipt = receipt.ok_or_else(|| ApiError::missing("receipt"))?;
     let receipts = receipts(&call.read_locally().await?)?;
     if !receipts.verify(&id.to_be_bytes(), receipt) {
-        let reason = "the receipt does not belong to this report";
+        let reason =
+            "the receipt does not belong to this report, or the site has replaced its keys since";
         return Err(ApiError::invalid(Code::TextInvalid, "receipt", reason));
     }
     let view = call.read_behind_barrier().await?.view;

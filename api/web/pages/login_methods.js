@@ -49,6 +49,10 @@ export function LoginMethods({ me }) {
           <${Icon} name="warning" /><p>${t("needCodes")}<a href="#/settings/recovery-codes">${t("newCodes")}</a></p>
         </div>
       `}
+      ${me.totp_exposed && html`
+        <div class="warning"><${Icon} name="warning" /><p>${t("totpExposed")}</p></div>
+        <button class="button main" onClick=${add(NewTotp, "authenticatorApp")}>${t("replaceTotp")}</button>
+      `}
       <ul class="sessions">
         ${passkeys.value?.items.map(({ id, name, domain, created_at, last_used_at }) => html`
           <${Row} key=${id} icon="key" name=${name} action=${t("remove")} onClick=${remove(`me/passkeys/${id}`, name)}

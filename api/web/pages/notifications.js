@@ -123,7 +123,8 @@ function Sentence({ kind, alert, actor, actor_count, video }) {
 }
 
 function routeOf({ kind, alert, actor, actor_count, video }) {
-  if (alert) return { urgent_report: "/moderation", site_warning: "/admin" }[alert] ?? "/settings/secure";
+  const pages = { urgent_report: "/moderation", site_warning: "/admin", totp_exposed: "/settings/login" };
+  if (alert) return pages[alert] ?? "/settings/secure";
   if (kind === "moderation") return "/settings/status";
   if (kind === "follow_request") return "/settings/follow-requests";
   if (video) return `/video/${video.id}`;

@@ -5,6 +5,7 @@ mod job;
 pub mod media;
 pub mod name_index;
 pub mod purge;
+pub mod rotation;
 mod runner;
 mod status;
 pub mod sweeps;

@@ -27,6 +27,7 @@ pub(crate) mod port;
 pub(crate) mod protocol;
 pub(crate) mod retire;
 pub(crate) mod revoke;
+pub(crate) mod rotation;
 pub(crate) mod server;
 pub(crate) mod setting_warnings;
 pub(crate) mod settings;

@@ -1,6 +1,5 @@
-//! The handler for `yin revoke`: removes a node whose key may be compromised.
+//! The handler for `yin revoke`: removes a node that may be stolen, and replaces the keys that it had.
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use anyhow::Result;
 use axum::Json;
@@ -10,15 +9,12 @@ use axum::response::Response;
 use model::cluster::{Node, RetireNode, WithdrawJoinToken};
 use model::engine::command::{Operation, Reply};
 use model::id::NodeId;
-use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
-use storage::state::SharedView;
 
 use crate::admin::availability::Availability;
 use crate::admin::context::{self, AdminContext, AdminState, ReadyNode, failure, unavailable};
+use crate::admin::rotation::{self, RotationResponse};
 use crate::admin::{retire, tokens};
-
-const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -29,16 +25,14 @@ pub(crate) struct RevokeQuery {
 /// The result of a revocation, and the access that remains.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct RevokeResponse {
-    /// It was a voter, so its disk has the key of the CA. A former voter's has it too, but is not recognised.
-    pub(crate) was_voter: bool,
+    /// `None` if the cluster is not fully upgraded, so that its keys cannot be replaced yet.
+    pub(crate) rotation: Option<RotationResponse>,
     /// The ids of the join tokens that were withdrawn.
     pub(crate) withdrawn_tokens: Vec<String>,
     /// The ids of the join tokens that still admit nodes.
     pub(crate) valid_tokens: Vec<String>,
     /// The id under which the holder of the revoked key has joined again, and is still admitted.
     pub(crate) successor: Option<u64>,
-    /// Members that did not respond. They learn of the revocation when they catch up.
-    pub(crate) unreached: Vec<u64>,
 }
 
 /// Withdraws the join tokens, retires the node and removes it from the membership immediately. From then on
@@ -69,36 +63,26 @@ pub(crate) async fn revoke(
     } else {
         withdraw_tokens(&admin).await?
     };
-    remove(&admin, node).await?;
-    tracing::warn!(target: "audit", peer = node.0, "a node was revoked");
-    let view = newest_view(&admin).await.map_err(|_| {
+    let rotation = remove(&admin, node).await?;
+    let view = admin.current_view().await.map_err(|_| {
         unavailable(format!(
             "node {node} is revoked, but the subsequent checks failed: run the command again"
         ))
     })?;
     let tickets = model::cluster::join_tokens(&view).map_err(unavailable)?;
     let nodes = model::cluster::nodes(&view).map_err(unavailable)?;
-    let standing = &members.standing;
-    let unreached = members.unavailable.keys();
-    let unreached = unreached.filter(|it| **it != node && !standing.alive.contains(it));
     Ok(Json(RevokeResponse {
-        was_voter: standing.voters.contains(&node),
+        rotation,
         withdrawn_tokens,
         valid_tokens: tickets.iter().map(|it| tokens::id(&it.token)).collect(),
         successor: successor(&nodes, node).map(|node| node.0),
-        unreached: unreached.map(|node| node.0).collect(),
     }))
-}
-
-async fn newest_view(admin: &AdminContext) -> Result<SharedView, Response> {
-    let reading = admin.replica.read(Consistency::Linearizable, TIMEOUT).await;
-    Ok(reading.map_err(unavailable)?.view)
 }
 
 /// Withdraws all join tokens, since the log does not record which one a node used. Returns their ids. A failure
 /// must not delay the revocation; the caller reports the tokens that remain.
 async fn withdraw_tokens(admin: &AdminContext) -> Result<Vec<String>, Response> {
-    let tickets = model::cluster::join_tokens(&newest_view(admin).await?).map_err(unavailable)?;
+    let tickets = model::cluster::join_tokens(&admin.current_view().await?).map_err(unavailable)?;
     let mut withdrawn = Vec::new();
     for token in tickets.into_iter().map(|ticket| ticket.token) {
         let id = tokens::id(&token);
@@ -120,7 +104,9 @@ async fn withdraw_tokens(admin: &AdminContext) -> Result<Vec<String>, Response> 
     Ok(withdrawn)
 }
 
-async fn remove(admin: &AdminContext, node: NodeId) -> Result<(), Response> {
+/// Removes the node, and replaces the keys if the feature level allows it.
+async fn remove(admin: &AdminContext, node: NodeId) -> Result<Option<RotationResponse>, Response> {
+    let can_rotate = rotation::is_supported(admin).await?;
     if admin.replica.status().leader == Some(node)
         && let Err(error) = admin.replica.transfer_leader(None).await
     {
@@ -129,15 +115,38 @@ async fn remove(admin: &AdminContext, node: NodeId) -> Result<(), Response> {
     }
     let retiring = Operation::RetireNode(RetireNode { node });
     admin.propose(retiring).await?;
-    if admin.replica.status().addresses.contains_key(&node) {
-        admin.replica.remove(node).await.map_err(|error| {
-            unavailable(format!(
-                "node {node} is retired, but still a member with a valid certificate ({error}): `yin status` \
-                 shows when it has been removed"
-            ))
-        })?;
+    tracing::warn!(target: "audit", peer = node.0, "a node was revoked");
+    if !can_rotate {
+        return remove_member(admin, node)
+            .await
+            .map(|()| None)
+            .map_err(unavailable);
     }
-    Ok(())
+    let https_file = rotation::request(admin).await.map_err(|_| {
+        unavailable(format!(
+            "node {node} is retired, but its keys may still be valid: run the command again"
+        ))
+    })?;
+    if let Err(reason) = remove_member(admin, node).await {
+        // The membership plan removes it, and the rotation waits for that.
+        tracing::warn!("{reason}");
+    }
+    rotation::wait(admin, https_file)
+        .await
+        .map(Some)
+        .map_err(unavailable)
+}
+
+async fn remove_member(admin: &AdminContext, node: NodeId) -> Result<(), String> {
+    if !admin.replica.status().addresses.contains_key(&node) {
+        return Ok(());
+    }
+    admin.replica.remove(node).await.map_err(|error| {
+        format!(
+            "node {node} is retired, but still a member with a valid certificate ({error}): `yin status` shows when \
+             it has been removed"
+        )
+    })
 }
 
 /// A node can exchange its certificate for a new id, repeatedly. Returns the last id, unless that is retired.

@@ -17,7 +17,7 @@ use crate::admin::context::{AdminState, ReadyNode, failure, unavailable};
 use crate::admin::protocol::{DifferenceInfo, VerifyResponse};
 use crate::admin::{
     backups, blobs, clocks, community, drain, health, imports, limits, logs, page, retire, revoke,
-    settings, show, status, tokens, traces, traffic, transfer, users,
+    rotation, settings, show, status, tokens, traces, traffic, transfer, users,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -109,6 +109,7 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         .route("/drain", post(drain::begin))
         .route("/retire", post(retire::retire))
         .route("/revoke", post(revoke::revoke))
+        .route("/rotate-keys", post(rotation::rotate))
         .route("/config", get(settings::list).post(settings::change))
         .route("/config/history", post(settings::history))
         .route("/config/as-of", post(settings::as_of))

@@ -24,6 +24,8 @@ const MESSAGES: u64 = 10;
 const SECRET: &[&str] = &[
     "AccountOf",
     "ClusterIdentity",
+    "RotatedKeys",
+    "ExportLink",
     "Invited",
     "MethodsOf",
     "PushOf",

@@ -112,8 +112,7 @@ pub(crate) async fn show(
     shape.warnings.extend(of_erasure);
     shape.warnings.extend(clocks::warnings(&survey));
     shape.warnings.extend(warnings_of_node(&admin));
-    let of_seal_key = if_readable(warning_of_seal_key(&admin)).await;
-    shape.warnings.extend(of_seal_key);
+    shape.warnings.extend(warnings_of_keys(&admin).await);
     let of_settings = if_readable(availability::setting_warnings(&state, &admin)).await;
     shape.warnings.extend(of_settings);
     Json(shape)
@@ -215,6 +214,12 @@ pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
     warnings.extend(blobs::warnings(admin));
     warnings.extend(super::jobs::warnings(&admin.jobs.statuses()));
     warnings.extend(admin.https.iter().flat_map(api::Https::warnings));
+    warnings
+}
+
+async fn warnings_of_keys(admin: &AdminContext) -> Vec<String> {
+    let mut warnings = Vec::from_iter(if_readable(warning_of_seal_key(admin)).await);
+    warnings.extend(if_readable(super::rotation::warning(admin)).await);
     warnings
 }
 

@@ -6,7 +6,7 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
 use model::account::token::TokenHash;
-use model::cluster::{CreateJoinToken, WithdrawJoinToken};
+use model::cluster::{CreateJoinToken, WithdrawJoinToken, secrets};
 use model::engine::command::Operation;
 use model::time::Timestamp;
 use raft::interface::Consistency;
@@ -62,12 +62,15 @@ pub(crate) async fn make(
             "--uses and --ttl-hours must be at least 1",
         ));
     }
-    let token = PlainJoinToken::generate(&admin.ca_certificate);
+    let view = admin.current_view().await?;
+    let mut token = PlainJoinToken::generate(&admin.ca_certificate);
+    // Otherwise the new node would give its token to the thief of the CA's key.
+    if let Some(issuer) = secrets::rotation(&view).map_err(unavailable)?.issuer {
+        token.anchor = issuer;
+    }
     let hash = TokenHash(token.hash());
-    let reading = admin.replica.read(Consistency::Local, TIMEOUT).await;
-    let reading = reading.map_err(unavailable)?;
     // The token expires by cluster time.
-    let now = model::time::log_time(&reading.view).map_err(unavailable)?;
+    let now = model::time::log_time(&view).map_err(unavailable)?;
     let making = Operation::CreateJoinToken(CreateJoinToken {
         token: hash,
         expires: Timestamp(now.0 + u64::from(request.ttl_hours) * 3_600_000),

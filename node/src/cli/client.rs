@@ -52,6 +52,16 @@ pub(crate) async fn post<T: DeserializeOwned>(
     parse(send(data, Method::POST, path, body, TIMEOUT).await?)
 }
 
+/// Like [`post`], for a request that waits for other nodes.
+pub(crate) async fn post_and_wait<T: DeserializeOwned>(
+    data: &Path,
+    path: &str,
+    body: &impl Serialize,
+) -> Result<T> {
+    let body = Full::new(Bytes::from(serde_json::to_vec(body)?));
+    parse(send(data, Method::POST, path, body, 6 * TIMEOUT).await?)
+}
+
 /// Returns whether the node is ready for clients, and if not, why.
 ///
 /// # Errors

@@ -15,7 +15,7 @@ const GROUPS: [(&str, &str); 6] = [
     ),
     (
         "Add and remove nodes",
-        "members token transfer drain retire revoke",
+        "members token transfer drain retire revoke rotate-keys",
     ),
     (
         "Back up and recover",

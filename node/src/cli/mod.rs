@@ -126,10 +126,15 @@ pub(crate) enum CliCommand {
     Drain(drain::DrainArgs),
     /// Permanently removes a node from the cluster.
     Retire(retire::RetireArgs),
-    /// Immediately revokes the certificate of a compromised node.
+    /// Locks out a stolen node, and replaces the keys that it had.
     ///
     /// Also withdraws all join tokens, and lists the remaining steps. Exits with 3 if the machine may still have access.
     Revoke(revoke::RevokeArgs),
+    /// Replaces the cluster's keys after a backup has leaked.
+    ///
+    /// Sessions and playback continue. Asks users to set up their authenticator apps again, and lists the remaining
+    /// steps. Exits with 3 if the old keys are still valid. For the disk of a node, use `yin revoke`.
+    RotateKeys(AdminArgs),
     /// Creates an online backup, or lists backups.
     Backup(backup::BackupArgs),
     /// Creates a new cluster from a backup or a stopped node's data.
@@ -223,6 +228,7 @@ pub(crate) async fn run(command: CliCommand) -> Result<Next> {
         CliCommand::Drain(flags) => drain::run(&flags).await?,
         CliCommand::Retire(flags) => retire::run(&flags).await?,
         CliCommand::Revoke(flags) => return revoke::run(&flags).await.map(Next::Exit),
+        CliCommand::RotateKeys(flags) => return revoke::rotate_keys(&flags).await.map(Next::Exit),
         CliCommand::Backup(flags) => backup::run(&flags).await?,
         CliCommand::Restore(flags) => return restore::run(&flags).await.map(Next::Exit),
         CliCommand::Repair(flags) => return repair::run(flags).await.map(Next::Exit),

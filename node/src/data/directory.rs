@@ -4,6 +4,7 @@
 //! state record it too, so a mixed-up or wiped directory is detected before it is used.
 mod corruption;
 mod replacement;
+mod seal;
 
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
@@ -21,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use storage::directory_owner::DirectoryOwner;
 use storage::metadata::MetadataStore;
-use transport::identity::{NodeIdentity, SealKey};
+use transport::identity::NodeIdentity;
 use transport::network::PeerId;
 
 pub(crate) use self::corruption::{REJOIN, repair_advice};
@@ -173,7 +174,7 @@ pub(crate) fn array<const N: usize>(bytes: &Base64) -> Result<[u8; N]> {
 /// A data directory that this process has locked.
 pub(crate) struct DataDirectory {
     path: PathBuf,
-    /// Locked while `identity.json` is changed.
+    /// Locked while `identity.json` or `seal.json` is changed.
     changing: Mutex<()>,
     lock: File,
 }
@@ -367,16 +368,6 @@ impl DataDirectory {
         self.save("failures.json", &failures)
     }
 
-    /// Returns the key that encrypts the CA's key. Only voters have it.
-    pub(crate) fn seal_key(&self) -> Result<Option<SealKey>> {
-        let stored: Option<Base64> = self.load("seal.json")?;
-        stored.map(|bytes| Ok(SealKey(array(&bytes)?))).transpose()
-    }
-
-    pub(crate) fn save_seal_key(&self, key: &SealKey) -> Result<()> {
-        self.save("seal.json", &Base64(key.0.to_vec()))
-    }
-
     /// Removes one of the small files, if it exists.
     pub(crate) fn remove(&self, name: &str) -> Result<()> {
         match std::fs::remove_file(self.path.join(name)) {
@@ -449,6 +440,8 @@ pub(crate) fn is_there(path: &Path) -> Result<bool> {
 
 #[cfg(test)]
 mod tests {
+    use transport::identity::SealKey;
+
     use super::*;
 
     #[test]
@@ -485,6 +478,6 @@ mod tests {
             .permissions()
             .mode();
         assert_eq!(mode & 0o777, 0o600);
-        assert!(held.seal_key().unwrap().is_some_and(|key| key.0 == [7; 32]));
+        assert_eq!(held.seal_keys().unwrap(), [SealKey([7; 32])]);
     }
 }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use bytes::Bytes;
 use model::account::token::TokenHash;
 use model::cluster::{AdmitNode, NodeInfo};
@@ -21,8 +21,9 @@ use parking_lot::Mutex;
 use raft::interface::{Consistency, Proposal};
 use raft::replica::Replica;
 use serde::{Deserialize, Serialize};
+use storage::state::SharedView;
 use transport::endpoint::Endpoint;
-use transport::identity::{Authority, SealKey};
+use transport::identity::Authority;
 use transport::join::{Admission, JoinGrant, JoinRequest, default_if_absent};
 use transport::network::{
     Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
@@ -43,12 +44,6 @@ pub(crate) const HELLO: Service = Service {
     number: 65,
     class: TrafficClass::Forward,
     name: "hello",
-};
-/// Gives the seal key to a node that is about to vote.
-pub(crate) const SEAL: Service = Service {
-    number: 66,
-    class: TrafficClass::Forward,
-    name: "seal",
 };
 
 /// The response to a retired node that returns. The node exits on exactly this text, so it must not change.
@@ -140,36 +135,38 @@ impl ClusterAdmission {
         request: AdmissionRequest,
         applicant: Applicant,
     ) -> Result<JoinGrant, HandlerError> {
-        match self.directory.seal_key().map_err(reject)? {
-            Some(seal) => self.admit_here(applicant, &seal).await,
+        let view = self.current_view().await?;
+        match self.directory.unseal(&view).map_err(reject)? {
+            Some((authority, _)) => self.admit_here(applicant, &authority, &view).await,
             None => self.forward_to_voter(&request).await,
         }
+    }
+
+    pub(crate) async fn current_view(&self) -> Result<SharedView, HandlerError> {
+        let reading = self.replica.read(Consistency::Linearizable, TIMEOUT).await;
+        Ok(reading.map_err(reject)?.view)
+    }
+
+    /// Returns the authority in `view`, or rejects the request if this node cannot sign certificates.
+    pub(crate) fn authority(&self, view: &SharedView) -> Result<Authority, HandlerError> {
+        let unsealed = self.directory.unseal(view).map_err(reject)?;
+        let missing = || {
+            reject("this node lacks the seal key, so it cannot sign certificates: contact a voter")
+        };
+        Ok(unsealed.ok_or_else(missing)?.0)
     }
 
     async fn admit_here(
         &self,
         applicant: Applicant,
-        seal: &SealKey,
+        authority: &Authority,
+        view: &SharedView,
     ) -> Result<JoinGrant, HandlerError> {
-        let reading = self
-            .replica
-            .read(Consistency::Linearizable, TIMEOUT)
-            .await
-            .map_err(reject)?;
-        let identity = model::cluster::identity(&reading.view)
-            .map_err(reject)?
-            .ok_or_else(|| reject("the cluster is not initialised yet: retry in a moment"))?;
-        check_level(&reading.view, applicant.level)?;
-        let authority = Authority::unseal(
-            &self.cluster_id,
-            &identity.ca_certificate,
-            &identity.sealed_ca_key,
-            seal,
-        )
-        .map_err(reject)?;
-        let issued = issued(&reading.view, RequestId(applicant.request)).map_err(reject)?;
+        check_level(view, applicant.level)?;
+        let request = applicant.request_id();
+        let issued = issued(view, request).map_err(reject)?;
         let command = Command {
-            request: RequestId(applicant.request),
+            request,
             issued,
             stamp: issued,
             actor: None,
@@ -180,8 +177,7 @@ impl ClusterAdmission {
             }),
         };
         // Try the command first, so that a wrong token costs no entry in the log.
-        let foreseen =
-            model::engine::apply::apply(&reading.view, command.clone()).map_err(reject)?;
+        let foreseen = model::engine::apply::apply(view, command.clone()).map_err(reject)?;
         if let Reply::Rejected(rejection) = foreseen.reply {
             return Err(reject(rejection));
         }
@@ -200,9 +196,12 @@ impl ClusterAdmission {
             other => return Err(reject(format!("unexpected reply {other:?}"))),
         };
         let peer = PeerId(node.0);
-        let now = certificates::date(model::time::log_time(&reading.view).map_err(reject)?);
+        let now = certificates::date(model::time::log_time(view).map_err(reject)?);
         let certificate = authority.renew(&applicant.csr, peer, 0, now);
         let certificate = certificate.map_err(reject)?;
+        certificates::record_key(self, &certificate)
+            .await
+            .map_err(reject)?;
         tracing::info!(
             target: "audit",
             peer = node.0,
@@ -212,7 +211,7 @@ impl ClusterAdmission {
         Ok(JoinGrant {
             cluster_id: self.cluster_id.clone(),
             peer: PeerId(node.0),
-            ca_certificate: identity.ca_certificate,
+            ca_certificate: authority.certificate(),
             certificate,
             peers: self.peers(),
         })
@@ -269,10 +268,10 @@ impl ClusterAdmission {
             },
         };
         // Do not forward again: that could loop, and would lose the id of the node to replace.
-        let seal = self.directory.seal_key().map_err(reject)?.ok_or_else(|| {
-            reject("this node is not a voter and cannot admit nodes: contact a voter")
-        })?;
-        let grant = self.admit_here(applicant, &seal).await?;
+        let view = self.current_view().await?;
+        let grant = self
+            .admit_here(applicant, &self.authority(&view)?, &view)
+            .await?;
         postcard::to_stdvec(&grant).map(Bytes::from).map_err(reject)
     }
 }
@@ -290,6 +289,18 @@ fn issued(view: &impl View, request: RequestId) -> Result<Timestamp, Fault> {
         }
     }
     Ok(Timestamp(period * STEP_MS))
+}
+
+impl Applicant {
+    /// Binds the request to its key. The state has the ids of recent requests, and a repeat needs no valid token, so a
+    /// reader of the state could otherwise obtain the certificate of a node that has just joined.
+    fn request_id(&self) -> RequestId {
+        let digest = ring::digest::digest(
+            &ring::digest::SHA256,
+            &[&self.request[..], &self.csr].concat(),
+        );
+        RequestId(*digest.as_ref().first_chunk().expect("SHA-256 has 32 bytes"))
+    }
 }
 
 impl From<&JoinRequest> for Applicant {
@@ -390,79 +401,6 @@ impl Handler for HelloHandler {
     fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
         Box::pin(self.respond(from, body, left))
     }
-}
-
-/// Handles [`SEAL`].
-pub(crate) struct SealHandler {
-    pub(crate) cluster_id: String,
-    pub(crate) replica: Replica,
-    pub(crate) directory: Arc<DataDirectory>,
-}
-
-impl Handler for SealHandler {
-    fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
-        Box::pin(self.respond(from, body, left))
-    }
-}
-
-impl SealHandler {
-    async fn respond(
-        &self,
-        from: PeerId,
-        body: Bytes,
-        left: Duration,
-    ) -> Result<Bytes, HandlerError> {
-        if !self.replica.status().voters.contains(&NodeId(from.0)) {
-            return Err(reject("only a voter may send the seal key"));
-        }
-        let bytes: [u8; 32] = body
-            .as_ref()
-            .try_into()
-            .map_err(|_| reject("a seal key must have 32 bytes"))?;
-        let key = SealKey(bytes);
-        let reading = self
-            .replica
-            .read(Consistency::Session(None), left)
-            .await
-            .map_err(reject)?;
-        let identity = model::cluster::identity(&reading.view)
-            .map_err(reject)?
-            .ok_or_else(|| reject("this node does not know its cluster yet"))?;
-        // With a wrong key this node could not admit others later.
-        Authority::unseal(
-            &self.cluster_id,
-            &identity.ca_certificate,
-            &identity.sealed_ca_key,
-            &key,
-        )
-        .map_err(reject)?;
-        self.directory.save_seal_key(&key).map_err(reject)?;
-        Ok(Bytes::new())
-    }
-}
-
-/// Gives the seal key to a node that is about to vote. When this returns, that node has stored it.
-///
-/// # Errors
-/// When this node has no seal key, or the other node rejects it.
-pub(crate) async fn hand_seal_key(
-    network: &dyn Network,
-    directory: &DataDirectory,
-    to: NodeId,
-) -> Result<()> {
-    let key = directory
-        .seal_key()?
-        .context("this voter has no seal.json: copy it from another voter's data directory")?;
-    network
-        .request(
-            PeerId(to.0),
-            SEAL,
-            Bytes::copy_from_slice(&key.0),
-            Duration::from_secs(5),
-        )
-        .await
-        .context("sending the seal key")?;
-    Ok(())
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //!
 //! Neither depends on a wall clock. The log records retired nodes and the renewals of each certificate, and log
 //! time ([`model::time::log_time`]) determines when a renewal is due.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -11,9 +11,11 @@ use anyhow::{Context, Result, bail};
 use async_trait::async_trait;
 use bytes::Bytes;
 use jobs::{Job, Progress, Spec};
+use model::cluster::secrets::{self, NodeKey, RecordNodeKey};
 use model::cluster::{RenewNode, Renewal};
 use model::engine::command::{Operation, Reply};
 use model::engine::event::Event;
+use model::engine::level;
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::NodeId;
@@ -22,14 +24,16 @@ use raft::interface::Consistency;
 use raft::replica::Replica;
 use raft::subscriber::{Subscriber, Update};
 use serde::{Deserialize, Serialize};
+use storage::state::StateStore;
 use transport::access::Access;
 use transport::endpoint::Endpoint;
-use transport::identity::{self, Authority, CertificateRequest};
+use transport::identity::{self, CertificateRequest};
+use transport::issuer::{Credential, IssuerKey};
 use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass};
 use transport::proof::{self, Proof};
 
 use crate::data::directory::{Base64, PendingRenewal, StoredIdentity};
-use crate::membership::admission::{ADMIT, ClusterAdmission, HELLO, reject};
+use crate::membership::admission::{ADMIT, ClusterAdmission, HELLO, RETIRED, reject};
 
 /// Asks a voter for this node's next certificate.
 pub(crate) const RENEW: Service = Service {
@@ -41,8 +45,8 @@ pub(crate) const RENEW: Service = Service {
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause before a failed read is repeated.
 const READ_AGAIN: Duration = Duration::from_secs(1);
-/// How often a node checks whether its certificate needs renewal.
-const CHECK_EVERY: Duration = Duration::from_secs(10);
+/// How often a node checks whether its certificate needs renewal. `yin revoke` waits for it.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// What [`RENEW`] carries.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -92,27 +96,8 @@ fn check(
 impl RenewalHandler {
     /// Signs the next certificate of `node` after writing the renewal to the log.
     async fn renew(&self, node: NodeId, request: &RenewalRequest) -> Result<Vec<u8>, HandlerError> {
-        let ClusterAdmission {
-            cluster_id,
-            replica,
-            directory,
-            ..
-        } = &self.0;
-        let seal = directory.seal_key().map_err(reject)?;
-        let seal = seal.ok_or_else(|| {
-            reject("this node is not a voter and cannot sign certificates: contact a voter")
-        })?;
-        let reading = replica.read(Consistency::Linearizable, TIMEOUT).await;
-        let view = reading.map_err(reject)?.view;
-        let identity = model::cluster::identity(&view).map_err(reject)?;
-        let identity = identity.ok_or_else(|| reject("the cluster is not initialised yet"))?;
-        let authority = Authority::unseal(
-            cluster_id,
-            &identity.ca_certificate,
-            &identity.sealed_ca_key,
-            &seal,
-        )
-        .map_err(reject)?;
+        let (replica, view) = (&self.0.replica, self.0.current_view().await?);
+        let authority = self.0.authority(&view)?;
         let renewal = Renewal {
             count: request.renewals,
             key: proof::key_digest(&request.csr).map_err(reject)?,
@@ -156,18 +141,67 @@ pub(crate) fn access(
     let nodes = model::cluster::nodes(view)?.into_iter();
     // A retired voter stays accepted while it is a member: its vote is needed for the change that removes it.
     let barred = nodes.filter(|(id, node)| node.is_retired && !members.contains_key(id));
-    let renewals = model::cluster::renewals(view)?.into_iter();
+    let renewals = model::cluster::renewals(view)?;
+    // A node that has renewed its certificate records the new key only afterwards.
+    let mut keys: BTreeSet<_> = renewals
+        .iter()
+        .map(|(id, it)| (PeerId(id.0), it.key))
+        .collect();
+    for (id, recorded) in secrets::node_keys(view)? {
+        keys.extend(recorded.iter().map(|it| (PeerId(id.0), it.digest)));
+    }
     Ok(Access {
+        issuer: issuer(view)?,
+        keys,
         barred: barred.map(|(id, _)| PeerId(id.0)).collect(),
         // These services tell a node that it was retired, and repeat a lost response.
         open: [HELLO.number, ADMIT.number].into(),
-        renewals: renewals.map(|(id, it)| (PeerId(id.0), it.count)).collect(),
+        renewals: renewals
+            .iter()
+            .map(|(id, it)| (PeerId(id.0), it.count))
+            .collect(),
     })
+}
+
+fn issuer(view: &impl View) -> Result<Option<IssuerKey>, Fault> {
+    let state = secrets::rotation(view)?;
+    let rotation = state.completed;
+    Ok(state.issuer.map(|public| IssuerKey { rotation, public }))
+}
+
+/// Records the key of a certificate (DER) in the log, unless it is there, or the feature level is too low.
+///
+/// # Errors
+/// When its node was retired, or the write fails.
+pub(crate) async fn record_key(cluster: &ClusterAdmission, certificate: &[u8]) -> Result<()> {
+    let credential = Credential::of(certificate, &cluster.cluster_id)?;
+    let node = NodeId(credential.peer.0);
+    let key = NodeKey {
+        digest: credential.key,
+        rotation: credential.rotation,
+    };
+    for consistency in [Consistency::Local, Consistency::Linearizable] {
+        let view = cluster.replica.read(consistency, TIMEOUT).await?.view;
+        if level::of(&view)? < level::V0_11 || secrets::is_recorded(&view, node, key)? {
+            return Ok(());
+        }
+    }
+    match cluster
+        .replica
+        .propose(RecordNodeKey { node, key }.into(), TIMEOUT)
+        .await?
+    {
+        Reply::Rejected(_) => bail!(RETIRED),
+        _ => Ok(()),
+    }
 }
 
 /// Returns whether the event may change which nodes are accepted.
 fn concerns_nodes(event: &Event) -> bool {
-    matches!(event, Event::NodeRetired | Event::NodeRenewed)
+    matches!(
+        event,
+        Event::NodeRetired | Event::NodeRenewed | Event::NodeKeysChanged
+    )
 }
 
 /// Rejects retired nodes and replaced certificates as soon as the log entry is applied.
@@ -223,10 +257,11 @@ impl Job for UpdateAccess {
     }
 }
 
-/// Renews this node's certificate long before it expires.
+/// Renews this node's certificate long before it expires, and after a key rotation.
 pub(crate) struct RenewCertificate {
     pub(crate) node: ClusterAdmission,
     pub(crate) endpoint: Arc<Endpoint>,
+    pub(crate) state: Arc<dyn StateStore>,
 }
 
 #[async_trait]
@@ -251,22 +286,31 @@ impl RenewCertificate {
         let ends = transport::tls::valid_until(&identity.certificate.0)?;
         let ends = ends.duration_since(SystemTime::UNIX_EPOCH);
         metrics::gauge!("yin_certificate_expires_seconds").set(ends.unwrap_or_default());
+        record_key(&self.node, &identity.certificate.0).await?;
+        let credential = Credential::of(&identity.certificate.0, &identity.cluster_id)?;
         // The local log time of a node that was away may be old. So the second round reads the current time.
         for consistency in [Consistency::Local, Consistency::Linearizable] {
             let view = self.node.replica.read(consistency, TIMEOUT).await?.view;
             let now = date(model::time::log_time(&view)?);
             let is_due = identity::is_renewal_due(&identity.certificate.0, now)?;
-            if !is_due {
+            if !is_due && credential.issuer() >= issuer(&view)? {
                 return Ok(());
             }
         }
+        // With the new certificate, this node accepts older ones only by the keys in its state, also after a crash.
+        let state = self.state.clone();
+        tokio::task::spawn_blocking(move || state.make_durable()).await??;
         let pending = self.pending_renewal(&identity)?;
         let request = RenewalRequest {
             csr: pending.csr.0.clone(),
-            renewals: identity::renewals_of(&identity.certificate.0)? + 1,
+            renewals: credential.renewals + 1,
             proof: Proof::new(&identity.key.0, &pending.csr.0)?,
         };
-        let certificate = match self.node.directory.seal_key()? {
+        let certificate = match self
+            .node
+            .directory
+            .unseal(&self.node.current_view().await?)?
+        {
             Some(_) => {
                 RenewalHandler(self.node.clone())
                     .renew(NodeId(identity.node), &request)
@@ -294,7 +338,7 @@ impl RenewCertificate {
             renewals = request.renewals,
             "this node's certificate was renewed"
         );
-        Ok(())
+        record_key(&self.node, &certificate).await
     }
 
     /// Returns the unfinished renewal, or starts a new one.

@@ -6,3 +6,4 @@ pub(crate) mod init;
 pub(crate) mod join;
 pub(crate) mod observer;
 pub(crate) mod recover;
+pub(crate) mod seal;

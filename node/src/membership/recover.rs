@@ -32,6 +32,7 @@ use crate::config::settings::Config;
 use crate::data::directory::{DataDirectory, StoredIdentity};
 use crate::data::log_and_state::{self, LogAndState, OpenResult};
 use crate::data::open_files::OpenFiles;
+use crate::membership::certificates;
 use crate::random;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -79,6 +80,10 @@ pub(crate) async fn run(options: &RecoverOptions) -> Result<()> {
         identity: identity.for_transport(),
         admission: None,
     })?;
+    // Retired voters count too: their retirement may not be complete.
+    let mut access = certificates::access(&stores.state.read()?.view, &BTreeMap::new())?;
+    access.barred.clear();
+    endpoint.set_access(access);
     let survivor = Survivor {
         options,
         me: NodeId(identity.node),
@@ -107,7 +112,7 @@ fn open(options: &RecoverOptions) -> Result<(DataDirectory, StoredIdentity, LogA
         ),
     };
     level::check(identity.level)?;
-    if directory.seal_key()?.is_none() {
+    if directory.seal_keys()?.is_empty() {
         bail!(
             "node {} was never a voter, so it lacks the key that admits new nodes. Keep it running and recover on \
              a former voter, which fetches its entries; or copy seal.json from the data directory of a voter \

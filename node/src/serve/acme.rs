@@ -131,11 +131,13 @@ async fn read_state(node: &ClusterAdmission, consistency: Consistency) -> Result
 
 /// Returns the private key of `state.chain` in PEM, if this node can decrypt it.
 fn private_key(node: &ClusterAdmission, state: &AcmeState) -> Result<Option<String>> {
-    let Some(seal) = node.directory.seal_key()? else {
-        return Ok(None);
-    };
-    let secrets = Secrets::unseal(&state.sealed, &seal)?;
-    Ok(secrets.and_then(|it| it.issued).map(|it| it.key))
+    // After a key rotation, the old certificate is served until there is a new one.
+    for seal in node.directory.seal_keys()? {
+        if let Some(secrets) = Secrets::unseal(&state.sealed, &seal)? {
+            return Ok(secrets.issued.map(|it| it.key));
+        }
+    }
+    Ok(None)
 }
 
 /// Handles [`HTTPS_KEY`]. The transport admits only members of the cluster.

@@ -23,8 +23,9 @@ use transport::network::{Error, Network, PeerId};
 
 use crate::config::settings::ClusterConfig;
 use crate::data::directory::DataDirectory;
-use crate::membership::admission::{HELLO, HelloRequest, RETIRED, hand_seal_key, is_misplaced};
+use crate::membership::admission::{HELLO, HelloRequest, RETIRED, is_misplaced};
 use crate::membership::observer::Observer;
+use crate::membership::seal::SealExchange;
 
 /// How often the membership is checked for changes.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
@@ -70,12 +71,12 @@ impl Membership {
     }
 
     /// Executes the membership plan, one step per run.
-    pub(crate) fn follow_plan(self) -> Box<dyn Job> {
+    pub(crate) fn follow_plan(self, seal: SealExchange) -> Box<dyn Job> {
         let spec = Spec::leader("membership-plan").every(CHECK_EVERY);
-        spec.run(move || self.clone().take_step())
+        spec.run(move || self.clone().take_step(seal.clone()))
     }
 
-    async fn take_step(self) -> Result<()> {
+    async fn take_step(self, seal: SealExchange) -> Result<()> {
         let standing = self.observer.standing().await?;
         match plan::next(&standing) {
             None => Ok(()),
@@ -88,7 +89,9 @@ impl Membership {
             }
             Some(Step::SetVoters { voters, promoted }) => {
                 for node in promoted {
-                    hand_seal_key(&*self.network, &self.directory, node).await?;
+                    seal.send_current(node)
+                        .await
+                        .context("sending the seal key")?;
                 }
                 tracing::info!(?voters, "changing the voters");
                 Ok(self.replica.set_voters(voters).await?)

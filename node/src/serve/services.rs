@@ -10,10 +10,9 @@ use crate::admin::logs::{LOGS, LogHandler};
 use crate::config::settings::Config;
 use crate::data::bucket::MonitoredBucket;
 use crate::data::cluster_settings::ClusterSettings;
-use crate::membership::admission::{
-    ADMIT, ClusterAdmission, HELLO, HelloHandler, SEAL, SealHandler,
-};
+use crate::membership::admission::{ADMIT, ClusterAdmission, HELLO, HelloHandler};
 use crate::membership::certificates::{RENEW, RenewalHandler};
+use crate::membership::seal::{SEAL, SealExchange};
 use crate::serve::acme::{HTTPS_KEY, KeyHandler};
 use crate::serve::edge::{ClusterEdge, ROUND_TRIPS};
 use crate::serve::logins::{ClusterLogins, LOGINS};
@@ -51,18 +50,13 @@ impl ClusterServices {
             endpoint: Arc::clone(endpoint),
             last_logged: Default::default(),
         };
-        let seal = SealHandler {
-            cluster_id: admission.cluster_id.clone(),
-            replica: replica.clone(),
-            directory: admission.directory.clone(),
-        };
         let logs = LogHandler {
             folder: admission.directory.path().join(disk::FOLDER),
         };
         let services: [(Service, Arc<dyn Handler>); 10] = [
             (ADMIT, Arc::new(admission.clone())),
             (HELLO, Arc::new(hello)),
-            (SEAL, Arc::new(seal)),
+            (SEAL, Arc::new(SealExchange(admission.clone()))),
             (RENEW, Arc::new(RenewalHandler(admission.clone()))),
             (HTTPS_KEY, Arc::new(KeyHandler(admission.clone()))),
             (LOGINS, Arc::new(logins.clone())),

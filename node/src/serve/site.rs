@@ -144,7 +144,8 @@ async fn set_up(
         return Ok(None);
     }
     // Every run derives the same code, so there is only one link.
-    let secret = directory.seal_key()?.context("seal.json is missing")?;
+    let unsealed = directory.unseal(&view().await?)?;
+    let (_, secret) = unsealed.context("seal.json is missing or corrupt")?;
     let key = hmac::Key::new(hmac::HMAC_SHA256, &secret.0);
     let tag = hmac::sign(&key, registration::FIRST_ADMIN.as_bytes());
     let code = hex::encode_upper(&tag.as_ref()[..12]);

@@ -13,10 +13,12 @@
 //! | node 4, 1 renewal | rejects it, and closes open connections |
 //! | node 4, 3 renewals, expired | accepts it: the decision does not depend on clocks |
 //! | node 5 | accepts it, but rejects requests, except to [`Access::open`] services |
+//! | after a key rotation: no endorsement by that issuer or a later one | rejects it, unless the log has recorded its key |
 use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::sync::watch;
 
+use crate::issuer::{Credential, IssuerKey};
 use crate::network::PeerId;
 
 /// What the log says about the nodes' certificates.
@@ -29,13 +31,27 @@ pub struct Access {
     pub open: BTreeSet<u8>,
     /// How often each node's certificate was renewed. A missing node counts as 0.
     pub renewals: BTreeMap<PeerId, u64>,
+    /// The key that must have endorsed a certificate, directly or through its successors. `None`: the CA suffices.
+    pub issuer: Option<IssuerKey>,
+    /// The SHA-256 of the public keys that need no endorsement, with their nodes.
+    pub keys: BTreeSet<(PeerId, [u8; 32])>,
 }
 
 impl Access {
-    /// Returns the reason if `peer`'s certificate with this number of `renewals` is rejected.
+    /// Returns the reason if a certificate is rejected.
     ///
     /// The one before the newest is accepted, because its node may not have the newest yet.
-    pub(crate) fn rejection(&self, peer: PeerId, renewals: u64) -> Option<String> {
+    pub(crate) fn rejection(&self, credential: &Credential) -> Option<String> {
+        let (peer, renewals) = (credential.peer, credential.renewals);
+        let is_endorsed = self
+            .issuer
+            .is_none_or(|it| credential.endorsers.contains(&it.public));
+        if !is_endorsed && !self.keys.contains(&(peer, credential.key)) {
+            return Some(format!(
+                "this certificate of node {peer} is rejected because the key that issued it was replaced. If the node \
+                 is yours and does not recover, empty its data directory and join as a new node"
+            ));
+        }
         let newest = *self.renewals.get(&peer)?;
         (renewals.saturating_add(1) < newest).then(|| {
             format!(
@@ -52,15 +68,11 @@ impl Access {
     }
 }
 
-/// Waits until `peer`'s certificate with this number of `renewals` is rejected. Returns the reason.
-pub(crate) async fn rejected(
-    access: &watch::Sender<Access>,
-    peer: PeerId,
-    renewals: u64,
-) -> String {
+/// Waits until a certificate is rejected. Returns the reason.
+pub(crate) async fn rejected(access: &watch::Sender<Access>, credential: &Credential) -> String {
     let mut access = access.subscribe();
     loop {
-        let rejection = access.borrow_and_update().rejection(peer, renewals);
+        let rejection = access.borrow_and_update().rejection(credential);
         match rejection {
             Some(reason) => return reason,
             // The caller holds the sender, so this never happens.
@@ -80,7 +92,16 @@ mod tests {
             renewals: [(PeerId(1), 3)].into(),
             ..Access::default()
         };
-        let is_rejected = |peer, renewals| access.rejection(PeerId(peer), renewals).is_some();
+        let is_rejected = |peer, renewals| {
+            let credential = Credential {
+                peer: PeerId(peer),
+                renewals,
+                key: [0; 32],
+                rotation: 0,
+                endorsers: Vec::new(),
+            };
+            access.rejection(&credential).is_some()
+        };
         assert!(is_rejected(1, 0) && is_rejected(1, 1));
         // This node's log may be behind and not know the fourth renewal yet.
         assert!(!is_rejected(1, 2) && !is_rejected(1, 3) && !is_rejected(1, 4));

@@ -13,6 +13,7 @@ use crate::activity::Activity;
 use crate::close_codes;
 use crate::counters::Counters;
 use crate::frame::{FrameError, FrameReader, HEADER_BYTES, StreamKind, VERSION};
+use crate::issuer::Credential;
 use crate::network::{PeerId, Service, TrafficClass};
 use crate::shared_stream::{SharedStream, StreamError, read_response_frame};
 use crate::writer::{OutgoingFrame, RequestStream};
@@ -38,8 +39,7 @@ const ACKNOWLEDGEMENT_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// A connection to a peer that has proved its identity.
 pub(crate) struct PeerConnection {
     pub(crate) peer: PeerId,
-    /// How often the peer's certificate was renewed.
-    pub(crate) renewals: u64,
+    pub(crate) credential: Credential,
     pub(crate) quic: Connection,
     pub(crate) activity: Activity,
     pub(crate) counters: Arc<Counters>,
@@ -57,14 +57,14 @@ struct Silence {
 
 impl PeerConnection {
     pub(crate) fn new(
-        (peer, renewals): (PeerId, u64),
+        credential: Credential,
         quic: Connection,
         activity: Activity,
         counters: Arc<Counters>,
     ) -> PeerConnection {
         PeerConnection {
-            peer,
-            renewals,
+            peer: credential.peer,
+            credential,
             quic,
             activity,
             counters,

@@ -15,6 +15,7 @@ use crate::close_codes;
 use crate::connection::PeerConnection;
 use crate::counters::Counters;
 use crate::identity::{cluster_name, node_name};
+use crate::issuer::Credential;
 use crate::network::PeerId;
 use crate::tls;
 
@@ -70,13 +71,13 @@ impl Dialler {
         activity: Activity,
     ) -> Result<PeerConnection, DialFailure> {
         let (connection, proven) = self.connect(address, expected, activity).await?;
-        let (peer, renewals) = proven;
+        let peer = proven.peer;
         let objection = match expected {
             Some(expected) if expected != peer => Some(format!(
                 "the address belongs to node {peer}, not to node {expected}"
             )),
             _ if peer == self.me => Some("the address belongs to this node".to_owned()),
-            _ => self.rejection(peer, renewals),
+            _ => self.rejection(&proven),
         };
         if let Some(reason) = objection {
             connection.close(close_codes::BAD_CERTIFICATE, reason.as_bytes());
@@ -95,33 +96,33 @@ impl Dialler {
         ))
     }
 
-    /// Returns the reason if this node must not ask `peer` any more.
-    fn rejection(&self, peer: PeerId, renewals: u64) -> Option<String> {
-        let access = self.access.borrow();
+    /// Returns the reason if this node must no longer send requests to that peer.
+    fn rejection(&self, credential: &Credential) -> Option<String> {
+        let (peer, access) = (credential.peer, self.access.borrow());
         if access.barred.contains(&peer) {
             return Some(format!("node {peer} was retired"));
         }
-        access.rejection(peer, renewals)
+        access.rejection(credential)
     }
 
     /// Returns the node that responds at `address`, by its certificate. It can be this node.
     pub(crate) async fn node_at(&self, address: SocketAddr) -> Result<PeerId, String> {
         let connected = self.connect(address, None, Activity::Busy).await;
-        let (connection, (peer, _)) = connected.map_err(|failure| failure.reason)?;
+        let (connection, proven) = connected.map_err(|failure| failure.reason)?;
         connection.close(close_codes::BYE, b"");
-        Ok(peer)
+        Ok(proven.peer)
     }
 
-    /// Returns the node at the other end, and how often its certificate was renewed.
+    /// Returns what the other end's certificate states.
     ///
     /// # Errors
     /// The reason why its certificate is not accepted.
-    pub(crate) fn proven_peer(&self, connection: &Connection) -> Result<(PeerId, u64), String> {
+    pub(crate) fn proven_peer(&self, connection: &Connection) -> Result<Credential, String> {
         let proven = tls::proven_peer(connection, &self.cluster_id);
-        let (peer, renewals) = proven.map_err(|error| error.to_string())?;
-        match self.access.borrow().rejection(peer, renewals) {
+        let proven = proven.map_err(|error| error.to_string())?;
+        match self.access.borrow().rejection(&proven) {
             Some(reason) => Err(reason),
-            None => Ok((peer, renewals)),
+            None => Ok(proven),
         }
     }
 
@@ -130,7 +131,7 @@ impl Dialler {
         address: SocketAddr,
         expected: Option<PeerId>,
         activity: Activity,
-    ) -> Result<(Connection, (PeerId, u64)), DialFailure> {
+    ) -> Result<(Connection, Credential), DialFailure> {
         let name = match expected {
             Some(peer) => node_name(&self.cluster_id, peer),
             None => cluster_name(&self.cluster_id),
@@ -350,8 +351,7 @@ impl PoolEntry {
                 Phase::Up(connection)
                     if connection.is_open() && connection.activity == state.activity.at(now) =>
                 {
-                    let Some(reason) = self.dialler.rejection(connection.peer, connection.renewals)
-                    else {
+                    let Some(reason) = self.dialler.rejection(&connection.credential) else {
                         return Ok(connection.clone());
                     };
                     connection

@@ -22,6 +22,7 @@ use crate::connection_pool::{ConnectionPool, Dialler, PoolEntry};
 use crate::counters::Counters;
 use crate::frame::MESSAGE_BYTES_MAX;
 use crate::identity::NodeIdentity;
+use crate::issuer::Credential;
 use crate::join::Admission;
 use crate::join_server::JoinLimiter;
 use crate::network::{
@@ -102,6 +103,8 @@ impl Endpoint {
     /// Outside a tokio runtime.
     pub fn bind(options: Options) -> Result<Arc<Endpoint>, BindError> {
         let configs = tls::quic_configs(&options.identity).map_err(BindError::Identity)?;
+        let own = Credential::of(&options.identity.certificate, &options.identity.cluster_id);
+        let own = own.map_err(|error| BindError::Identity(error.to_string()))?;
         let socket_error = |source| BindError::Socket {
             address: options.listen,
             source,
@@ -122,7 +125,10 @@ impl Endpoint {
             config: RwLock::new(configs.client),
             cluster_id: options.identity.cluster_id,
             me: options.identity.peer,
-            access: watch::Sender::default(),
+            access: watch::Sender::new(Access {
+                issuer: own.issuer(),
+                ..Access::default()
+            }),
             counters: counters.clone(),
         });
         let (inbox, inbox_reader) = mpsc::channel(INBOX);
@@ -159,9 +165,11 @@ impl Endpoint {
         self.shared.dialler.node_at(address).await
     }
 
-    /// Sets which nodes and certificates are accepted, on open connections too.
-    pub fn set_access(&self, access: Access) {
+    /// Sets which nodes and certificates are accepted, on open connections too. The issuer is initially that of this
+    /// node's certificate, and is never replaced by an older one, because a new node replays the log from its start.
+    pub fn set_access(&self, mut access: Access) {
         self.shared.dialler.access.send_if_modified(|known| {
+            access.issuer = access.issuer.max(known.issuer);
             let is_new = *known != access;
             *known = access;
             is_new

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, DnType,
-    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, SerialNumber,
+    ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose, SerialNumber,
 };
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::rand::{SecureRandom as _, SystemRandom};
@@ -16,7 +16,9 @@ use x509_parser::certification_request::X509CertificationRequest;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
+use crate::issuer::{self, Issuer, IssuerKey};
 use crate::network::PeerId;
+use crate::proof::key_digest;
 
 /// How long the CA is valid.
 const AUTHORITY_LIFETIME: Duration = Duration::from_secs(20 * YEAR_SECS);
@@ -35,8 +37,9 @@ const CLUSTER_ID_BYTES_MAX: usize = 63;
 /// byte, 8 bytes for the count, 11 random ones. Other serial numbers have at most 16 bytes.
 const COUNTED: u8 = 1;
 const SERIAL_BYTES: usize = 20;
-/// First byte of a sealed key. It allows another way of sealing later.
-const SEAL_VERSION: u8 = 1;
+/// First byte of a sealed key: the plaintext is the CA's key alone, or that key and an [`Issuer`].
+const SEALED_CA: u8 = 1;
+const SEALED_WITH_ISSUER: u8 = 2;
 
 /// Returns the host name that only this node has in its certificate.
 pub fn node_name(cluster_id: &str, peer: PeerId) -> String {
@@ -90,7 +93,9 @@ impl fmt::Debug for SealKey {
 pub struct Authority {
     cluster_id: String,
     certificate: Vec<u8>,
-    issuer: Issuer<'static, KeyPair>,
+    ca: rcgen::Issuer<'static, KeyPair>,
+    /// `None` until the first key rotation.
+    pub(crate) issuer: Option<Issuer>,
 }
 
 impl Authority {
@@ -117,7 +122,8 @@ impl Authority {
         Ok(Authority {
             cluster_id: cluster_id.to_owned(),
             certificate,
-            issuer: Issuer::new(params, key),
+            ca: rcgen::Issuer::new(params, key),
+            issuer: None,
         })
     }
 
@@ -134,34 +140,46 @@ impl Authority {
     ) -> Result<Authority, Error> {
         check_cluster_id(cluster_id)?;
         let (&version, rest) = sealed.split_first().ok_or(Error::Unseal)?;
-        if version != SEAL_VERSION {
-            return Err(Error::Unseal);
-        }
         let (nonce, body) = rest.split_at_checked(NONCE_LEN).ok_or(Error::Unseal)?;
         let nonce = Nonce::try_assume_unique_for_key(nonce).map_err(|_| Error::Unseal)?;
         let mut body = body.to_vec();
         let plain = seal_cipher(seal)
             .open_in_place(nonce, seal_context(cluster_id), &mut body)
             .map_err(|_| Error::Unseal)?;
-        let key = KeyPair::try_from(&*plain).map_err(crypto)?;
+        let (key, issuer): (&[u8], _) = match version {
+            SEALED_CA => (plain, None),
+            SEALED_WITH_ISSUER => postcard::from_bytes(plain).map_err(|_| Error::Unseal)?,
+            _ => return Err(Error::Unseal),
+        };
+        let key = KeyPair::try_from(key).map_err(crypto)?;
 
         let parsed = parse(ca_certificate)?;
         if parsed.public_key().subject_public_key.data.as_ref() != key.public_key_raw() {
             return Err(Error::KeyMismatch);
         }
-        let issuer = Issuer::from_ca_cert_der(&CertificateDer::from(ca_certificate), key)
+        let ca = rcgen::Issuer::from_ca_cert_der(&CertificateDer::from(ca_certificate), key)
             .map_err(|error| Error::Certificate(error.to_string()))?;
         Ok(Authority {
             cluster_id: cluster_id.to_owned(),
             certificate: ca_certificate.to_vec(),
+            ca,
             issuer,
         })
+    }
+
+    /// Replaces the key that endorses certificates, and returns its public part.
+    pub fn rotate(&mut self, rotation: u64) -> IssuerKey {
+        let next = Issuer::after(self.issuer.as_ref(), rotation);
+        self.issuer.insert(next).key()
     }
 
     /// Returns the CA's key, encrypted with `seal` and bound to this cluster's id.
     pub fn seal(&self, seal: &SealKey) -> Vec<u8> {
         let nonce: [u8; NONCE_LEN] = random();
-        let mut body = self.issuer.key().serialize_der();
+        let (version, mut body) = match (self.ca.key().serialize_der(), &self.issuer) {
+            (key, None) => (SEALED_CA, key),
+            both => (SEALED_WITH_ISSUER, issuer::encode(&both)),
+        };
         seal_cipher(seal)
             .seal_in_place_append_tag(
                 Nonce::assume_unique_for_key(nonce),
@@ -169,10 +187,7 @@ impl Authority {
                 &mut body,
             )
             .expect("a key of some hundred bytes is far below the cipher's limit");
-        let mut sealed = vec![SEAL_VERSION];
-        sealed.extend_from_slice(&nonce);
-        sealed.extend_from_slice(&body);
-        sealed
+        [&[version][..], &nonce, &body].concat()
     }
 
     /// Returns the CA's own certificate (DER).
@@ -256,8 +271,11 @@ impl Authority {
             params.not_after = until.into();
         }
         params.serial_number = Some(serial_number(renewals));
+        if let Some(issuer) = &self.issuer {
+            params.custom_extensions = vec![issuer.endorse(peer, renewals, key_digest(csr)?)];
+        }
         let certificate = params
-            .signed_by(&request.public_key, &self.issuer)
+            .signed_by(&request.public_key, &self.ca)
             .map_err(crypto)?;
         Ok(certificate.der().to_vec())
     }

@@ -1,7 +1,7 @@
 //! The join protocol, which is the only protocol available to a peer without a certificate.
 //!
 //! It uses one connection and one stream. The request is the version byte and a [`JoinRequest`]; the response
-//! is the version byte, a code and a body. The new node trusts only the CA whose digest is in its token. The
+//! is the version byte, a code and a body. The new node trusts only the CA or issuer that its token names. The
 //! cluster authenticates the new node by the token's secret.
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use crate::close_codes;
 use crate::identity::{self, cluster_of, peer_of};
+use crate::issuer::Credential;
 use crate::network::{HandlerFuture, PeerId};
 use crate::tls::{self, ServerVerifier};
 use crate::token::PlainJoinToken;
@@ -232,7 +233,7 @@ async fn dial_at(
     token: &PlainJoinToken,
 ) -> Result<Connection, AttemptError> {
     let temporary = |error: String| AttemptError::Temporary(error);
-    let pinned = Arc::new(PinnedCa::new(token.ca_digest));
+    let pinned = Arc::new(PinnedCa::new(token.anchor));
     let local = if remote.is_ipv6() {
         SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0))
     } else {
@@ -273,7 +274,9 @@ fn check(
     if grant.cluster_id != cluster_id {
         return Err("it is for another cluster".into());
     }
-    if Sha256::digest(&grant.ca_certificate)[..] != token.ca_digest {
+    if Sha256::digest(&grant.ca_certificate)[..] != token.anchor
+        && !is_endorsed(&grant.certificate, &token.anchor)
+    {
         return Err("its CA does not match the join token".into());
     }
     let peer = peer_of(&grant.certificate, cluster_id).map_err(|error| error.to_string())?;
@@ -307,7 +310,7 @@ fn client_config(pinned: Arc<PinnedCa>) -> Result<quinn::ClientConfig, String> {
     tls::client_config(config)
 }
 
-/// Accepts a server if its certificate was signed by the CA with this digest.
+/// Accepts a server if its certificate was signed by the CA with this digest, or endorsed by this issuer key.
 struct PinnedCa {
     digest: [u8; 32],
     /// Why the server's certificate was rejected.
@@ -343,6 +346,9 @@ impl PinnedCa {
         leaf: &CertificateDer<'_>,
         chain: &[CertificateDer<'_>],
     ) -> Result<(), String> {
+        if is_endorsed(leaf, &self.digest) {
+            return Ok(());
+        }
         let authority = chain
             .iter()
             .find(|certificate| Sha256::digest(certificate)[..] == self.digest)
@@ -353,6 +359,11 @@ impl PinnedCa {
         cluster_of(leaf).map_err(|error| error.to_string())?;
         Ok(())
     }
+}
+
+fn is_endorsed(certificate: &[u8], issuer: &[u8; 32]) -> bool {
+    let credential = cluster_of(certificate).and_then(|it| Credential::of(certificate, &it));
+    credential.is_ok_and(|it| it.endorsers.contains(issuer))
 }
 
 fn roots(authority: &[u8]) -> Result<RootCertStore, rustls::Error> {

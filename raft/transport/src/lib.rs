@@ -8,6 +8,7 @@ pub mod access;
 pub mod endpoint;
 pub mod frame;
 pub mod identity;
+pub mod issuer;
 pub mod join;
 pub mod memory;
 pub mod metric_table;

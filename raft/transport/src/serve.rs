@@ -123,18 +123,17 @@ async fn admit(shared: Arc<EndpointState>, connection: Connection, protocol: &[u
     }
     let dialler = shared.dialler();
     let peer = match dialler.proven_peer(&connection) {
-        Ok((peer, _)) if peer == dialler.me => {
-            Err("the peer presented this node's own id".to_owned())
-        }
+        Ok(it) if it.peer == dialler.me => Err("the peer presented this node's own id".to_owned()),
         proven => proven,
     };
     match peer {
-        Ok((peer, renewals)) => {
+        Ok(credential) => {
+            let peer = credential.peer;
             shared.counters().count_accepted(peer);
             let access = &dialler.access;
             tokio::select! {
                 () = serve(shared.clone(), connection.clone(), peer) => {}
-                reason = access::rejected(access, peer, renewals) => {
+                reason = access::rejected(access, &credential) => {
                     // The node has a newer certificate and dials again with that.
                     tracing::info!(%peer, "closing a connection that uses a superseded certificate");
                     connection.close(close_codes::BAD_CERTIFICATE, reason.as_bytes());

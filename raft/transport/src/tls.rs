@@ -24,8 +24,8 @@ use sha2::{Digest as _, Sha256};
 
 use crate::activity::Activity;
 use crate::congestion::LossTolerantConfig;
-use crate::identity::{self, NodeIdentity, peer_of, renewals_of};
-use crate::network::PeerId;
+use crate::identity::{self, NodeIdentity, peer_of};
+use crate::issuer::Credential;
 
 /// The protocol between nodes of a cluster. Both show certificates.
 pub(crate) const PROTOCOL: &[u8] = b"yin/1";
@@ -336,17 +336,14 @@ pub(crate) fn shown_certificate(connection: &quinn::Connection) -> Option<Certif
     chain.into_iter().next()
 }
 
-/// Returns the node that the other end proved to be, and how often its certificate was renewed.
+/// Returns what the other end's certificate states.
 pub(crate) fn proven_peer(
     connection: &quinn::Connection,
     cluster_id: &str,
-) -> Result<(PeerId, u64), identity::Error> {
+) -> Result<Credential, identity::Error> {
     let certificate = shown_certificate(connection)
         .ok_or_else(|| identity::Error::Certificate("no certificate was presented".into()))?;
-    Ok((
-        peer_of(&certificate, cluster_id)?,
-        renewals_of(&certificate)?,
-    ))
+    Credential::of(&certificate, cluster_id)
 }
 
 fn text(error: impl fmt::Display) -> String {

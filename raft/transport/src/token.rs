@@ -12,12 +12,12 @@ const TOKEN_PREFIX: &str = "YINJOIN-1-";
 /// base64url of 32 bytes, without padding.
 const TOKEN_PART_CHARS: usize = 43;
 
-/// The token as the new node gets it: the digest of the CA and the secret itself. The log stores only a
-/// hash of the secret. As text it is
-/// `YINJOIN-1-<base64url sha256 of the CA certificate>-<base64url secret>`.
+/// The token as the new node gets it. The log stores only a hash of the secret. As text it is
+/// `YINJOIN-1-<base64url anchor>-<base64url secret>`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PlainJoinToken {
-    pub ca_digest: [u8; 32],
+    /// What the new node trusts: the SHA-256 of the CA's certificate or, after a key rotation, the issuer's public key.
+    pub anchor: [u8; 32],
     pub secret: [u8; 32],
 }
 
@@ -25,7 +25,7 @@ impl PlainJoinToken {
     /// Creates a token with a random secret for the cluster of this CA (DER).
     pub fn generate(ca_certificate: &[u8]) -> PlainJoinToken {
         PlainJoinToken {
-            ca_digest: Sha256::digest(ca_certificate).into(),
+            anchor: Sha256::digest(ca_certificate).into(),
             secret: random(),
         }
     }
@@ -43,7 +43,7 @@ pub fn hash_secret(secret: &[u8; 32]) -> [u8; 32] {
 
 impl fmt::Display for PlainJoinToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let digest = URL_SAFE_NO_PAD.encode(self.ca_digest);
+        let digest = URL_SAFE_NO_PAD.encode(self.anchor);
         let secret = URL_SAFE_NO_PAD.encode(self.secret);
         write!(f, "{TOKEN_PREFIX}{digest}-{secret}")
     }
@@ -91,7 +91,7 @@ impl FromStr for PlainJoinToken {
             .strip_prefix('-')
             .ok_or(TokenError::Part("separator"))?;
         Ok(PlainJoinToken {
-            ca_digest: decode_part(digest).ok_or(TokenError::Part("first half"))?,
+            anchor: decode_part(digest).ok_or(TokenError::Part("first half"))?,
             secret: decode_part(secret).ok_or(TokenError::Part("second half"))?,
         })
     }

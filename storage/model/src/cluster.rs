@@ -4,6 +4,7 @@ pub mod backup;
 pub mod bucket;
 pub mod import;
 pub mod rebootstrap;
+pub mod secrets;
 pub mod setting;
 pub mod site;
 pub mod timeline;
@@ -42,7 +43,8 @@ pub struct Identity {
     /// Increases when the cluster is restored from a backup, which invalidates earlier session
     /// positions.
     pub epoch: u32,
-    /// The key of the MAC that protects session positions.
+    /// The key of the MAC that protects session positions. The Web Push key and passkey handles derive from it, so it
+    /// never changes. It is also the first [`secrets::signing_secret`].
     pub position_key: [u8; 32],
     /// Certificate of the cluster's CA, DER.
     pub ca_certificate: Vec<u8>,

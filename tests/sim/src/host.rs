@@ -338,6 +338,13 @@ impl Boot {
             replica: replica.clone(),
         };
         jobs.push(Box::new(name_index));
+        jobs.push(Box::new(jobs::rotation::KeyRotation {
+            replica: replica.clone(),
+            generator: Box::new(Seeded::new(
+                self.environment.seed,
+                &format!("keys of {purpose}"),
+            )),
+        }));
         let runner = Runner::new(replica.clone(), self.clock.clone());
         runner.spawn(jobs, &TaskTracker::new(), &CancellationToken::new());
     }

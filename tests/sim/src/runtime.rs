@@ -2,6 +2,8 @@
 //! inline.
 
 use api::runtime::{BlockingExecutor, Random};
+use jobs::rotation::KeyGenerator;
+use model::cluster::secrets::{RotateKeys, SigningSecret};
 use parking_lot::Mutex;
 
 use harness::rng::Rng;
@@ -21,6 +23,21 @@ impl Random for Seeded {
         for part in bytes.chunks_mut(8) {
             part.copy_from_slice(&rng.next_u64().to_le_bytes()[..part.len()]);
         }
+    }
+}
+
+/// Simulated nodes have no certificates, so only the signing secret has an effect.
+#[async_trait::async_trait]
+impl KeyGenerator for Seeded {
+    async fn generate(&mut self, rotation: u64) -> anyhow::Result<RotateKeys> {
+        let mut bytes = [0; 32];
+        self.fill(&mut bytes);
+        Ok(RotateKeys {
+            rotation,
+            signing: SigningSecret(bytes),
+            issuer: bytes,
+            sealed_ca_key: Vec::new(),
+        })
     }
 }
 

@@ -85,6 +85,7 @@ fn fixed_seeds_pass() {
         &count.to_string(),
     ]));
     println!("{stdout}");
+    assert!(total(&stdout, "rotations") > 0, "no keys were rotated");
     // Registrations read a setting, so nodes that applied one by different settings would differ.
     assert!(
         total(&stdout, "settings") > count,

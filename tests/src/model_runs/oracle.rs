@@ -16,6 +16,7 @@ mod moderation;
 mod privacy;
 mod push;
 mod saved;
+mod secrets;
 mod site;
 mod social;
 mod uploads;
@@ -111,6 +112,7 @@ pub(super) struct Oracle {
     clock: u64,
     /// The feature level.
     level: u32,
+    rotations: secrets::Rotations,
     /// The stamp of the last command that succeeded.
     stamped: u64,
     request_time: u64,
@@ -300,6 +302,7 @@ impl Oracle {
                 .or_else(|| self.act_on_moderation(other, &actor, (stamp, now)))
                 .or_else(|| self.act_on_login(command, now, request_time))
                 .or_else(|| self.act_on_site(command, now))
+                .or_else(|| self.act_on_secrets(command, now))
                 .or_else(|| self.act_on_deletion(other, &actor, now))
                 .unwrap_or_else(|| self.act_on_account(other, command.actor, actor, now)),
         }

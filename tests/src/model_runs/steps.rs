@@ -6,6 +6,7 @@ mod media;
 mod moderation;
 mod privacy;
 mod push;
+mod secrets;
 mod site;
 mod social;
 mod uploads;
@@ -110,6 +111,8 @@ impl Steps {
             social::operation(rng, oracle, me, others)
         } else if rng.in_thousand(40) {
             push::operation(rng, me)
+        } else if rng.in_thousand(30) {
+            secrets::operation(rng, oracle)
         } else if rng.in_thousand(100) {
             self.upload_operation(rng, oracle, me)
         } else if rng.in_thousand(350) {
@@ -121,9 +124,8 @@ impl Steps {
         };
         if oracle.level() == level::UNSET {
             // Some histories start at the oldest level, and upgrade with existing data.
-            operation = level::raise(
-                [level::OLDEST, level::V0_10, level::LATEST, level::LATEST][rng.index(4)],
-            );
+            let levels = [level::OLDEST, level::V0_10, level::LATEST, level::LATEST];
+            operation = level::raise(levels[rng.index(4)]);
         } else if rng.in_thousand(2) {
             operation = level::raise(level::LATEST);
         } else if rng.in_thousand(70) {

@@ -21,6 +21,8 @@ mod cluster {
     pub(crate) mod readiness;
     pub(crate) mod replacement;
     pub(crate) mod stale_copies;
+    #[cfg(test)]
+    mod theft;
     pub(crate) mod upgrade;
     pub(crate) mod zones;
 }

@@ -65,7 +65,7 @@ pub(crate) async fn begin_registration(
         .filter_map(|it| parse::<Passkey>(&it.credential).ok());
     let known = known.map(|it| it.cred_id().clone()).collect();
     // Authenticators keep one passkey for each handle, and several sites may share a domain.
-    let site = SigningKey::of(&view, "passkey handles")?.sign(b"");
+    let site = SigningKey::permanent(&view, "passkey handles")?.sign(b"");
     let handle = Uuid::from_u64_pair(short_hash(site.as_bytes()), caller.user.0);
     let begun = party
         .verifier()?

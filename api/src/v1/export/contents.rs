@@ -116,6 +116,7 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
         "recovery_code_count": recovery.codes.len(),
         "reach_limited": model::privacy::reach::is_limited(view, user)?,
         "has_totp": methods.totp.is_some(),
+        "totp_exposed": account::methods::is_totp_exposed(view, user)?,
         "passkeys": methods.passkeys.into_iter().map(Passkey::from).collect::<Vec<_>>(),
         "identity": methods.identity,
         "privacy": {

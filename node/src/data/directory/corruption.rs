@@ -3,7 +3,6 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use storage::state::SharedView;
-use transport::identity::Authority;
 
 use super::{DataDirectory, StoredIdentity};
 
@@ -48,19 +47,15 @@ impl DataDirectory {
 
     /// Checks that the seal key decrypts the CA's key in `view`. Without it, no node certificate can be renewed.
     pub(crate) fn check_seal_key(&self, view: &SharedView) -> Result<()> {
-        let Some(cluster) = model::cluster::identity(view)? else {
+        if model::cluster::identity(view)?.is_none() {
             return Ok(());
-        };
-        let seal = self
-            .seal_key()
-            .context("seal.json is corrupt or unreadable")?
-            .context("seal.json is missing")?;
-        let authority = Authority::unseal(
-            &cluster.cluster_id,
-            &cluster.ca_certificate,
-            &cluster.sealed_ca_key,
-            &seal,
-        );
-        authority.map(drop).context("seal.json is corrupt")
+        }
+        let keys = self
+            .seal_keys()
+            .context("seal.json is corrupt or unreadable")?;
+        keys.first().context("seal.json is missing")?;
+        self.unseal(view)?
+            .map(drop)
+            .context("seal.json is corrupt or outdated")
     }
 }

@@ -21,9 +21,9 @@ use rustls::pki_types::pem::PemObject as _;
 use transport::identity::SealKey;
 use transport::tls::{valid_from, valid_until};
 
+use super::TIMEOUT;
 use super::client::Ca;
 use super::secrets::{OpenOrder, PAUSE_MAX_S, Request, Secrets};
-use super::{TIMEOUT, read_state};
 use crate::membership::admission::ClusterAdmission;
 use crate::random;
 
@@ -70,11 +70,13 @@ impl Job for OrderCertificate {
     async fn work(&mut self) -> Result<Progress> {
         self.commit().await?;
         let is_leader = self.node.replica.status().role == Role::Leader;
-        let Some(seal) = self.node.directory.seal_key()? else {
-            ensure!(!is_leader, "seal.json is missing: copy it from a voter");
+        let Some((state, secrets, _)) = self.load(Consistency::Local).await? else {
+            ensure!(
+                !is_leader,
+                "seal.json is missing or outdated: copy it from a voter"
+            );
             return Ok(Progress::Done);
         };
-        let (state, secrets) = self.load(Consistency::Local, &seal).await?;
         if !is_leader && (secrets.request != self.wanted || !is_overdue(&state.chain)?) {
             return Ok(Progress::Done);
         }
@@ -82,7 +84,8 @@ impl Job for OrderCertificate {
             return Ok(Progress::Done);
         }
         // A new leader may not have applied the last step of its predecessor yet.
-        let (mut state, mut secrets) = self.load(Consistency::Linearizable, &seal).await?;
+        let current = self.load(Consistency::Linearizable).await?;
+        let (mut state, mut secrets, seal) = current.context("the seal key was just replaced")?;
         if secrets.request != self.wanted {
             let may_order = secrets.adopt(&self.wanted, unix_s(SystemTime::now()));
             state.failure = (!may_order).then(|| {
@@ -138,16 +141,24 @@ impl OrderCertificate {
         Ok(())
     }
 
-    /// A restored cluster has a new seal key, so it starts again without an account or a certificate.
-    async fn load(&self, consistency: Consistency, seal: &SealKey) -> Result<(AcmeState, Secrets)> {
-        let state = read_state(&self.node, consistency).await?;
+    /// Returns `None` if this node lacks the seal key. That key is new after a restore or a key rotation, so the cluster
+    /// starts again without an account or a certificate.
+    async fn load(
+        &self,
+        consistency: Consistency,
+    ) -> Result<Option<(AcmeState, Secrets, SealKey)>> {
+        let view = self.node.replica.read(consistency, TIMEOUT).await?.view;
+        let Some((_, seal)) = self.node.directory.unseal(&view)? else {
+            return Ok(None);
+        };
+        let state = model::cluster::acme::state(&view)?;
         let empty = AcmeState {
             revision: state.revision,
             ..AcmeState::default()
         };
-        Ok(match Secrets::unseal(&state.sealed, seal)? {
-            Some(secrets) => (state, secrets),
-            None => (empty, Secrets::default()),
+        Ok(match Secrets::unseal(&state.sealed, &seal)? {
+            Some(secrets) => Some((state, secrets, seal)),
+            None => Some((empty, Secrets::default(), seal)),
         })
     }
 

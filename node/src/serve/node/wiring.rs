@@ -10,6 +10,7 @@ use jobs::Job;
 use jobs::media::MediaJobs;
 use jobs::name_index::NameIndexer;
 use jobs::purge::Purger;
+use jobs::rotation::KeyRotation;
 use jobs::sweeps::ExpirySweep;
 use model::id::NodeId;
 use model::moderation::outbox::Hook;
@@ -25,6 +26,7 @@ use crate::backup::source::BackupSource;
 use crate::config::settings::Config;
 use crate::data::disk_space::UploadDisks;
 use crate::membership::certificates::{RenewCertificate, UpdateAccess};
+use crate::membership::seal::{NewKeys, SealExchange};
 use crate::serve::alert_mail::MailAlerts;
 use crate::serve::erasure::EraseFiles;
 use crate::serve::gossip_reporter::GossipReporter;
@@ -151,17 +153,12 @@ impl RunningNode {
             StoreAddresses::job(membership()),
             membership().store_level(),
             membership().watch_members(),
-            membership().follow_plan(),
+            membership().follow_plan(SealExchange(self.services.admission.clone())),
             membership().find_cluster(self.gossip.clone(), config.cluster.join.clone()),
             Box::new(PlaceLeader {
                 replica: replica(),
                 observer: self.observer.clone(),
                 placement: LeaderPlacement::default(),
-            }),
-            UpdateAccess::job(replica(), endpoint()),
-            Box::new(RenewCertificate {
-                node: self.services.admission.clone(),
-                endpoint: endpoint(),
             }),
             self.gossip_reporter(config, http, http_api).job(),
             self.services.settings.job(http_api.tuner.clone()),
@@ -184,6 +181,7 @@ impl RunningNode {
                 draining: self.draining.subscribe(),
             }),
         ];
+        jobs.extend(self.key_jobs());
         jobs.extend(self.media_jobs(config, http_api));
         jobs.push(jobs::freshness::job(replica()));
         jobs.extend(jobs::views::jobs(
@@ -209,6 +207,26 @@ impl RunningNode {
         let moved = self.tasks.moved.clone();
         jobs.extend(FollowOwnName::job(&config.cluster, endpoint(), moved));
         jobs
+    }
+
+    fn key_jobs(&self) -> [Box<dyn Job>; 4] {
+        let exchange = SealExchange(self.services.admission.clone());
+        [
+            UpdateAccess::job(self.replica.clone(), self.endpoint.clone()),
+            Box::new(RenewCertificate {
+                node: self.services.admission.clone(),
+                endpoint: self.endpoint.clone(),
+                state: self.stores.state.clone(),
+            }),
+            exchange.clone().fetch_job(),
+            Box::new(KeyRotation {
+                replica: self.replica.clone(),
+                generator: Box::new(NewKeys {
+                    exchange,
+                    attempted: None,
+                }),
+            }),
+        ]
     }
 
     fn media_jobs(&self, config: &Config, http_api: &HttpApi) -> Vec<Box<dyn Job>> {

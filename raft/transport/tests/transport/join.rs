@@ -163,7 +163,7 @@ async fn a_new_node_joins_and_is_one_of_them() {
 async fn a_token_of_another_cluster_is_noticed_before_the_secret_is_sent() {
     let server = JoinServer::open();
     let mut token = server.token.clone();
-    token.ca_digest[0] ^= 1;
+    token.anchor[0] ^= 1;
     let error = knock(&server, &token).await.unwrap_err();
     assert!(matches!(error, JoinError::WrongCluster { .. }), "{error}");
     assert_eq!(

@@ -10,6 +10,7 @@ mod join;
 mod memory;
 mod messages;
 mod requests;
+mod rotation;
 mod support;
 mod transfers;
 mod unauthenticated;

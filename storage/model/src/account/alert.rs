@@ -37,6 +37,8 @@ pub enum Alert {
     /// A recovery code replaced the second factor in a login.
     RecoveryCodeUsed,
     ApiTokenCreated,
+    /// The secret of the authenticator app may have been stolen from the site.
+    TotpExposed,
 }
 
 /// A queued mail. A later one with the same alert and address replaces it.
@@ -63,7 +65,7 @@ impl Mail {
 }
 
 impl Alert {
-    const NAMED: [(&str, Self); 11] = [
+    const NAMED: [(&str, Self); 12] = [
         ("password_changed", Self::PasswordChanged),
         ("password_reset", Self::PasswordReset),
         ("recovery_codes_changed", Self::RecoveryCodesChanged),
@@ -75,6 +77,7 @@ impl Alert {
         ("login_methods_changed", Self::LoginMethodsChanged),
         ("recovery_code_used", Self::RecoveryCodeUsed),
         ("api_token_created", Self::ApiTokenCreated),
+        ("totp_exposed", Self::TotpExposed),
     ];
 
     /// Returns the name in the API.

@@ -98,6 +98,11 @@ pub fn of(view: &impl View, user: UserId) -> Result<LoginMethods, Fault> {
     Ok(view.read(&key::MethodsOf { user })?.unwrap_or_default())
 }
 
+/// Returns whether `user` should replace the authenticator app, because its secret may have been stolen from the site.
+pub fn is_totp_exposed(view: &impl View, user: UserId) -> Result<bool, Fault> {
+    view.has(&key::ExposedTotp { user })
+}
+
 /// Returns the user who is linked to `identity`.
 pub fn linked_user(view: &impl View, identity: &ExternalIdentity) -> Result<Option<UserId>, Fault> {
     view.read(&identity.key())
@@ -218,6 +223,10 @@ pub(crate) fn store(
     }
     if old == *methods {
         return Ok(());
+    }
+    let secret = |it: &LoginMethods| it.totp.map(|totp| totp.secret);
+    if secret(&old) != secret(methods) && is_totp_exposed(&tx.db, user)? {
+        tx.db.delete(&key::ExposedTotp { user });
     }
     match *methods == LoginMethods::default() {
         true => tx.db.delete(&key::MethodsOf { user }),

@@ -218,7 +218,7 @@ pub(crate) fn insert(
     Ok(count + 1)
 }
 
-/// Removes one session and its push subscriptions. The caller counts it.
+/// Removes one session, its export link and its push subscriptions. The caller counts it.
 pub(crate) fn remove(
     tx: &mut Transaction<'_, impl View>,
     token: TokenHash,
@@ -234,6 +234,9 @@ pub(crate) fn remove(
     tx.db.delete(&key::Expiry { expires, token });
     if tx.db.read_once(&key::SessionStart { token })?.is_some() {
         tx.db.delete(&key::SessionStart { token });
+    }
+    if tx.db.read_once(&key::ExportLink { user, token })?.is_some() {
+        tx.db.delete(&key::ExportLink { user, token });
     }
     crate::social::push::remove(tx, user, |session, _| session == token)
 }

@@ -42,6 +42,11 @@ pub fn rebootstrap(
         db.put(&key::Erasure {}, &progress);
     }
     db.put(&key::ClusterIdentity {}, identity);
+    if let Some(mut rotation) = view.read(&key::RotatedKeys {})? {
+        // Nobody has stolen the key of the new CA.
+        rotation.issuer = None;
+        db.put(&key::RotatedKeys {}, &rotation);
+    }
     // Marks and claims stay valid only in the same cluster. If a part of its history was lost, its own marks must look
     // foreign, so that the videos from that part are not swept.
     if !is_continued {

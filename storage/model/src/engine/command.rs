@@ -246,6 +246,13 @@ commands! {
     // Automatic HTTPS.
     90 UpdateAcme in cluster::acme,
 
+    // Key rotation.
+    119 RequestRotation in cluster::secrets [since V0_11],
+    120 RotateKeys in cluster::secrets [since V0_11],
+    121 MarkExposedTotp in cluster::secrets [since V0_11],
+    122 RecordNodeKey in cluster::secrets [since V0_11],
+    123 CreateExportLink in account::export_link [since V0_11],
+
     93 RemoveSpam in moderation::spam [since V0_10],
     94 SecureAccount in account [since V0_10],
     95 AckMail in account::alert [since V0_10],
@@ -300,6 +307,7 @@ impl Operation {
             self,
             Self::Sweep(_)
                 | Self::ReportBackup(_)
+                | Self::RecordNodeKey(_)
                 | Self::AnnounceTranscoder(_)
                 | Self::AnnounceTranscriber(_)
         )
@@ -324,7 +332,7 @@ impl Operation {
             | O::EditVideo(_) | O::SetPrivacy(_) | O::SetBlock(_) | O::RemoveFollower(_) | O::UnsubscribePush(_)
             | O::LimitReach(_) | O::FileReport(_) | O::Decide(_) | O::WithdrawInvitation(_) | O::SetWebhook(_)
             | O::RemoveSpam(_) | O::SecureAccount(_) | O::ReportWarnings(_)
-            | O::FileAppeal(_) | O::EditProfile(_) | O::Unlike(_) | O::Unfollow(_)
+            | O::FileAppeal(_) | O::EditProfile(_) | O::Unlike(_) | O::Unfollow(_) | O::CreateExportLink(_)
             // What a user does not want to see.
             | O::SetMute(_) | O::MuteWords(_) | O::TuneFeed(_) | O::ResolveMessageRequest(_) | O::SetNotifications(_)
             | O::MarkRead(_) | O::ReadNotifications(_)
@@ -332,6 +340,7 @@ impl Operation {
             | O::AckEvents(_) | O::SettlePushes(_) | O::AckMail(_)
             // Settings, certificates, clocks, membership and backups.
             | O::ChangeSettings(_) | O::UpdateAcme(_) | O::RenewNode(_) | O::AdvanceClock(_)
+            | O::RequestRotation(_) | O::RotateKeys(_) | O::MarkExposedTotp(_) | O::RecordNodeKey(_)
             | O::RaiseLevel(_) | O::Bootstrap(_) | O::CreateJoinToken(_) | O::WithdrawJoinToken(_) | O::RetireNode(_)
             | O::ReportBackup(_) | O::ReportErasure(_) | O::StartTimeline(_) => true,
             O::CreateInvitation(it) => it.is_operator,
@@ -395,7 +404,7 @@ pub enum Reply {
         /// The top-level comment of the thread.
         reply_to: CommentId,
     },
-    /// The id of a report or an action.
+    /// The id of a report, an action or a key rotation.
     Recorded {
         id: u64,
     },

@@ -82,6 +82,8 @@ pub enum Event {
     NodeAdmitted,
     NodeRetired,
     NodeRenewed,
+    /// The issuer key, or the recorded keys of a node, have changed.
+    NodeKeysChanged,
     SettingsChanged,
 
     // Privacy.

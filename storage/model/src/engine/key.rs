@@ -14,6 +14,7 @@ use smallvec::SmallVec;
 
 use self::row::keys;
 pub use self::row::{Export, Owner, Paging, Row, describe};
+use crate::account::CodeHash;
 use crate::account::Recovery;
 use crate::account::alert::Mail;
 use crate::account::methods::LoginMethods;
@@ -25,6 +26,7 @@ use crate::account::token::TokenHash;
 use crate::cluster::acme::AcmeState;
 use crate::cluster::backup::BackupStatus;
 use crate::cluster::bucket::Bucket;
+use crate::cluster::secrets::{NodeKey, Rotation};
 use crate::cluster::timeline::Timeline;
 use crate::cluster::traffic::Traffic;
 use crate::cluster::{Identity, Node, Renewal};
@@ -411,4 +413,13 @@ keys! {
     0xf6 DeletedMessage { user: UserId, message: MessageId } => Message [User, Deleted];
     /// Deleted messages by the age of their copies.
     0xf7 DeletedAge { since: Timestamp, user: UserId, message: MessageId } => () [Custom, Deleted];
+
+    /// The keys that have replaced the cluster's first ones. This key and the following ones exist from level 12 on.
+    0xfe00 RotatedKeys {} => Rotation [Global, Secret];
+    /// The latest two keys of a node's certificates, newest first.
+    0xfe01 KeysOfNode { node: NodeId } => Vec<NodeKey> [Global, Impersonal];
+    /// A user whose TOTP secret is older than a key rotation.
+    0xfe02 ExposedTotp { user: UserId } => () [Custom, File("account.json")];
+    /// The hash of the export link of a session.
+    0xfe03 ExportLink { user: UserId, token: TokenHash } => CodeHash [Custom, Secret];
 }

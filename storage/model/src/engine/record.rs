@@ -120,6 +120,9 @@ records! {
     // Automatic HTTPS.
     crate::cluster::acme::AcmeState,
 
+    // Key rotation.
+    crate::cluster::secrets::Rotation, Vec<crate::cluster::secrets::NodeKey>, crate::account::CodeHash,
+
     // The admin area.
     Vec<u8>, crate::moderation::admin::Warnings,
 

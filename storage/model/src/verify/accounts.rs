@@ -1,4 +1,4 @@
-//! Checks session origins, recovery data, login methods and avatars.
+//! Checks session origins, recovery data, login methods, records about secrets, and avatars.
 use super::Audit;
 use crate::account::methods::{self, LoginMethods, PASSKEYS_MAX};
 use crate::account::profile::{AvatarId, avatar_tag};
@@ -29,7 +29,34 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         );
     }
     methods(audit)?;
+    secrets(audit)?;
     avatars(audit)
+}
+
+fn secrets<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list((), None) {
+        let (key @ key::ExportLink { user, token }, _) = entry?;
+        audit.expect_that(
+            &key,
+            &key::Session { token },
+            "a session of this user",
+            move |it| it.user == user,
+        )?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key::ExposedTotp { user }, ()) = entry?;
+        let has_totp = methods::of(audit.view, user)?.totp.is_some();
+        audit.compare(
+            || format!("user {user} has the exposed TOTP secret"),
+            &has_totp,
+            &true,
+        );
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::KeysOfNode { node }, _) = entry?;
+        audit.expect_that(&key, &key::Member { node }, "a node", |_| true)?;
+    }
+    Ok(())
 }
 
 /// Uses no lookup that would report a record, because that has secrets.

@@ -98,6 +98,7 @@ fn world() -> World {
     world.run("", crate::acme::update(1));
     crate::admin::add_data(&mut world, users[1]);
     crate::login::add_data(&mut world, users[0]);
+    crate::secrets::add_data(&mut world);
     crate::abuse::add_data(&mut world, users[1], videos[3]);
 
     world
@@ -265,6 +266,7 @@ const ALONE: &[&str] = &[
     "ReplacedBlob",
     "Request",
     "RetiredBlob",
+    "RotatedKeys",
     "Transcoding",
     "Transcribing",
     "UsedKey",
@@ -277,6 +279,9 @@ const OPTIONAL: &[&str] = &[
     "FailedJob",
     "BeforeAction",
     "CopiedText",
+    "ExportLink",
+    "ExposedTotp",
+    "KeysOfNode",
     "FeedOf",
     "FolderOf",
     "MutedWordsOf",
@@ -462,7 +467,7 @@ fn every_stray_key_is_found() {
         }
         // Another owner, which does not exist, and another last part.
         let last = key.len() - 1;
-        for (place, bits) in [(1, 0x40), (last, 0x01)] {
+        for (place, bits) in [(row.tag.len(), 0x40), (last, 0x01)] {
             let mut stray = key.to_vec();
             stray[place] ^= bits;
             if memory.pairs().any(|(key, _)| key == stray) {

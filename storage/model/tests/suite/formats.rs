@@ -167,6 +167,7 @@ fn records_are_encoded_as_before() {
     crate::details::records(&mut out);
     crate::login::records(&mut out);
     interaction_records(&mut out);
+    crate::secrets::records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()

@@ -31,6 +31,7 @@ mod rebootstrap;
 mod samples;
 mod saved;
 mod scripts;
+mod secrets;
 mod site;
 mod time;
 mod upload;

@@ -213,6 +213,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.push(crate::viewing::record_plays(VideoId(2), UserId(4)));
     operations.extend(crate::comments::operations(VideoId(2), CommentId(3), true));
     operations.extend(crate::messages::operations(UserId(4), MessageId(300), true));
+    operations.extend(crate::secrets::numbered(300));
     operations
 }
 

@@ -163,6 +163,7 @@ impl Client {
                 18 => self.publish(node).await,
                 19 => self.read_published(node).await,
                 20 => self.claim_name(node).await,
+                21 if self.rng.below(12) == 0 => self.rotate_keys(node).await,
                 21 => self.change_settings(node).await,
                 22 => self.listen(node).await,
                 23 => self.restrict(node).await,

@@ -1,7 +1,8 @@
 //! An operator that changes the login lifetime, which each registration reads when it is applied. If two
-//! nodes used different values, their states would diverge and violate an invariant.
+//! nodes used different values, their states would diverge and violate an invariant. It also rotates the keys.
 use std::time::Duration;
 
+use model::cluster::secrets::RequestRotation;
 use model::cluster::setting::{self, ChangeSettings, SettingEdit};
 use model::engine::command::{Operation, Reply};
 use raft::interface::{Consistency, Written};
@@ -12,6 +13,18 @@ use super::stage::proposal;
 const LIFETIME: &str = "token.lifetime_days";
 
 impl Client {
+    /// Requests a key rotation. The cluster does not count as converged until it has completed one after that.
+    pub(super) async fn rotate_keys(&mut self, node: u64) {
+        let proposal = proposal(&mut self.rng, RequestRotation {}.into());
+        if let Some(Ok(Written {
+            reply: Reply::Recorded { .. },
+            ..
+        })) = self.propose(node, proposal).await
+        {
+            self.context.watch.count(|coverage| coverage.rotations += 1);
+        }
+    }
+
     /// Changes the setting, unless another client changes it meanwhile.
     pub(super) async fn change_settings(&mut self, node: u64) {
         let timeout = Duration::from_millis(self.context.run_config.write_timeout_ms);

@@ -47,6 +47,8 @@ pub struct Coverage {
     pub memberships: u64,
     /// Changes of a setting of the cluster.
     pub settings: u64,
+    /// Acknowledged requests for a key rotation.
+    pub rotations: u64,
     /// Videos that got their renditions.
     pub transcodes: u64,
     /// The highest view count that was read.

@@ -6,6 +6,7 @@ use checkers::history::{self, Action, Event, Kind};
 use checkers::verdict::Verdict as Checked;
 use checkers::{counter, graph, ordered_log, register, set_full, unique, visibility};
 use harness::rng::Rng;
+use model::cluster::secrets;
 use model::engine::level::{self, LATEST};
 use model::privacy::purge;
 use raft::interface::Role;
@@ -93,7 +94,14 @@ impl World {
             };
             let level = host.map(|host| host.disk.state.read().map(|it| level::of(&it.view)));
             let is_raised = matches!(level, Some(Ok(Ok(LATEST))));
+            let keys = host.map(|host| {
+                host.disk
+                    .state
+                    .read()
+                    .and_then(|it| secrets::rotation(&it.view))
+            });
             is_raised
+                && matches!(keys, Some(Ok(keys)) if !keys.is_pending())
                 && status.leader.map(|id| id.0) == Some(leader)
                 && status.is_recovered
                 && status.role != Role::Outside

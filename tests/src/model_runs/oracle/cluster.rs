@@ -1,5 +1,7 @@
 //! The oracle's rules for first, join tokens, nodes and settings.
 use model::account::token::TokenHash;
+use model::cluster::RenewNode;
+use model::cluster::secrets::RecordNodeKey;
 use model::cluster::setting::ChangeSettings;
 use model::engine::command::{Operation, Reply};
 use model::error::Rejection;
@@ -48,8 +50,9 @@ impl Oracle {
             }
             Operation::MarkBucket(_) | Operation::ClaimBucket(_) => Ok(Reply::Done),
             Operation::ReportErasure(_) | Operation::UpdateAcme(_) => Ok(Reply::Done),
-            Operation::RenewNode(it) => {
-                let retired = self.member(it.node).filter(|is_retired| !**is_retired);
+            Operation::RenewNode(RenewNode { node, .. })
+            | Operation::RecordNodeKey(RecordNodeKey { node, .. }) => {
+                let retired = self.member(*node).filter(|is_retired| !**is_retired);
                 retired.map(|_| Reply::Done).ok_or(Rejection::NodeNotFound)
             }
             Operation::WithdrawJoinToken(it) => {

@@ -1,4 +1,5 @@
 //! Certificates and join tokens: which are rejected, and which remain valid.
+use std::path::Path;
 use std::sync::Arc;
 
 use base64::Engine as _;
@@ -25,8 +26,8 @@ const PEEK: Service = Service {
 };
 
 /// What a thief finds in a copy of a node's data directory.
-fn stolen(node: &Node) -> NodeIdentity {
-    let text = std::fs::read(node.data.join("identity.json")).expect("an identity");
+pub(crate) fn stolen(data: &Path) -> NodeIdentity {
+    let text = std::fs::read(data.join("identity.json")).expect("an identity");
     let kept: Value = serde_json::from_slice(&text).expect("JSON");
     let bytes = |name: &str| {
         let text = kept[name].as_str().expect("text");
@@ -42,7 +43,7 @@ fn stolen(node: &Node) -> NodeIdentity {
 }
 
 /// Opens an endpoint with a stolen identity.
-fn impostor(identity: &NodeIdentity) -> Arc<Endpoint> {
+pub(crate) fn impostor(identity: &NodeIdentity) -> Arc<Endpoint> {
     let bound = Endpoint::bind(Options {
         listen: "127.0.0.1:0".parse().expect("an address"),
         advertise: None,
@@ -52,7 +53,7 @@ fn impostor(identity: &NodeIdentity) -> Arc<Endpoint> {
     bound.expect("bound")
 }
 
-async fn peek(thief: &Endpoint, node: &Node, number: u64) -> Result<Bytes, Error> {
+pub(crate) async fn peek(thief: &Endpoint, node: &Node, number: u64) -> Result<Bytes, Error> {
     thief.set_address(PeerId(number), node.cluster);
     let requested = thief.request(PeerId(number), PEEK, Bytes::new(), TIMEOUT);
     requested.await
@@ -68,7 +69,7 @@ fn command(node: &Node, command: &[&str]) -> (bool, String) {
 async fn a_revoked_node_is_rejected_by_every_other() {
     let mut cluster = Cluster::start(3).await;
     let gone = (cluster.leader().await + 1) % 3;
-    let identity = stolen(&cluster.nodes[gone]);
+    let identity = stolen(&cluster.nodes[gone].data);
     cluster.kill(gone);
     let others: Vec<usize> = (0..3).filter(|n| *n != gone).collect();
     let thief = impostor(&identity);
@@ -86,7 +87,7 @@ async fn a_revoked_node_is_rejected_by_every_other() {
         "{output}"
     );
     assert!(
-        output.contains("It was a voter") && output.contains("keys of the bucket"),
+        output.contains("were replaced") && output.contains("keys of the bucket"),
         "{output}"
     );
     let token = requested.admin("token").expect("a token");
@@ -124,7 +125,7 @@ async fn a_revoked_node_is_rejected_by_every_other() {
 /// Waits until the node's certificate was renewed at least `times` times.
 pub(crate) async fn renewed(node: &Node, times: u64) {
     wait::until(&format!("renewal {times}"), TIMEOUT, || async {
-        let renewals = renewals_of(&stolen(node).certificate);
+        let renewals = renewals_of(&stolen(&node.data).certificate);
         renewals
             .is_ok_and(|renewals| renewals >= times)
             .then_some(())
@@ -144,7 +145,7 @@ async fn slow_certificates_renew_themselves_and_old_ones_are_rejected() {
     })
     .await;
     let login = cluster.nodes[0].client().register("anna").await;
-    let first = stolen(&cluster.nodes[2]);
+    let first = stolen(&cluster.nodes[2].data);
     // Before the second round all certificates expire while the nodes are off.
     for (times, days) in [(1, 40), (2, 40 + 200)] {
         for (n, clock) in clocks.iter().enumerate() {

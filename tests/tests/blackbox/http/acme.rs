@@ -213,10 +213,12 @@ async fn slow_a_cluster_orders_one_certificate_and_explains_a_failure() {
     assert_eq!(pebble.served(&cluster.nodes[learner], &[]).await, first);
     assert_eq!(pebble.count(ISSUED), 1);
 
-    // Like a restored cluster, this one now has another seal key.
-    let seal = format!("\"{}\"", "A".repeat(43) + "=");
-    std::fs::write(data.join("seal.json"), seal).expect("written");
+    // A key rotation, like a restore, replaces the seal key.
     cluster.run(0);
+    let rotate = || async { cluster.nodes[0].admin("rotate-keys").ok() };
+    let rotated = wait::until("a key rotation", TIMEOUT, rotate).await;
+    let copy = std::fs::read_to_string(rotated["https_file"].as_str().expect("a path"));
+    assert_eq!(copy.expect("the old pair"), pem);
     let second = pebble.served(&cluster.nodes[learner], &first).await;
     assert_eq!(pebble.served(&cluster.nodes[0], &first).await, second);
 }

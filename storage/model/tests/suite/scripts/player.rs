@@ -337,6 +337,7 @@ impl Player {
             }
             .into(),
             _ => crate::login::operation(word, args, user)
+                .or_else(|| crate::secrets::operation(word, args.number("n").unwrap_or(0)))
                 .unwrap_or_else(|| self.social_operation(word, args)),
         }
     }
