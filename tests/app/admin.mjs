@@ -65,7 +65,8 @@ await ada.open("#/moderation");
 await ada.link("Add a second factor").click();
 await ada.button("Add: Passkey").click();
 await ada.submit({ Password: PASSWORD });
-await ada.press("Create passkey");
+await ada.button("Create passkey").click();
+await ada.press("I’ve saved them");
 await ada.sees("Passkey for localhost");
 
 console.log("opens registration, undoes that, and closes it");

@@ -41,7 +41,10 @@ await step("ada adds a passkey, which the learner verifies", async () => {
   await ada.submit({ Password: PASSWORD });
   await ada.field("Name").fill("My phone");
   await look("new-passkey");
-  await ada.press("Create passkey");
+  await ada.button("Create passkey").click();
+  await ada.sees("Your earlier codes no longer work.");
+  await look("new-codes");
+  await ada.press("I’ve saved them");
   await ada.sees("Passkey for site.localhost");
 });
 

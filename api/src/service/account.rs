@@ -77,6 +77,15 @@ pub(crate) async fn replace_recovery_codes(
     password: Input<'_>,
 ) -> Result<Vec<String>, ApiError> {
     let verified_hash = confirm_password(call, caller, password).await?;
+    issue_recovery_codes(call, caller, verified_hash).await
+}
+
+/// Like [`replace_recovery_codes`], for a caller whose password is `verified_hash`.
+pub(crate) async fn issue_recovery_codes(
+    call: &Call,
+    caller: Caller,
+    verified_hash: String,
+) -> Result<Vec<String>, ApiError> {
     let new = codes::recovery_set(&*call.app.parts.random);
     let set = SetRecoveryCodes {
         verified_hash,

@@ -71,20 +71,33 @@ pub(crate) async fn begin_session(
     })
 }
 
-/// Changes a login method of the caller, whose password is `verified_hash`.
+/// Changes a login method of the caller, whose password is `verified_hash`. Returns the new recovery codes if this adds
+/// the first second factor, and otherwise none.
 pub(crate) async fn change(
     call: &Call,
     caller: Caller,
     verified_hash: String,
     change: MethodChange,
-) -> Result<(), ApiError> {
+) -> Result<Vec<String>, ApiError> {
     let change = ChangeLoginMethod {
-        verified_hash,
+        verified_hash: verified_hash.clone(),
         change,
     };
-    call.write(Some(caller.token), change.into()).await?;
+    let written = call.write(Some(caller.token), change.into()).await?;
     tracing::info!(target: "audit", user = caller.user.0, "a login method was changed");
-    Ok(())
+    if !matches!(written.reply, Reply::SessionsEnded { .. }) {
+        return Ok(Vec::new());
+    }
+    // The factor is active. After an error response, its owner might discard it and be locked out.
+    let issued = super::account::issue_recovery_codes(call, caller, verified_hash).await;
+    Ok(issued.unwrap_or_else(|error| {
+        tracing::warn!(
+            user = caller.user.0,
+            ?error,
+            "could not issue recovery codes for a new second factor"
+        );
+        Vec::new()
+    }))
 }
 
 async fn second_factor(

@@ -61,9 +61,9 @@ struct SecurityReset {
 }
 
 #[derive(Serialize, ToSchema)]
-struct RecoveryCodes {
+pub(super) struct RecoveryCodes {
     /// Each code can once reset the password, or replace a second factor. They are shown only here.
-    recovery_codes: Vec<String>,
+    pub(super) recovery_codes: Vec<String>,
 }
 
 #[derive(Deserialize, ToSchema)]

@@ -9,7 +9,7 @@ use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service::login::{self, passkey, totp};
 use crate::service::session::Caller;
 use crate::service::text::{Input, check_line};
-use crate::v1::account::PasswordConfirmation;
+use crate::v1::account::{PasswordConfirmation, RecoveryCodes};
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::scalar::Time;
 use crate::v1::session::{self, Login};
@@ -88,6 +88,10 @@ pub(super) struct Passkey {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, format = DateTime, nullable = false)]
     last_used_at: Option<Time>,
+    /// Only in the response that adds the account's first second factor. They replace all earlier codes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    recovery_codes: Option<Vec<String>>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -122,16 +126,18 @@ pub(super) async fn begin_totp(call: V1Call) -> HandlerResult {
 
 /// Activate the authenticator app
 ///
-/// An account's first second factor ends its other sessions, and its API tokens with the scope `moderate`.
+/// An account's first second factor ends its other sessions, its API tokens with the scope `moderate`, and all its
+/// recovery, reset and verification codes. The response then has new recovery codes. The list is empty for a further
+/// factor, and if the codes could not be stored.
 #[utoipa::path(
     put, path = "/v1/me/totp", tag = "login", request_body = TotpCode,
-    responses((status = 204, description = "Logins now need a code"))
+    responses((status = 200, description = "Logins now need a code", body = RecoveryCodes))
 )]
 pub(super) async fn activate_totp(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let TotpCode { code } = call.json()?;
-    totp::activate(&call, caller, &code).await?;
-    Ok(NoContent.into_response())
+    let recovery_codes = totp::activate(&call, caller, &code).await?;
+    Ok(ok(&RecoveryCodes { recovery_codes }))
 }
 
 /// Remove the authenticator app
@@ -173,8 +179,12 @@ pub(super) async fn create_passkey(call: V1Call) -> HandlerResult {
         Input::new("ceremony", &new.ceremony),
         check_name(&new.name)?,
     );
-    let passkey = passkey::register(&call, caller, ceremony, &new.credential, name).await?;
-    Ok(created(&Passkey::from(passkey)))
+    let (passkey, codes) =
+        passkey::register(&call, caller, ceremony, &new.credential, name).await?;
+    Ok(created(&Passkey {
+        recovery_codes: Some(codes).filter(|it| !it.is_empty()),
+        ..passkey.into()
+    }))
 }
 
 /// List your passkeys
@@ -252,6 +262,7 @@ impl From<methods::Passkey> for Passkey {
             domain: stored.domain,
             created_at: Time(stored.created),
             last_used_at: stored.last_used.map(Time),
+            recovery_codes: None,
         }
     }
 }

@@ -38,6 +38,8 @@ struct Scene {
     clock: Arc<SkippingClock>,
     anna: Api,
     secret: String,
+    /// The recovery codes from before the activation, and from its response.
+    codes: [Value; 2],
 }
 
 impl Scene {
@@ -60,6 +62,7 @@ impl Scene {
             clock,
             anna,
             secret,
+            codes: Default::default(),
         };
         // An unfinished enrolment locks nobody out.
         scene.log_in("").await.is(201);
@@ -67,8 +70,10 @@ impl Scene {
         activate(scene.code(2))
             .await
             .problem(403, "invalid_code", "code");
-        activate(scene.code(-1)).await.is(204);
-        scene
+        let password = json!({"password": "secret-anna"});
+        let old = scene.anna.send("POST /me/recovery-codes", password).await;
+        let codes = [old.is(201), activate(scene.code(-1)).await.is(200)];
+        Self { codes, ..scene }
     }
 
     fn code(&self, steps: i64) -> String {
@@ -129,12 +134,9 @@ async fn every_login_needs_the_second_factor_once() {
     douyin(&code).await.rejected(2009);
     douyin(&scene.code(1)).await.ok();
 
-    let password = json!({"password": "secret-anna"});
-    let codes = scene
-        .anna
-        .send("POST /me/recovery-codes", password)
-        .await
-        .is(201);
+    let [old, codes] = &scene.codes;
+    let old = old["recovery_codes"][0].as_str().unwrap();
+    scene.log_in(old).await.is(403);
     let [first, second] = [0, 1].map(|at| codes["recovery_codes"][at].as_str().unwrap());
     let reset = json!({"name": "anna", "code": first, "new_password": "secret-anna"});
     scene

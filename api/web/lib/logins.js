@@ -20,7 +20,7 @@ export function beginPasskey(password) {
 
 export async function addPasskey({ options, ceremony }, name) {
   const credential = await askAuthenticator("create", options);
-  await call("POST", "me/passkeys", { body: { ceremony, credential, name }, ...SLOW });
+  return call("POST", "me/passkeys", { body: { ceremony, credential, name }, ...SLOW });
 }
 
 /** Leaves for the provider, which returns to `#/oidc`. `purpose` is `login`, `link` or `confirm`. */

@@ -9,6 +9,7 @@ import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { day, moment } from "../lib/times.js";
+import { Codes } from "../ui/codes.js";
 import { Dialog } from "../ui/dialog.js";
 import { CodeField, Field, Form, OwnPassword } from "../ui/form.js";
 import { html } from "../ui/html.js";
@@ -27,10 +28,20 @@ export function LoginMethods({ me }) {
   const provider = useStore(site)?.oidc_provider;
   const reload = () => Promise.all([passkeys.more(), loadMe()]);
   const add = (Steps, title) => () => {
-    const done = async (notice) => {
-      await reload();
-      closeModal();
-      showNotice(t(notice));
+    const done = async (notice, { recovery_codes: codes = [] }) => {
+      const close = () => {
+        closeModal();
+        showNotice(t(notice));
+      };
+      if (codes.length === 0) return reload().then(close);
+      // The codes are shown only once, so they must not depend on a further request.
+      modal.value = html`
+        <${Dialog} title=${t("saveCodes")} icon="key" onClose=${close} isSticky key="codes">
+          <p class="note"><${Icon} name="shield" />${t("codesRenewed")}</p>
+          <${Codes} name=${me.name} codes=${codes} onDone=${close} />
+        <//>
+      `;
+      await attempt(reload);
     };
     modal.value = html`<${Dialog} title=${t(title)} isSticky><${Steps} onDone=${done} /><//>`;
   };
@@ -100,7 +111,7 @@ function NewPasskey({ onDone }) {
   const [challenge, setChallenge] = useState(null);
   if (!challenge) return html`<${Confirmation} onSubmit=${(password) => beginPasskey(password).then(setChallenge)} />`;
   return html`
-    <${Form} action=${t("createPasskey")} onSubmit=${({ name }) => addPasskey(challenge, name).then(() => onDone("passkeyAdded"))}>
+    <${Form} action=${t("createPasskey")} onSubmit=${({ name }) => addPasskey(challenge, name).then((added) => onDone("passkeyAdded", added))}>
       <p class="hint">${t("createPasskeyHint")}</p>
       <${Field} label=${t("label")} name="name" required maxlength="100" defaultValue=${deviceOf(navigator.userAgent)} />
     <//>
@@ -114,7 +125,7 @@ function NewTotp({ onDone }) {
   const { secret, uri, qr_code: rows } = enrolment;
   const path = rows.flatMap((row, y) => [...row.matchAll(/1+/g)].map((run) => `M${run.index} ${y}h${run[0].length}v1H${run.index}z`));
   const side = rows.length + 2 * MARGIN;
-  const activate = ({ code }) => call("PUT", "me/totp", { body: { code }, ...SLOW }).then(() => onDone("totpAdded"));
+  const activate = ({ code }) => call("PUT", "me/totp", { body: { code }, ...SLOW }).then((added) => onDone("totpAdded", added ?? {}));
   return html`
     <${Form} action=${t("turnOn")} onSubmit=${activate}>
       <p class="hint">${t("scanHint")}</p>

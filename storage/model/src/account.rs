@@ -25,6 +25,7 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::UserId;
+use crate::moderation::admin;
 use crate::time::Timestamp;
 
 const HOUR_MS: u64 = 60 * 60 * 1000;
@@ -77,6 +78,13 @@ impl Recovery {
         let last = self.verifications.last();
         self.pending_email.is_some() && last.is_some_and(|it| it.matches(code, now))
     }
+
+    /// Ends the reset codes, and the verification of a new address.
+    fn cancel_pending(&mut self) {
+        self.resets.clear();
+        self.operator_reset = None;
+        self.pending_email = None;
+    }
 }
 
 impl ExpiringCode {
@@ -98,7 +106,7 @@ pub struct ChangePassword {
 }
 
 /// The actor ends every way into the account that a thief may have: the password, all codes, the other login
-/// methods, all sessions with their push subscriptions, all API tokens, and the account's invitations.
+/// methods, all sessions with their push subscriptions, all API tokens, and its invitations and reset links.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecureAccount {
     pub verified_hash: String,
@@ -191,7 +199,7 @@ impl SecureAccount {
         };
         set_password(tx, user, self.password_hash, recovery)?;
         methods::remove_all(tx, user)?;
-        registration::withdraw_all(tx, user)?;
+        withdraw_grants(tx, user)?;
         let sessions = token::end_sessions(tx, user, |_| true)?;
         Ok(Reply::SessionsEnded { sessions })
     }
@@ -279,6 +287,9 @@ impl ResetPassword {
         {
             recovery = Recovery::default();
             methods::remove_all(tx, self.user)?;
+            if tx.has_v0_11() {
+                withdraw_grants(tx, self.user)?;
+            }
         }
         Alert::PasswordReset.send(tx, self.user)?;
         recovery.codes.retain(|code| *code != self.code);
@@ -320,6 +331,15 @@ pub(crate) fn verified_actor(
     Ok(user)
 }
 
+/// Ends the access that `user` has given to others: invitations and reset links.
+fn withdraw_grants(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+    registration::withdraw_all(tx, user)?;
+    if tx.db.has(&key::Staff { user })? {
+        admin::cancel_reset_links(tx, |by, _| by == Some(user))?;
+    }
+    Ok(())
+}
+
 /// Stores a new password, and cancels whatever a holder of the old one may have started.
 fn set_password(
     tx: &mut Transaction<'_, impl View>,
@@ -332,9 +352,7 @@ fn set_password(
         ..of(&tx.db, user)?
     };
     tx.db.put(&key::AccountOf { user }, &account);
-    recovery.resets.clear();
-    recovery.operator_reset = None;
-    recovery.pending_email = None;
+    recovery.cancel_pending();
     store(tx, user, &recovery)?;
     let mut methods = methods::of(&tx.db, user)?;
     (methods.is_passwordless, methods.pending_totp) = (false, None);

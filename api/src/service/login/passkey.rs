@@ -83,14 +83,14 @@ pub(crate) async fn begin_registration(
     })
 }
 
-/// Stores the passkey that the authenticator has created.
+/// Stores the passkey that the authenticator has created. Also returns the codes of [`login::change`].
 pub(crate) async fn register(
     call: &Call,
     caller: Caller,
     ceremony: Input<'_>,
     credential: &str,
     name: String,
-) -> Result<methods::Passkey, ApiError> {
+) -> Result<(methods::Passkey, Vec<String>), ApiError> {
     let view = call.read_behind_barrier().await?.view;
     let hash = account::password_hash(&view, caller.user)?.ok_or(Code::TokenInvalid)?;
     let ceremony = Ceremony::verify(&view, &registration_purpose(caller, &hash), ceremony)?;
@@ -108,8 +108,7 @@ pub(crate) async fn register(
         last_used: None,
     };
     let change = MethodChange::AddPasskey(passkey.clone(), ceremony.challenge);
-    login::change(call, caller, hash, change).await?;
-    Ok(passkey)
+    Ok((passkey, login::change(call, caller, hash, change).await?))
 }
 
 /// Begins a login. It writes nothing, and names no account.

@@ -38,8 +38,12 @@ pub(crate) async fn begin(
     Ok((text, uri))
 }
 
-/// Activates the pending secret if `code` belongs to it.
-pub(crate) async fn activate(call: &Call, caller: Caller, code: &str) -> Result<(), ApiError> {
+/// Activates the pending secret if `code` belongs to it. Returns the codes of [`login::change`].
+pub(crate) async fn activate(
+    call: &Call,
+    caller: Caller,
+    code: &str,
+) -> Result<Vec<String>, ApiError> {
     let view = call.read_behind_barrier().await?.view;
     // This session may be a thief's, who could only activate the secret that the owner has just requested.
     let pending = methods::of(&view, caller.user)?.pending_totp;

@@ -66,6 +66,9 @@ pub struct ExternalIdentity {
 }
 
 /// The actor changes a login method.
+///
+/// The reply is `SessionsEnded` exactly if this adds the first second factor. From level 12 on, that also ends all
+/// recovery, reset and verification codes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeLoginMethod {
     pub verified_hash: String,
@@ -143,6 +146,15 @@ impl ChangeLoginMethod {
         }
         if old.has_second_factor() || !new.has_second_factor() {
             return Ok(Reply::Done);
+        }
+        if tx.has_v0_11() {
+            // The password alone sufficed to obtain these, and a recovery code now replaces the second factor.
+            let mut recovery = account::recovery(&tx.db, user)?;
+            recovery.codes.clear();
+            recovery.cancel_pending();
+            account::store(tx, user, &recovery)?;
+            new.pending_totp = None;
+            store(tx, user, &new)?;
         }
         // From now on, whatever can act as staff has passed the second factor.
         let mut ended = token::all(&tx.db, user)?;

@@ -252,6 +252,7 @@ pub(crate) fn set_standing(
         tx.db.put(&key, &record);
         tx.emit(Event::StandingChanged { user, old, new });
         crate::moderation::role::track(tx, user, new)?;
+        crate::moderation::admin::follow_standing(tx, user, old, new)?;
     }
     Ok(())
 }

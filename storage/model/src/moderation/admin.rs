@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::action::{Action, Measure};
 use super::{Subject, Target, enforce, role};
 use crate::account::alert::Alert;
-use crate::account::{CodeHash, IssueResetCode};
+use crate::account::{self, CODE_LIFETIME_MS, CodeHash, IssueResetCode};
 use crate::cluster::setting::ChangeSettings;
 use crate::engine::command::Reply;
 use crate::engine::key;
@@ -16,7 +16,7 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{UserId, VideoId};
-use crate::privacy::visibility::{Role, UserState};
+use crate::privacy::visibility::{Role, Standing, UserState};
 use crate::time::{self, Timestamp};
 use crate::video;
 use crate::video::ladder::QueueJobs;
@@ -79,6 +79,50 @@ pub(crate) fn icon_hash(view: &impl View) -> Result<Option<u64>, Fault> {
             hash.unwrap_or(0) ^ slot::fnv1a(&png).wrapping_add(side),
         ))
     })
+}
+
+/// Ends the reset links that could no longer be created: those by a former admin, and those for new staff.
+pub(crate) fn follow_standing(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    old: Standing,
+    new: Standing,
+) -> Result<(), Fault> {
+    let is_admin = |it: Standing| it.role == Role::Admin && it.state == UserState::Active;
+    if is_admin(old) && !is_admin(new) {
+        cancel_reset_links(tx, |by, _| by == Some(user))?;
+    } else if old.role == Role::User && new.role > Role::User {
+        cancel_reset_links(tx, |_, owner| owner == user)?;
+    }
+    Ok(())
+}
+
+/// From level 12 on, ends the operator's code of each user with a recent reset link that `is_ended` selects by its
+/// creator and its user. Reads the audit log of the last [`CODE_LIFETIME_MS`].
+pub(crate) fn cancel_reset_links(
+    tx: &mut Transaction<'_, impl View>,
+    is_ended: impl Fn(Option<UserId>, UserId) -> bool,
+) -> Result<(), Fault> {
+    if !tx.has_v0_11() {
+        return Ok(());
+    }
+    let mut users = Vec::new();
+    for entry in tx.db.list::<key::ActionById>((), None) {
+        let (key, action) = entry?;
+        // An id is at least the log time of its action.
+        if key.action.0.saturating_add(CODE_LIFETIME_MS) <= tx.now.0 {
+            break;
+        }
+        if action.measure == Measure::ResetLink && is_ended(action.by, action.target.user) {
+            users.push(action.target.user);
+        }
+    }
+    for user in users {
+        let mut recovery = account::recovery(&tx.db, user)?;
+        recovery.operator_reset = None;
+        account::store(tx, user, &recovery)?;
+    }
+    Ok(())
 }
 
 impl Administer {

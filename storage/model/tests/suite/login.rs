@@ -191,7 +191,7 @@ fn passkeys_and_api_tokens_are_limited_and_logins_displace_no_token() {
     assert_eq!(world.recount().differences, []);
 }
 
-fn parse(command: &str, user: UserId) -> Operation {
+pub(crate) fn parse(command: &str, user: UserId) -> Operation {
     let Some(Line::Command { word, args, .. }) = Line::parse(&format!("> {command}")) else {
         panic!("{command}");
     };

@@ -8,6 +8,7 @@ mod abuse;
 mod abuse_laws;
 mod acme;
 mod admin;
+mod codes;
 mod comments;
 mod corruption;
 mod deletion;

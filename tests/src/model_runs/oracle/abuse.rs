@@ -54,6 +54,12 @@ impl Oracle {
                 .map(|it| it.hash),
         );
         for (user, old) in before {
+            let is_demoted = self.role(user) < Role::Admin
+                && (old.role, old.state) == (Role::Admin, UserState::Active);
+            let is_promoted = old.role == Role::User && self.standing(user).role > Role::User;
+            self.end_reset_links(|by, owner| {
+                (is_demoted && by == user) || (is_promoted && owner == user)
+            });
             if self.role(user) == Role::User {
                 self.site.invitations.retain(|it| it.creator != Some(user));
             }

@@ -4,7 +4,7 @@ use model::account::{CodeHash, IssueResetCode, ResetPassword, SetEmail};
 use model::engine::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::UserId;
-use model::privacy::visibility::UserState;
+use model::privacy::visibility::{Role, UserState};
 use model::video::BlobRef;
 
 use super::login::Methods;
@@ -77,7 +77,7 @@ impl Oracle {
                     .email
                     .take_if(|email| Some(&*email) != it.kept_email.as_ref());
                 let user = user.id;
-                self.site.invitations.retain(|it| it.creator != Some(user));
+                self.end_grants(user);
                 return Ok(self.end(user, |_| true));
             }
             Operation::AckMail(_) => {}
@@ -114,13 +114,35 @@ impl Oracle {
         if !is_issued && !own.codes.contains(&it.code) {
             return Err(Rejection::InvalidCode);
         }
-        if own.from_operator.is_some_and(|(code, _)| code == it.code) {
+        let is_operators = own.from_operator.is_some_and(|(code, _)| code == it.code);
+        if is_operators {
             (own.codes, own.email, own.verification_mails) = (Vec::new(), None, Vec::new());
             own.methods = Methods::default();
         }
         own.codes.retain(|code| *code != it.code);
         user.set_password(&it.password_hash);
+        if is_operators && self.has_v0_11() {
+            self.end_grants(it.user);
+        }
         Ok(self.end(it.user, |_| true))
+    }
+
+    fn end_grants(&mut self, user: UserId) {
+        self.site.invitations.retain(|it| it.creator != Some(user));
+        let is_staff = self.standing(user).role > Role::User;
+        self.end_reset_links(|by, _| is_staff && by == user);
+    }
+
+    pub(super) fn end_reset_links(&mut self, is_ended: impl Fn(UserId, UserId) -> bool) {
+        for (id, by, owner) in self.site.reset_links.clone() {
+            if self.has_v0_11()
+                && id + DAY_MS > self.site.now
+                && is_ended(by, owner)
+                && let Ok(user) = self.user(owner)
+            {
+                user.account.from_operator = None;
+            }
+        }
     }
 
     pub(super) fn user(&mut self, id: UserId) -> Result<&mut User, Rejection> {
@@ -228,8 +250,12 @@ impl Oracle {
 impl User {
     fn set_password(&mut self, hash: &str) {
         hash.clone_into(&mut self.password);
-        self.account.from_operator = None;
         self.account.methods.is_passwordless = false;
+        self.cancel_pending();
+    }
+
+    pub(super) fn cancel_pending(&mut self) {
+        self.account.from_operator = None;
         self.account.methods.is_totp_pending = false;
         (self.account.pending, self.account.resets) = (None, Vec::new());
     }

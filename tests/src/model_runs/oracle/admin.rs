@@ -63,7 +63,10 @@ impl Oracle {
             }
         };
         if has_effect {
-            self.next_moderation_id(now);
+            let id = self.next_moderation_id(now);
+            if let Administer::ResetLink(user, _) = *it {
+                self.site.reset_links.push((id, by, user));
+            }
         }
         Ok(Reply::Done)
     }

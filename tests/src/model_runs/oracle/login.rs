@@ -80,7 +80,7 @@ impl Oracle {
                 let (user, old) = (user.id, user.account.methods.clone());
                 let new = self.changed(user, old.clone(), &it.change, fresh)?;
                 let is_first = new.is_strong() && !old.is_strong();
-                self.user(user)?.account.methods = new;
+                self.set_methods(user, new, is_first)?;
                 if is_first {
                     let scopes = self.scopes.clone();
                     let may_moderate = |token| {
@@ -141,6 +141,17 @@ impl Oracle {
             _ => fresh?,
         }
         Ok(Reply::Done)
+    }
+
+    fn set_methods(&mut self, user: UserId, new: Methods, is_first: bool) -> Result<(), Rejection> {
+        let ends_codes = is_first && self.has_v0_11();
+        let user = self.user(user)?;
+        user.account.methods = new;
+        if ends_codes {
+            user.account.codes.clear();
+            user.cancel_pending();
+        }
+        Ok(())
     }
 
     fn authenticate(&mut self, login: &Login, fresh: Result<(), Rejection>, now: u64) -> Expected {
