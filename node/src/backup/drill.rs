@@ -9,6 +9,7 @@ use serde::Deserialize;
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep};
 
+use crate::backup::latest::Repeat;
 use crate::backup::new_cluster::Restored;
 use crate::backup::plan::Selection;
 use crate::backup::restore::{self, RestoreParams, RestoreSource, Videos};
@@ -82,7 +83,8 @@ pub(crate) fn remove_leftovers(data: &Path) -> Result<()> {
     remove(&data.join(SCHEDULED))
 }
 
-fn remove(path: &Path) -> Result<()> {
+/// Removes a directory, if it exists.
+pub(super) fn remove(path: &Path) -> Result<()> {
     match std::fs::remove_dir_all(path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             Err(error).with_context(|| format!("removing {}", path.display()))
@@ -109,7 +111,7 @@ pub(crate) async fn run(
         access: source.access.clone(),
         videos: Videos::Verify,
         allow_incomplete: false,
-        is_exact: false,
+        repeat: Repeat::All,
         mib_per_s: Some(mib_per_s),
         spare_bytes: source.reserve.bytes(),
         zone: String::new(),

@@ -28,6 +28,7 @@ use transport::memory::{Hub, address_of};
 use transport::network::PeerId;
 
 use crate::backup::create::{self, BackupParams};
+use crate::backup::latest::Repeat;
 use crate::backup::ownership::NotOwner;
 use crate::backup::plan::Selection;
 use crate::backup::restore::{self, RestoreParams, RestoreSource, Videos};
@@ -342,7 +343,7 @@ impl World {
             access: BackupAccess::default(),
             videos: Videos::Skip,
             allow_incomplete: false,
-            is_exact: false,
+            repeat: Repeat::All,
             mib_per_s: None,
             spare_bytes: 0,
             zone: String::new(),

@@ -7,7 +7,8 @@
 //!   a node, and `health` reports the results.
 //! - Erasure: `expiry` deletes backups for the deadline, and `journal` stores the deletions that a restore repeats.
 //! - Reading: `plan` chooses a backup and log segments, `new_cluster` builds a new cluster from them, and `restore`
-//!   combines the two. `drill` is a test restore. `repair` rebuilds a single node in place.
+//!   combines the two. `latest` repeats later revocations. `drill` is a test restore.
+//!   `repair` rebuilds a single node in place.
 //! - Videos: `video_archive` copies new ones between backups, and `scrub` checks both copies.
 pub(crate) mod archive;
 pub(crate) mod catalog;
@@ -20,6 +21,7 @@ pub(crate) mod health;
 mod history_test;
 pub(crate) mod job;
 mod journal;
+pub(crate) mod latest;
 pub(crate) mod listing;
 pub(crate) mod manifest;
 pub(crate) mod new_cluster;

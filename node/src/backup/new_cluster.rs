@@ -35,7 +35,7 @@ use crate::random;
 
 /// There while a directory is incomplete. A restore that was interrupted can begin again in it.
 const UNFINISHED: &str = "restoring";
-/// The working copy of a stopped node that is restored.
+/// The working copy of a stopped node that is restored, or of the latest state in a backup location.
 pub(crate) const SOURCE: &str = "source";
 /// The size of one read from a log.
 const READ_BYTES: usize = 8 << 20;
@@ -113,6 +113,8 @@ pub(crate) struct Restored {
     pub(crate) moment: Moment,
     pub(crate) left_out: Option<LeftOut>,
     pub(crate) report: Report,
+    /// Lines that say which later changes were repeated, and which are not known.
+    pub(crate) summary: Vec<String>,
     /// Where the result differs from the request, or may do so.
     pub(crate) warnings: Vec<String>,
 }
@@ -278,6 +280,7 @@ impl NewDirectory {
             moment,
             left_out,
             report,
+            summary: Vec::new(),
             warnings: Vec::new(),
         })
     }

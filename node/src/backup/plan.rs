@@ -34,6 +34,7 @@ pub(crate) struct Plan {
     pub(crate) name: BackupName,
     pub(crate) manifest: BackupManifest,
     pub(crate) chain: Chain,
+    pub(crate) timeline: TimelineId,
     /// The highest timeline number in the location.
     pub(crate) latest_number: u32,
     /// What else the location offers.
@@ -64,7 +65,7 @@ async fn descendants(root: &BackupStore, all: &[(String, Catalog)], cluster: &st
             && timeline.ancestors.iter().any(|it| it.cluster_id == cluster)
         {
             notes.push(format!(
-                "cluster {other} was restored from this one. What was deleted or taken down there will reappear"
+                "cluster {other} was restored from this one. What was deleted, revoked or restricted there will return"
             ));
         }
     }
@@ -137,6 +138,7 @@ pub(crate) async fn plan(
         name,
         manifest,
         chain,
+        timeline: id,
         latest_number,
         notes,
         warnings,

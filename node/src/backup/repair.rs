@@ -262,6 +262,9 @@ impl Repair {
             report.users, report.videos, report.comments, report.messages
         ));
         lines.push(format!("Loss:   {loss}"));
+        if !self.is_complete() {
+            lines.push(format!("Note:   {}", super::latest::LOST_REVOCATIONS));
+        }
         let missing = videos::count_missing(&self.directory, &best.replayed.view()?)?;
         if missing > 0 {
             lines.push(format!(

@@ -10,7 +10,6 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures_util::TryStreamExt as _;
 use model::engine::level;
 use model::error::Fault;
-use model::privacy::journal::JournalEntry;
 use raft::quorum_recovery;
 use raft::rebootstrap::ReplayTarget;
 use rustix::fs::{FlockOperation, flock};
@@ -18,12 +17,13 @@ use storage::directory_owner::DirectoryOwner;
 use storage::state::StateStore as _;
 use tokio::task::block_in_place;
 
+use crate::backup::latest::{self, Repeat};
 use crate::backup::new_cluster::{self, LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
 use crate::backup::plan::{self, Plan, Selection};
 use crate::backup::store::{self, BackupAccess, BackupStore};
 use crate::backup::stored_file::{Checksum, StoredFile};
 use crate::backup::throttle::Throttle;
-use crate::backup::{create, journal, videos};
+use crate::backup::{create, drill, journal, videos};
 use crate::config::backup_location::BackupLocation;
 use crate::config::settings::Config;
 use crate::data::bucket::local::{self, VideoPlace};
@@ -41,8 +41,7 @@ pub(crate) struct RestoreParams {
     pub(crate) videos: Videos,
     /// Turns a shortfall from an error into a warning.
     pub(crate) allow_incomplete: bool,
-    /// Does not repeat the deletions and takedowns after the target.
-    pub(crate) is_exact: bool,
+    pub(crate) repeat: Repeat,
     /// How fast the backup is read; `None`: without a limit.
     pub(crate) mib_per_s: Option<u64>,
     /// This much has to stay free on the disk, for a node that runs there.
@@ -112,7 +111,8 @@ async fn from_backup(
         .mib_per_s
         .map_or_else(Throttle::unlimited, Throttle::new);
     (order.report)(&format!("verifying the backup in {location} …"));
-    let plan = plan::plan(&order.access.open(location)?, &order.selection, &throttle).await?;
+    let root = order.access.open(location)?;
+    let plan = plan::plan(&root, &order.selection, &throttle).await?;
     let Plan {
         store,
         name,
@@ -145,25 +145,19 @@ async fn from_backup(
         manifest.bytes() >> 20,
         chain.segments.len()
     ));
-    disk_space::check_space(data, manifest.bytes(), order.spare_bytes)?;
-    let directory = NewDirectory::begin(data)?;
-    for file in &manifest.files {
-        copy(store, file, &directory.0.state(), &throttle).await?;
-    }
-    let owner = DirectoryOwner {
-        cluster_id: manifest.cluster_id.clone(),
-        node: manifest.node,
-        incarnation: array(&manifest.incarnation)?,
-    };
-    let later = LaterEntries::Archived(store.clone(), chain.segments.clone());
-    let replayed = directory
-        .replay(owner, &later, ReplayTarget::Index(chain.end.index))
-        .await?;
-    if !order.is_exact {
-        let (later, gap) = journal::later_than(store, &replayed.view()?).await?;
-        warnings.extend(gap.map(|reason| order.tolerate(reason)).transpose()?);
-        repeat(&replayed, &later, order)?;
-    }
+    let (directory, replayed) = build(data, &plan, order, &throttle).await?;
+    let work = data.join(SOURCE);
+    let summary = repeat(
+        &root,
+        &plan,
+        &replayed,
+        &work,
+        order,
+        &throttle,
+        &mut warnings,
+    )
+    .await?;
+    drill::remove(&work)?;
     warnings.extend(match order.videos {
         Videos::Copy => copy_videos(&plan, &replayed, order, &directory.0).await?,
         _ => look_for_videos(&replayed, order, manifest.blob_lists.is_some()).await?,
@@ -173,20 +167,72 @@ async fn from_backup(
         .await?;
     Ok(Restored {
         left_out: chain.left_out,
+        summary,
         warnings,
         ..restored
     })
 }
 
-/// Applies the journal entries that are later than the restored moment.
-fn repeat(replayed: &Replayed, later: &[JournalEntry], order: &RestoreParams) -> Result<()> {
-    if !later.is_empty() {
-        (order.report)(&format!(
-            "applying {} later deletions and moderation decisions (--exact omits them) …",
-            later.len()
-        ));
+/// Builds the state that `plan` leads to in the directory `data`.
+async fn build(
+    data: &Path,
+    plan: &Plan,
+    order: &RestoreParams,
+    throttle: &Throttle,
+) -> Result<(NewDirectory, Replayed)> {
+    let (store, manifest) = (&plan.store, &plan.manifest);
+    disk_space::check_space(data, manifest.bytes(), order.spare_bytes)?;
+    let directory = NewDirectory::begin(data)?;
+    for file in &manifest.files {
+        copy(store, file, &directory.0.state(), throttle).await?;
     }
-    block_in_place(|| replayed.repeat(later))
+    let owner = DirectoryOwner {
+        cluster_id: manifest.cluster_id.clone(),
+        node: manifest.node,
+        incarnation: array(&manifest.incarnation)?,
+    };
+    let later = LaterEntries::Archived(store.clone(), plan.chain.segments.clone());
+    let target = ReplayTarget::Index(plan.chain.end.index);
+    let replayed = directory.replay(owner, &later, target).await?;
+    Ok((directory, replayed))
+}
+
+/// Runs [`latest::repeat`] with the location's journal, and with its latest state, which is built in `work`.
+async fn repeat(
+    root: &BackupStore,
+    plan: &Plan,
+    replayed: &Replayed,
+    work: &Path,
+    order: &RestoreParams,
+    throttle: &Throttle,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<String>> {
+    if order.repeat == Repeat::Nothing {
+        return latest::repeat(replayed, Vec::new(), None, order.repeat);
+    }
+    let (entries, gap) = journal::later_than(&plan.store, &replayed.view()?).await?;
+    warnings.extend(gap.map(|reason| order.tolerate(reason)).transpose()?);
+    let (mut unknown, mut built) = (Vec::new(), None);
+    let building = async {
+        let Some(selection) = latest::select(plan, replayed, &mut unknown).await? else {
+            return Ok(None);
+        };
+        (order.report)("reading the latest state, to repeat later revocations and restrictions …");
+        let last = plan::plan(root, &selection, throttle).await?;
+        if last.chain.end.index > replayed.moment.index {
+            built = Some(build(work, &last, order, throttle).await?);
+        }
+        anyhow::Ok(last.chain.shortfall)
+    };
+    if let Some(reason) = building.await.unwrap_or_else(|it| Some(format!("{it:#}"))) {
+        warnings.push(order.tolerate(format!(
+            "the latest state cannot be rebuilt ({reason}), so revoked credentials may work again, and restricted \
+             content may be visible"
+        ))?);
+    }
+    let view = built.as_ref().map(|it| it.1.view()).transpose()?;
+    let lines = block_in_place(|| latest::repeat(replayed, entries, view.as_ref(), order.repeat))?;
+    Ok([lines, unknown].concat())
 }
 
 /// Copies a file of the state, and checks what was written.
@@ -250,7 +296,7 @@ async fn copy_videos(
         format!(
             "{} videos and covers are missing or corrupt, also in the backups, so they may not play. After \
              the start, `yin verify --blobs --hashes` lists them. If they replaced files after the backup, restore \
-             to the backup's own --index to get the earlier files. The first one is {first:#}",
+             to the backup's own --index with --exact to get the earlier files. The first one is {first:#}",
             missing.len()
         )
     }))
@@ -329,17 +375,15 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -> Result<Re
     let later = LaterEntries::OfNode(stores.log.clone());
     let target = order.selection.target.unwrap_or(ReplayTarget::End);
     let replayed = directory.replay(identity.owner()?, &later, target).await?;
-    if !order.is_exact && replayed.left_out.is_some() {
+    let mut view = None;
+    if order.repeat != Repeat::Nothing && replayed.left_out.is_some() {
         // Only the log may have the later entries, so the working copy applies all of it.
         new_cluster::replay(stores.state.clone(), &later, ReplayTarget::End).await?;
-        let first = model::privacy::journal::length(&replayed.view()?)? + 1;
-        let view = stores.state.read()?.view;
-        let entries = model::privacy::journal::entries(
-            &view,
-            first..=model::privacy::journal::length(&view)?,
-        )?;
-        repeat(&replayed, &entries, order)?;
+        view = Some(stores.state.read()?.view);
     }
+    let summary =
+        block_in_place(|| latest::repeat(&replayed, Vec::new(), view.as_ref(), order.repeat))?;
+    drop(view);
     stores.close().await;
     fs::remove_dir_all(&copy).with_context(|| format!("removing {}", copy.display()))?;
 
@@ -357,6 +401,7 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -> Result<Re
     }
     let restored = directory.bootstrap(replayed, &order.zone, 0).await?;
     Ok(Restored {
+        summary,
         warnings,
         ..restored
     })

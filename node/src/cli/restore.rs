@@ -11,6 +11,7 @@ use raft::rebootstrap::ReplayTarget;
 use crate::admin::protocol::StatusResponse;
 use crate::admin::settings::SettingsResponse;
 use crate::backup::drill;
+use crate::backup::latest::Repeat;
 use crate::backup::manifest::{self, calendar_time};
 use crate::backup::new_cluster::Restored;
 use crate::backup::plan::Selection;
@@ -49,8 +50,12 @@ pub(crate) struct RestoreArgs {
     /// Restores up to the end of the archived log. This is the default, except with --backup.
     #[arg(long)]
     pub(crate) latest: bool,
-    /// Restores exactly the chosen moment. By default, later deletions, takedowns, suspensions and legal holds
-    /// are applied too. Use it to undo a deletion; it also brings back everything else that was deleted since.
+    /// Brings back all accounts, videos, comments and messages that were deleted after the chosen moment. Other
+    /// revocations and restrictions stay in effect.
+    #[arg(long, conflicts_with = "exact")]
+    pub(crate) undelete: bool,
+    /// Restores exactly the chosen moment, including old passwords, revoked tokens and earlier audiences. By default,
+    /// later deletions, moderation decisions, revocations and restrictions are applied too.
     #[arg(long)]
     pub(crate) exact: bool,
     /// Restores into a temporary directory, reports the result, and deletes the directory.
@@ -94,7 +99,7 @@ pub(crate) async fn run(flags: &RestoreArgs) -> Result<ExitCode> {
         let shown = flags.data.display();
         println!(
             "{}\nStart it:           yin up --data {shown} … (or yin serve …)\nAdd further nodes:  yin token --data {shown}\n\
-             Users stay logged in. Nodes of the old cluster cannot join with their old data.",
+             Sessions from before that moment stay valid unless they were ended. Nodes of the old cluster cannot join with their old data.",
             describe(&restored)
         );
         if manifest::now_ms().saturating_sub(restored.moment.written_ms) > JUMP_MS_MAX {
@@ -167,7 +172,11 @@ async fn order(flags: &RestoreArgs) -> Result<RestoreParams> {
         access: flags.access.read()?,
         videos,
         allow_incomplete: flags.allow_incomplete,
-        is_exact: flags.exact,
+        repeat: match (flags.exact, flags.undelete) {
+            (true, _) => Repeat::Nothing,
+            (_, true) => Repeat::ExceptDeletions,
+            _ => Repeat::All,
+        },
         mib_per_s: None,
         spare_bytes: if is_rehearsal { reserve } else { 0 },
         zone: flags.zone.clone(),
@@ -217,13 +226,14 @@ fn describe(restored: &Restored) -> String {
     };
     format!(
         "cluster {cluster_id}: restored up to {moment}{}\n\
-         Recounted: {} users, {} videos, {} comments, {} follows, {} favorites, {} messages{verdict}",
+         Recounted: {} users, {} videos, {} comments, {} follows, {} favorites, {} messages{verdict}\n{}",
         left_out.unwrap_or_default(),
         report.users,
         report.videos,
         report.comments,
         report.follows,
         report.favorites,
-        report.messages
+        report.messages,
+        restored.summary.join("\n")
     )
 }

@@ -25,6 +25,7 @@ use transport::endpoint::{Endpoint, Options};
 use transport::network::{Network as _, PeerId};
 
 use crate::backup::catalog::{Catalog, Moment};
+use crate::backup::latest::LOST_REVOCATIONS;
 use crate::backup::store::BackupAccess;
 use crate::backup::{archive, ownership, peer, plan};
 use crate::config::backup_location::BackupLocation;
@@ -159,7 +160,7 @@ impl Survivor<'_> {
         // The last index is no guarantee: the lost nodes may have committed other entries in place of the latest
         // ones.
         let loss = format!(
-            "Writes may be missing from entry {} on: those that only unreachable nodes had ({silent}).",
+            "Writes may be missing from entry {} on: those that only unreachable nodes had ({silent}). {LOST_REVOCATIONS}.",
             self.committed + 1
         );
         eprintln!("{loss}");

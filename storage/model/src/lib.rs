@@ -14,6 +14,7 @@ pub mod id;
 pub mod moderation;
 pub mod page;
 pub mod privacy;
+pub mod restore;
 pub mod social;
 pub mod text;
 pub mod time;

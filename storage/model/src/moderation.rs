@@ -13,6 +13,7 @@ mod enforce;
 pub mod outbox;
 pub mod queue;
 pub mod report;
+pub(crate) mod restored;
 pub mod reversal;
 pub mod role;
 pub mod spam;

@@ -4,12 +4,13 @@
 //! A history is a log of random commands with repeats ([`steps`]). Replicas apply it with different
 //! batches, crashes and snapshots ([`replicas`]), and must give the same replies and end with the
 //! same bytes. An independent oracle must expect each reply ([`oracle`]), and queries must agree
-//! with it ([`queries`]).
+//! with it ([`queries`]). A restore of an earlier state must revive nothing ([`restores`]).
 mod notifications;
 mod oracle;
 mod purges;
 mod queries;
 mod replicas;
+mod restores;
 mod saved;
 mod steps;
 
@@ -24,6 +25,7 @@ use model::engine::apply::Outcome;
 use model::engine::command::{Command, Operation, Reply};
 use model::engine::event::Event;
 use model::engine::key::{self, Key as _};
+use model::engine::memory::Memory;
 use model::id::{UserId, VideoId};
 use model::verify;
 use oracle::Oracle;
@@ -214,6 +216,8 @@ struct History {
     likes: Vec<(UserId, VideoId)>,
     follows: Vec<(UserId, UserId)>,
     stats: Stats,
+    /// The state after half of the steps, which is restored at the end.
+    earlier: Memory,
 }
 
 impl History {
@@ -226,6 +230,7 @@ impl History {
             likes: Vec::new(),
             follows: Vec::new(),
             stats: Stats::default(),
+            earlier: Memory::default(),
             rng,
         }
     }
@@ -287,6 +292,9 @@ impl History {
 
     fn check(&mut self, at: u64, steps: u64) -> Result<(), Broken> {
         let is_last = at + 1 == steps;
+        if at == steps / 2 {
+            self.earlier = self.replicas.state().clone();
+        }
         if !at.is_multiple_of(CHECK_EVERY) && !is_last {
             return Ok(());
         }
@@ -302,6 +310,7 @@ impl History {
             self.stats.queries += 1;
         }
         if is_last {
+            restores::check(&self.earlier, state)?;
             self.replicas.finish(&mut self.rng, &mut self.stats)?;
         }
         Ok(())

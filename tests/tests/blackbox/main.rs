@@ -34,6 +34,7 @@ mod durability {
     pub(crate) mod bit_flips;
     pub(crate) mod corruption;
     pub(crate) mod one_disk;
+    pub(crate) mod revocations;
     pub(crate) mod verify;
 }
 

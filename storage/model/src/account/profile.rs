@@ -74,7 +74,16 @@ impl EditProfile {
 
 impl SetAvatar {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (user, mut record) = actor_record(tx)?;
+        let (user, record) = actor_record(tx)?;
+        self.store(tx, user, record)
+    }
+
+    pub(crate) fn store(
+        self,
+        tx: &mut Transaction<'_, impl View>,
+        user: UserId,
+        mut record: record::User,
+    ) -> RuleResult {
         record.avatar = self.image.as_ref().map(avatar_tag);
         // If the user still has this image, its first blob is used again and the new one is swept.
         if let Some((image, tag)) = self.image.zip(record.avatar)

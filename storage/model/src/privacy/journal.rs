@@ -129,6 +129,17 @@ fn key_of(number: u64) -> key::Journal {
 }
 
 impl Change {
+    /// Returns whether it deletes an account, a video, a comment or a message.
+    #[must_use]
+    pub fn is_deletion(self) -> bool {
+        match self {
+            Self::Video { state, .. } => state == VideoState::Deleted,
+            Self::User { state, .. } => state == UserState::Deleted,
+            Self::CommentDeleted { .. } | Self::MessageDeleted { .. } => true,
+            Self::LegalHold { .. } | Self::HistoryCleared { .. } => false,
+        }
+    }
+
     fn of(view: &impl View, event: &Event) -> Result<Option<Self>, Fault> {
         Ok(match *event {
             Event::VideoAccessChanged { video, old, new } if old.state != new.state => {

@@ -188,6 +188,44 @@ pub(super) fn add_transcript(
     store(tx, video, &details).map(drop)
 }
 
+/// Removes or replaces the texts of a restored video that `latest` no longer has: see [`crate::restore`].
+pub(crate) fn repeat_removals(
+    tx: &mut Transaction<'_, impl View>,
+    latest: &impl View,
+    video: VideoId,
+    record: &Video,
+) -> Result<(), Fault> {
+    let mut details = get(&tx.db, video)?;
+    let Details {
+        tracks,
+        description,
+        is_opted_out,
+        is_transcribed,
+        language: _,
+    } = get(latest, video)?;
+    crate::restore::revise(&mut details.description, description);
+    for Track { language, .. } in details.tracks.clone() {
+        let is_automatic = tracks
+            .iter()
+            .any(|it| it.language == language && it.is_automatic);
+        let cues = cues(latest, video, &language)?;
+        set_track(
+            tx,
+            video,
+            &mut details,
+            Captions { language, cues },
+            is_automatic,
+        );
+    }
+    details.is_opted_out |= is_opted_out;
+    // Automatic captions that the author has removed or corrected must not be made again.
+    details.is_transcribed |= is_transcribed && !tracks.iter().any(|it| it.is_automatic);
+    if !details.wants_transcript() {
+        job::cancel(tx, Task::Transcribe.of(record.author, video))?;
+    }
+    store(tx, video, &details).map(drop)
+}
+
 /// Adds or replaces a track, or removes it if it has no cues.
 fn set_track(
     tx: &mut Transaction<'_, impl View>,

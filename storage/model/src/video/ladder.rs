@@ -116,7 +116,7 @@ pub(super) fn queue_transcript(
 }
 
 /// Replaces the cover, and drops the thumbnail of the old one.
-pub(super) fn set_cover(
+pub(crate) fn set_cover(
     tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     record: &mut Video,

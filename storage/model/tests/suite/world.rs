@@ -9,7 +9,10 @@ use model::engine::key::{self, Key as _};
 use model::engine::level;
 use model::engine::memory::Memory;
 use model::engine::record::Record as _;
+use model::engine::view::View as _;
 use model::id::{UserId, VideoId};
+use model::privacy::journal;
+use model::restore::Comparison;
 use model::time::{Timestamp, request_time};
 use model::verify::{self, Report};
 use model::video::Publish;
@@ -23,6 +26,7 @@ pub(crate) struct World {
     pub(crate) log: Vec<Command>,
     pub(crate) now: u64,
     requests: u64,
+    backup: Memory,
 }
 
 /// Creates a token hash that contains its label, so that transcripts can show it.
@@ -120,6 +124,33 @@ impl World {
             .get(name)
             .map_or(0, |it| it.revision);
         ChangeSettings::one(name, value, seen).into()
+    }
+
+    /// Keeps the state for [`Self::restore`], and returns a line for the transcript.
+    pub(crate) fn back_up(&mut self) -> String {
+        self.backup = self.memory.clone();
+        "Done\n".to_owned()
+    }
+
+    /// Returns to the backup like `yin restore`. The outcome has the differences from the backup.
+    pub(crate) fn restore(&mut self) -> Outcome {
+        let latest = std::mem::replace(&mut self.memory, self.backup.clone());
+        let [known, last] = [&self.memory, &latest].map(|it| journal::length(it).unwrap());
+        let entries = journal::entries(&latest, known + 1..=last).unwrap();
+        let mut changes = journal::repeat(&self.memory, &entries).unwrap();
+        self.memory.commit(changes.clone());
+        let mut comparison = Comparison::default();
+        while let Some(step) = comparison.step(&self.memory, &latest, 1).unwrap() {
+            changes.extend(step.clone());
+            self.memory.commit(step);
+        }
+        assert_eq!(self.recount().differences, []);
+        changes.retain(|key, value| self.backup.get(key).unwrap() != *value);
+        Outcome {
+            changes,
+            reply: Reply::Done,
+            events: Vec::new(),
+        }
     }
 
     pub(crate) fn recount(&self) -> Report {

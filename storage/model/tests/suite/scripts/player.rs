@@ -76,6 +76,10 @@ impl Player {
                 String::new()
             }
             Line::Command { actor, word, args } => self.command(actor.as_deref(), &word, &args),
+            Line::Query { word, .. } if word == "backup" => self.world.back_up(),
+            Line::Query { word, .. } if word == "restore" => {
+                transcript(&self.world.restore(), false)
+            }
             Line::Query { word, args } => self.query(&word, &args) + "\n",
         };
         self.named(out)

@@ -1,0 +1,227 @@
+//! Keeps later revocations and restrictions in effect when an earlier moment is restored.
+//!
+//! The restored state is compared with the *latest* state of the same history, and a rule for each kind of key decides
+//! what a difference means. Commands take no part in this, and nothing is stored for it. Deletions, takedowns and
+//! suspensions are in the [journal](crate::privacy::journal), which is applied first. Neither is a log command: both
+//! run before the first node of the new cluster starts.
+mod content;
+mod credentials;
+
+use std::collections::BTreeMap;
+
+use crate::engine::key::{self, Key, KeyPart as _};
+use crate::engine::level::{self, RaiseLevel};
+use crate::engine::overlay::{Changes, Overlay};
+use crate::engine::read::Read;
+use crate::engine::transaction::Transaction;
+use crate::engine::view::View;
+use crate::error::{Error, Fault};
+use crate::id::UserId;
+use crate::moderation::restored;
+use crate::privacy::visibility::UserState;
+
+/// A comparison in progress.
+#[derive(Debug, Default)]
+pub struct Comparison {
+    /// The number of records that were changed so far, by a description for the operator.
+    pub changed: BTreeMap<&'static str, u64>,
+    rule: usize,
+    /// The next key of that rule; empty at its start.
+    from: Vec<u8>,
+}
+
+/// Runs for each key of one kind that the two states do not both have with the same value.
+struct Rule<V> {
+    tag: &'static [u8],
+    description: &'static str,
+    apply: Apply<V>,
+}
+
+/// Takes the restored state, the latest state and the key.
+type Apply<V> = fn(&mut Transaction<'_, V>, &V, &[u8]) -> Result<(), Error>;
+
+/// Returns all rules. Every other kind of key is rolled back, and must be listed in this module's test.
+fn rules<V: View>() -> Vec<Rule<V>> {
+    macro_rules! rules {
+        ($($key:ident => $apply:path, $description:literal;)*) => {
+            vec![$(Rule {
+                tag: key::$key::TAG,
+                description: $description,
+                apply: |tx, latest, bytes| $apply(tx, latest, key::$key::decode(bytes)?),
+            }),*]
+        };
+    }
+    rules! {
+        Session => credentials::session, "ended sessions and tokens";
+        AccountOf => credentials::password, "passwords";
+        RecoveryOf => copy_for_user, "recovery codes and email addresses";
+        MethodsOf => credentials::login_methods, "login methods";
+        PushOf => credentials::subscriptions, "push subscriptions";
+        QueuedMail => update_existing, "queued mails";
+        Invited => update_existing, "invitations";
+        WebhookOf => credentials::webhook, "webhooks";
+        Configured => credentials::setting, "stricter settings";
+        UserById => content::user, "profiles, roles and privacy settings";
+        LimitedReach => content::reach, "reach limits";
+        FeedOf => content::personalization, "opt-outs of personalized feeds";
+        Follows => content::follow, "ended follows";
+        Requested => content::follow_request, "ended follow requests";
+        BarrierOf => content::barrier, "blocks and mutes";
+        VideoById => content::video, "audiences, titles and covers";
+        DetailsOf => content::details, "descriptions and captions";
+        CommentOn => content::comment, "edited comments";
+        PinnedComment => content::pin, "unpinned comments";
+        SavedOf => content::repost, "withdrawn reposts";
+        InForce => restored::action_in_force, "reasons and end times of moderation decisions";
+    }
+}
+
+impl Comparison {
+    /// Returns the changes to `restored` for up to `limit` (at least 1) differing keys, or `None` at the end. The
+    /// caller commits them before the next step. `latest` must be a later state of the same history.
+    ///
+    /// All steps together scan each kind of key that has a rule once in both states. They also raise the feature
+    /// level to that of `latest`, whose records may need it.
+    ///
+    /// # Errors
+    /// If a state cannot be read, or the two belong to different histories.
+    pub fn step<V: View>(
+        &mut self,
+        restored: &V,
+        latest: &V,
+        limit: usize,
+    ) -> Result<Option<Changes>, Error> {
+        let Some(rule) = rules().into_iter().nth(self.rule) else {
+            return Ok(None);
+        };
+        let totals = restored.read(&key::Watermarks {})?.unwrap_or_default();
+        let (stamp, to) = (totals.stamped, level::of(latest)?);
+        let mut tx = Transaction::new(Overlay::new(restored), totals, stamp, None);
+        RaiseLevel { to }.apply(&mut tx)?;
+        let keys = differences([restored, latest], rule.tag, &self.from, limit)?;
+        for key in &keys {
+            let before = tx.db.get(key)?;
+            (rule.apply)(&mut tx, latest, key)?;
+            if tx.db.get(key)? != before {
+                *self.changed.entry(rule.description).or_default() += 1;
+            }
+        }
+        match keys.last().filter(|_| keys.len() == limit) {
+            Some(last) => self.from = [last.as_slice(), &[0]].concat(),
+            None => (self.rule, self.from) = (self.rule + 1, Vec::new()),
+        }
+        Ok(Some(tx.commit(&mut Vec::new()).into_changes()))
+    }
+}
+
+/// Returns the first `limit` keys with this tag, from `from` on, in which the views differ.
+fn differences(
+    views: [&impl View; 2],
+    tag: &[u8],
+    from: &[u8],
+    limit: usize,
+) -> Result<Vec<Vec<u8>>, Fault> {
+    let mut scans = views.map(|view| view.scan(tag, from));
+    let mut heads = [scans[0].next().transpose()?, scans[1].next().transpose()?];
+    let mut keys = Vec::new();
+    while keys.len() < limit
+        && let Some(key) = heads.iter().flatten().map(|it| &it.0).min().cloned()
+    {
+        keys.extend((heads[0] != heads[1]).then(|| key.clone()));
+        for (head, scan) in heads.iter_mut().zip(&mut scans) {
+            if head.as_ref().is_some_and(|it| it.0 == key) {
+                *head = scan.next().transpose()?;
+            }
+        }
+    }
+    Ok(keys)
+}
+
+/// The rule for a key that takes its latest value, or is absent if the latest state lacks it.
+fn copy<V: View>(tx: &mut Transaction<'_, V>, latest: &V, key: impl Key) -> Result<(), Error> {
+    match latest.read(&key)? {
+        Some(value) => tx.db.put(&key, &value),
+        None => tx.db.delete(&key),
+    }
+    Ok(())
+}
+
+/// Like [`copy`], but never adds a key.
+fn update_existing<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: impl Key,
+) -> Result<(), Error> {
+    if tx.db.has(&key)? {
+        copy(tx, latest, key)?;
+    }
+    Ok(())
+}
+
+/// Like [`copy`], for a key whose first part is a user, if [both states have that account](has_user).
+fn copy_for_user<V: View, K: Key>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: K,
+) -> Result<(), Error> {
+    let user = UserId::read(&mut &key.bytes()[K::TAG.len()..]).expect("the key begins with an id");
+    if has_user(tx, latest, user)? {
+        copy(tx, latest, key)?;
+    }
+    Ok(())
+}
+
+/// Returns whether both states have the account. What a deletion has removed is no choice to repeat, because the
+/// operator may be undoing that deletion.
+fn has_user<V: View>(tx: &Transaction<'_, V>, latest: &V, user: UserId) -> Result<bool, Fault> {
+    let key = key::UserById { user };
+    let mut records = [tx.db.read(&key)?, latest.read(&key)?].into_iter();
+    Ok(records.all(|it| it.is_some_and(|it| it.standing.state != UserState::Deleted)))
+}
+
+/// Takes the latest text if the author has removed or changed a part of the restored one. Returns whether it did.
+pub(crate) fn revise(restored: &mut String, latest: String) -> bool {
+    let is_revised = !latest.contains(restored.as_str());
+    if is_revised {
+        *restored = latest;
+    }
+    is_revised
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::memory::Memory;
+
+    const WITHOUT_RULE: [&str; 4] = [
+        // The journal or the rule of another key maintains these.
+        "UserCount UserByName SessionOf Expiry SessionStart AvatarOf UsedAvatar UserByIdentity VideoCount PublishedBy
+         Feed UsedBlob ReplacedBlob FormerFile FeedRevision ReplyTo Following Follower Friend FollowEnded FollowRequest
+         MessageIn QueuedPurge CommentBy BarredName Journal LegalHold SuspensionEnd Waiting BarredFile SizeOf StoredBy
+         Staff BeforeAction FingerprintOf CaptionsOf RepostBy DeletedMessage DeletedAge ConfiguredAt",
+        // The new cluster replaces or discards these.
+        "ClusterIdentity Member Joining BucketKnown Renewed CurrentTimeline Backups Erasure UploadOf UploadExpiry Acme",
+        // Ordinary writes of users and staff, which a restore is meant to undo.
+        "Favorite FavoriteBy FavoriteEnded CommentLike CommentLikeBy BookmarkBy MutedWordsOf FolderOf ConversationOf
+         Inbox UnreadFrom NotificationSummary UnreadNotification ReadNotification CaseById OpenCase CopiedText
+         ReportById ReportIn ReportBy ActionById ActionOn Notice AppealOf OpenCaseOf EvidenceOf EvidenceAge IconTag
+         IconFile ServiceAccount InvitedWith",
+        // Bookkeeping, which gives nobody access.
+        "Watermarks Request OwnBackup BlobHolds Transcoding UsedKey RetiredBlob QueuedJob FeedTraffic Imported Moderated
+         NameForm NamesIndexed VideosCounted UsedToday Outbox ViewProgress ViewBatch PushQueue QueuedPush Warned
+         FailedJob Transcribing PlayBatch StatisticsOf",
+    ];
+
+    #[test]
+    fn every_kind_of_key_has_a_rule_or_a_reason() {
+        let listed = Vec::from_iter(WITHOUT_RULE.iter().flat_map(|it| it.split_whitespace()));
+        for row in key::TABLE {
+            assert!(
+                rules::<Memory>().iter().any(|it| it.tag == row.tag) != listed.contains(&row.name),
+                "{}: add it to `rules` if an earlier value could grant access or show withdrawn content, and \
+                 otherwise to `WITHOUT_RULE`",
+                row.name
+            );
+        }
+    }
+}

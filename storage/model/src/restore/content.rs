@@ -1,0 +1,241 @@
+//! The rules for what others can see. Nobody sees more than in the latest state, and what only widens access is rolled
+//! back. Records are built or taken apart field by field, so that a new field needs a decision here.
+use super::{copy, has_user, revise};
+use crate::account::{self, profile};
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::record::{Comment, User, Video};
+use crate::engine::transaction::Transaction;
+use crate::engine::view::View;
+use crate::error::{Error, Fault};
+use crate::id::VideoId;
+use crate::privacy::block::{self, Barrier};
+use crate::privacy::visibility::{self, Access, Audience, Labels, Privacy, Standing, VideoState};
+use crate::social::relation;
+use crate::social::saved::{self, Collection};
+use crate::video::job::{self, Task};
+use crate::video::{self, ladder, viewing};
+
+pub(super) fn user<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::UserById,
+) -> Result<(), Error> {
+    let (user, records) = (key.user, tx.db.read(&key)?.zip(latest.read(&key)?));
+    let (Some((mut record, new)), true) = (records, has_user(tx, latest, user)?) else {
+        return Ok(());
+    };
+    let User {
+        name: _,
+        registered: _,
+        display_name,
+        bio,
+        avatar,
+        standing,
+    } = new;
+    let standing = Standing {
+        state: record.standing.state,
+        role: record.standing.role.min(standing.role),
+        privacy: stricter(record.standing.privacy, standing.privacy),
+    };
+    revise(&mut record.display_name, display_name);
+    revise(&mut record.bio, bio);
+    tx.db.put(&key, &record);
+    if record.avatar.is_some() && record.avatar != avatar {
+        let image = avatar.map_or(Ok(None), |tag| latest.read(&key::AvatarOf { user, tag }))?;
+        profile::SetAvatar { image }.store(tx, user, record)?;
+    }
+    account::user::set_standing(tx, user, standing)
+}
+
+pub(super) fn reach<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::LimitedReach,
+) -> Result<(), Error> {
+    if latest.has(&key)? && has_user(tx, latest, key.user)? {
+        copy(tx, latest, key)?;
+    }
+    Ok(())
+}
+
+pub(super) fn personalization<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::FeedOf,
+) -> Result<(), Error> {
+    if viewing::preferences(latest, key.user)?.is_unpersonalized && has_user(tx, latest, key.user)?
+    {
+        let mut preferences = viewing::preferences(&tx.db, key.user)?;
+        preferences.is_unpersonalized = true;
+        tx.db.put(&key, &preferences);
+    }
+    Ok(())
+}
+
+pub(super) fn follow<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::Follows,
+) -> Result<(), Error> {
+    let key::Follows { follower, followee } = key;
+    if !latest.has(&key)? && has_user(tx, latest, follower)? && has_user(tx, latest, followee)? {
+        relation::end_follow(tx, follower, followee)?;
+    }
+    Ok(())
+}
+
+pub(super) fn follow_request<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::Requested,
+) -> Result<(), Error> {
+    let key::Requested { follower, followee } = key;
+    if !latest.has(&key)? && !latest.has(&key::Follows { follower, followee })? {
+        relation::end_request(tx, follower, followee)?;
+    }
+    Ok(())
+}
+
+pub(super) fn barrier<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::BarrierOf,
+) -> Result<(), Error> {
+    let key::BarrierOf { user, other } = key;
+    if has_user(tx, latest, user)? && has_user(tx, latest, other)? {
+        let old = block::between(&tx.db, user, other)?;
+        let new = block::between(latest, user, other)?;
+        let both = Barrier {
+            blocks: old.blocks || new.blocks,
+            mutes: old.mutes || new.mutes,
+            is_blocked: old.is_blocked || new.is_blocked,
+            is_muted: old.is_muted || new.is_muted,
+        };
+        block::store(tx, user, other, both);
+    }
+    Ok(())
+}
+
+pub(super) fn video<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::VideoById,
+) -> Result<(), Error> {
+    let Some((mut record, new)) = both_videos(tx, latest, key.video)? else {
+        return Ok(());
+    };
+    // Only jobs change the files, and they run again. A trim is chosen once, with the upload.
+    let Video {
+        author,
+        title,
+        cover,
+        access,
+        video: _,
+        media: _,
+        published: _,
+    } = new;
+    revise(&mut record.title, title);
+    if record.cover != cover {
+        job::cancel(tx, Task::Cover.of(author, key.video))?;
+        ladder::set_cover(tx, key.video, &mut record, cover)?;
+    }
+    tx.db.put(&key, &record);
+    let is_private = visibility::standing(latest, author)?.privacy.is_private;
+    let access = narrower(record.access, access, is_private);
+    Ok(video::set_access(tx, key.video, &mut record, access)?)
+}
+
+pub(super) fn details<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::DetailsOf,
+) -> Result<(), Error> {
+    if let Some((record, _)) = both_videos(tx, latest, key.video)? {
+        video::details::repeat_removals(tx, latest, key.video, &record)?;
+    }
+    Ok(())
+}
+
+pub(super) fn comment<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::CommentOn,
+) -> Result<(), Error> {
+    if let (Some(mut record), Some(Comment { text, edited, .. })) =
+        (tx.db.read(&key)?, latest.read(&key)?)
+        && revise(&mut record.text, text)
+    {
+        tx.db.put(&key, &Comment { edited, ..record });
+    }
+    Ok(())
+}
+
+pub(super) fn pin<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::PinnedComment,
+) -> Result<(), Error> {
+    if both_videos(tx, latest, key.video)?.is_some() {
+        tx.db.delete(&key);
+    }
+    Ok(())
+}
+
+pub(super) fn repost<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::SavedOf,
+) -> Result<(), Error> {
+    if latest.read(&key)?.unwrap_or_default().repost == 0 && has_user(tx, latest, key.user)? {
+        saved::remove(tx, key.user, Collection::Reposts, key.video)?;
+    }
+    Ok(())
+}
+
+/// Returns the restored and the latest record, unless one is missing or deleted.
+fn both_videos<V: View>(
+    tx: &Transaction<'_, V>,
+    latest: &V,
+    id: VideoId,
+) -> Result<Option<(Video, Video)>, Fault> {
+    let records = [video::record(&tx.db, id)?, video::record(latest, id)?];
+    let [old, new] = records.map(|it| it.filter(|it| it.access.state != VideoState::Deleted));
+    Ok(old.zip(new))
+}
+
+/// `is_private` describes the author's account in the latest state, where a public video then excludes a link's holders.
+fn narrower(old: Access, new: Access, is_private: bool) -> Access {
+    let chosen = match (old.audience, new.audience) {
+        (Audience::Unlisted, Audience::Public) if is_private => new,
+        (Audience::Private, _) | (_, Audience::Public) => old,
+        _ => new,
+    };
+    let is_held = (old.state, new.state) == (VideoState::Live, VideoState::Held);
+    Access {
+        audience: chosen.audience,
+        link: chosen.link,
+        state: if is_held { new.state } else { old.state },
+        comments_off: old.comments_off || new.comments_off,
+        labels: union(old.labels, new.labels),
+    }
+}
+
+fn stricter(old: Privacy, new: Privacy) -> Privacy {
+    // The variants of both enums go from the widest to the narrowest.
+    use std::cmp::max_by_key;
+    Privacy {
+        is_private: old.is_private || new.is_private,
+        hides_likes: old.hides_likes || new.hides_likes,
+        messages_from: max_by_key(old.messages_from, new.messages_from, |it| *it as u8),
+        default_audience: max_by_key(old.default_audience, new.default_audience, |it| *it as u8),
+        hidden_labels: union(old.hidden_labels, new.hidden_labels),
+    }
+}
+
+fn union(old: Labels, new: Labels) -> Labels {
+    Labels {
+        is_sensitive: old.is_sensitive || new.is_sensitive,
+        is_ai_generated: old.is_ai_generated || new.is_ai_generated,
+    }
+}

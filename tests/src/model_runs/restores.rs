@@ -1,0 +1,120 @@
+//! The law of restores: an earlier state with the later revocations grants nothing that the latest state denies, and
+//! keeps what both grant.
+use std::collections::BTreeSet;
+
+use model::account::{self, methods, registration};
+use model::cluster::site;
+use model::engine::key::{self, Key};
+use model::engine::memory::Memory;
+use model::engine::read::Read as _;
+use model::error::Error;
+use model::id::UserId;
+use model::moderation::action;
+use model::privacy::visibility::{self, Context, Role, UserState, VideoRef};
+use model::privacy::{journal, reach};
+use model::restore::Comparison;
+use model::time::Timestamp;
+use model::verify;
+use model::video::{details, viewing};
+
+use super::{Broken, same};
+
+/// A statement about who may do or see something, and the text that this shows, if any.
+type Grant = (String, String);
+
+pub(super) fn check(earlier: &Memory, latest: &Memory) -> Result<(), Broken> {
+    let broken = violations(earlier, latest).map_err(|error| ("restore", error.to_string()))?;
+    same("restore", &broken, &Vec::new())
+}
+
+fn restore(earlier: &Memory, latest: &Memory, undeletes: bool) -> Result<Memory, Error> {
+    let (mut state, mut comparison) = (earlier.clone(), Comparison::default());
+    let mut entries = journal::entries(
+        latest,
+        journal::length(earlier)? + 1..=journal::length(latest)?,
+    )?;
+    entries.retain(|it| !(undeletes && it.change.is_deletion()));
+    state.commit(journal::repeat(&state, &entries)?);
+    while let Some(changes) = comparison.step(&state, latest, 2)? {
+        state.commit(changes);
+    }
+    Ok(state)
+}
+
+#[rustfmt::skip]
+fn violations(earlier: &Memory, latest: &Memory) -> Result<Vec<String>, Error> {
+    let (restored, mut broken) = (restore(earlier, latest, false)?, Vec::new());
+    for state in [&restored, &restore(earlier, latest, true)?] {
+        broken.extend(verify::recount(state)?.differences.iter().map(|it| format!("{it:?}")));
+    }
+    let users = all::<key::UserById>(earlier).map(|it| it.0.user);
+    let users = Vec::from_iter(users.filter(|&user| latest.has(&key::AccountOf { user }) == Ok(true)));
+    for &user in &users {
+        let logins = |it| (account::password_hash(it, user), account::recovery(it, user), methods::of(it, user));
+        broken.extend((logins(&restored) != logins(latest)).then(|| format!("user {user} has outdated credentials")));
+    }
+    let [before, now, last] = [earlier, &restored, latest].map(|it| grants(it, earlier, &users));
+    let (before, now, last) = (before?, now?, last?);
+    for (grant, text) in &now {
+        let found = last.range((grant.clone(), String::new())..).next();
+        let is_kept = found.is_some_and(|it| it.0 == *grant && it.1.contains(text));
+        broken.extend((!is_kept).then(|| format!("revived: {grant} {text}")));
+    }
+    // Two states may show a video for different reasons, of which a restore keeps neither.
+    let lost = before.intersection(&last).filter(|it| !now.contains(it) && !it.0.contains("sees"));
+    broken.extend(lost.map(|it| format!("lost: {it:?}")));
+    Ok(broken)
+}
+
+/// Returns what `state` grants to guests and to `users`, who have the share links of `earlier`.
+#[rustfmt::skip]
+fn grants(state: &Memory, earlier: &Memory, users: &[UserId]) -> Result<BTreeSet<Grant>, Error> {
+    let (mut facts, mut texts) = (Vec::new(), BTreeSet::new());
+    let mut grant = |is_granted: bool, what: String| facts.extend(is_granted.then_some(what));
+    all::<key::Session>(state).for_each(|it| grant(true, format!("{it:?}")));
+    all::<key::PushOf>(state).flat_map(|it| it.1.0).for_each(|it| grant(true, format!("{it:?}")));
+    all::<key::WebhookOf>(state).for_each(|(key, it)| grant(it.target.is_some(), format!("{key:?} {:?}", it.target)));
+    all::<key::SavedOf>(state).for_each(|(key, it)| grant(it.repost > 0 && users.contains(&key.user), format!("{key:?}")));
+    registration::invitations(state, Timestamp(0))?.iter().for_each(|it| grant(true, format!("{it:?}")));
+    grant(site::value(state, &site::REGISTRATION)?.as_deref() == Some("open"), "anybody registers".to_owned());
+    for (key::UserById { user }, it) in all(state).filter(|it: &(key::UserById, _)| users.contains(&it.0.user)) {
+        let (standing, privacy) = (it.standing, it.standing.privacy);
+        Role::ALL.iter().for_each(|role| grant(standing.role >= *role, format!("{user} is {role:?}")));
+        (0..3).for_each(|from| grant(privacy.messages_from as u8 <= from, format!("{user} gets messages {from}")));
+        let is_personalized = !viewing::preferences(state, user)?.is_unpersonalized;
+        let switches = [standing.state == UserState::Active, !privacy.is_private, !privacy.hides_likes, reach::of_user(state, user)?, is_personalized];
+        switches.into_iter().zip(0..).for_each(|(is_on, at)| grant(is_on, format!("{user} has switch {at}")));
+        grant(it.avatar.is_some(), format!("{user} has avatar {:?}", it.avatar));
+        texts.extend([(format!("bio of {user}"), it.bio), (format!("name of {user}"), it.display_name)]);
+        if let Some(id) = state.read(&key::InForce { object: user.0, kind: 0 })? {
+            grant(true, format!("{user} returns at {:?}", action::get(state, id)?.action.expires));
+        }
+        for &other in users {
+            grant(state.has(&key::Follows { follower: user, followee: other })?, format!("{user} follows {other}"));
+            grant(!state.read(&key::BarrierOf { user, other })?.unwrap_or_default().blocks, format!("{other} reaches {user}"));
+        }
+    }
+    for (key::VideoById { video: id }, old) in all(earlier) {
+        for viewer in users.iter().copied().map(Some).chain([None]) {
+            // What staff may review depends on reports, which are rolled back.
+            let is_staff = viewer.map(|it| visibility::standing(earlier, it)).transpose()?.is_some_and(|it| it.role > Role::User);
+            let video = VideoRef { id, link: Some(old.access.link) };
+            grant(!is_staff && visibility::video(state, viewer, video, Context::Media)?.is_some(), format!("{viewer:?} sees {id}"));
+        }
+        let Some(it) = visibility::video(state, Some(old.author), id, Context::Direct)? else { continue };
+        let details = details::get(state, id)?;
+        grant(true, format!("{id} has cover {}", it.cover.key));
+        grant(!it.access.comments_off, format!("{id} takes comments"));
+        details.tracks.iter().for_each(|it| grant(true, format!("{id} has captions {} {}", it.language, it.tag)));
+        texts.extend([(format!("title of {id}"), it.title), (format!("description of {id}"), details.description)]);
+        texts.extend(all::<key::CommentOn>(state).filter(|it| it.0.video == id).map(|(key, it)| (format!("{key:?}"), it.text)));
+    }
+    texts.extend(facts.into_iter().map(|it| (it, String::new())));
+    Ok(texts)
+}
+
+fn all<K: Key + 'static>(state: &Memory) -> impl Iterator<Item = (K, K::Value)> {
+    state
+        .list((), None)
+        .map(|it| it.expect("the recount has read it"))
+}
