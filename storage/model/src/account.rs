@@ -6,11 +6,14 @@
 pub mod alert;
 pub mod api_token;
 pub mod export_link;
+pub mod former_identity;
 pub mod login;
 pub mod methods;
 pub mod profile;
+pub mod provider;
 pub mod quota;
 pub mod registration;
+pub mod ticket;
 pub mod token;
 pub mod user;
 
@@ -174,6 +177,9 @@ impl ChangePassword {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let user = verified_actor(tx, &self.verified_hash)?;
         let (current, _) = tx.token()?;
+        if provider::is_required_of(&tx.db, user)? {
+            return Err(Rejection::ProviderRequired.into());
+        }
         Alert::PasswordChanged.send(tx, user)?;
         let recovery = recovery(&tx.db, user)?;
 
@@ -198,7 +204,7 @@ impl SecureAccount {
             ..Recovery::default()
         };
         set_password(tx, user, self.password_hash, recovery)?;
-        methods::remove_all(tx, user)?;
+        methods::reset(tx, user)?;
         withdraw_grants(tx, user)?;
         let sessions = token::end_sessions(tx, user, |_| true)?;
         Ok(Reply::SessionsEnded { sessions })
@@ -264,6 +270,7 @@ impl IssueResetCode {
         }
 
         if self.mailed_to.is_some() {
+            provider::check_optional(&tx.db)?;
             add_code(&mut recovery.resets, self.code, tx.now, MAILED_RESET_MS)?;
         } else {
             recovery.resets.clear();
@@ -281,12 +288,11 @@ impl ResetPassword {
             return Err(Rejection::InvalidCode.into());
         }
 
-        if recovery
-            .operator_reset
-            .is_some_and(|it| it.hash == self.code)
-        {
+        let operator_code = recovery.operator_reset.filter(|it| it.hash == self.code);
+        provider::admit_reset(tx, self.user, operator_code)?;
+        if operator_code.is_some() {
             recovery = Recovery::default();
-            methods::remove_all(tx, self.user)?;
+            methods::reset(tx, self.user)?;
             if tx.has_v0_11() {
                 withdraw_grants(tx, self.user)?;
             }

@@ -165,6 +165,11 @@ pub enum Rejection {
     CannotRepost,
     #[error("a reply cannot be pinned: pin the comment that begins its thread")]
     CannotPinReply,
+
+    #[error("this site requires a login with its OpenID provider")]
+    ProviderRequired,
+    #[error("an earlier account holds this identity: ask the operator")]
+    IdentityHeld,
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

@@ -127,6 +127,8 @@ pub(super) struct Oracle {
     scopes: BTreeMap<TokenHash, Scopes>,
     /// Whether the running command has an API token.
     is_api_token: bool,
+    /// By subject: the last account of an identity, and whether its suspension holds the identity.
+    identities: BTreeMap<String, (UserId, bool)>,
     join_tokens: BTreeMap<TokenHash, ValidJoinToken>,
     videos: Vec<Video>,
     comments: Vec<Comment>,
@@ -229,6 +231,7 @@ impl Oracle {
             match self.act(command, now, request_time) {
                 Ok(reply) => {
                     self.follow_standings(standings);
+                    self.follow_identities();
                     self.clock = self.clock.max(now);
                     (self.stamped, self.request_time) = (command.stamp.0, request_time);
                     reply

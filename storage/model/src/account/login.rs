@@ -4,9 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::account::alert::Alert;
 use crate::account::methods::{self, ExternalIdentity, Totp};
+use crate::account::ticket::{self, Ticket};
 use crate::account::token::{self, TokenHash};
 use crate::account::user::Login;
-use crate::account::{self, CodeHash};
+use crate::account::{self, CodeHash, provider};
 use crate::engine::command::{Reply, RequestId};
 use crate::engine::key;
 use crate::engine::read::Read;
@@ -59,18 +60,42 @@ pub struct ConfirmSession {
     pub token: TokenHash,
 }
 
-/// Returns whether the session was created or confirmed within [`RECENT_LOGIN_MS`].
+/// Returns whether the session's user was authenticated within [`RECENT_LOGIN_MS`].
 pub fn is_recent(view: &impl View, token: TokenHash) -> Result<bool, Fault> {
-    let (origin, now) = (
-        view.read(&key::SessionStart { token })?,
+    let created = view
+        .read(&key::SessionStart { token })?
+        .map(|it| it.created);
+    let (login, now) = (
+        provider_login(view, token)?.or(created),
         time::last_stamp(view)?,
     );
-    Ok(origin.is_some_and(|it| now.0.abs_diff(it.created.0) <= RECENT_LOGIN_MS))
+    Ok(login.is_some_and(|it| now.0.abs_diff(it.0) <= RECENT_LOGIN_MS))
+}
+
+/// Returns [`Ticket::authenticated`], if the session's latest login used a ticket.
+pub fn provider_login(view: &impl View, token: TokenHash) -> Result<Option<Timestamp>, Fault> {
+    view.read_once(&key::ProviderLogin { token })
+}
+
+pub(super) fn set_provider_login(
+    tx: &mut Transaction<'_, impl View>,
+    token: TokenHash,
+    time: Option<Timestamp>,
+) -> Result<(), Fault> {
+    if let Some(time) = time {
+        tx.db.put(&key::ProviderLogin { token }, &time);
+    } else if provider_login(&tx.db, token)?.is_some() {
+        tx.db.delete(&key::ProviderLogin { token });
+    }
+    Ok(())
 }
 
 impl Challenge {
-    /// A used challenge is remembered and swept like a request, which outlasts its lifetime.
-    pub(crate) fn consume(self, tx: &mut Transaction<'_, impl View>) -> Result<(), Error> {
+    /// A used challenge is remembered and swept like a request, which outlasts its lifetime. Returns its ticket.
+    pub(crate) fn consume(
+        self,
+        tx: &mut Transaction<'_, impl View>,
+    ) -> Result<Option<Ticket>, Error> {
         let (issued, request) = (self.issued, self.id);
         let (key, age) = (
             key::Request { issued, request },
@@ -80,13 +105,13 @@ impl Challenge {
             return Err(Rejection::ChallengeExpired.into());
         }
         tx.db.put(&key, &Reply::Done);
-        Ok(())
+        Ok(ticket::take(tx, self)?)
     }
 }
 
 impl ConsumeChallenge {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        self.0.consume(tx).map(|()| Reply::Done)
+        self.0.consume(tx).map(|_| Reply::Done)
     }
 }
 
@@ -94,12 +119,14 @@ impl Login {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let user = self.user;
         let reply = self.begin_session(tx)?;
+        provider::check_login(tx, user, &self.proof)?;
         let mut methods = methods::of(&tx.db, user)?;
         let mut is_complete = !methods.has_second_factor();
         match self.proof {
             Proof::Password => {}
             Proof::Identity(identity, challenge) => {
-                challenge.consume(tx)?;
+                let ticket = challenge.consume(tx)?;
+                set_provider_login(tx, self.token, ticket.map(|it| it.authenticated))?;
                 if methods.identity != Some(identity) {
                     return Err(Rejection::UserNotFound.into());
                 }
@@ -149,6 +176,7 @@ impl ConfirmSession {
         let origin = origin.ok_or(Rejection::SessionNotFound)?;
 
         tx.db.put(&key::SessionStart { token: current }, &origin);
+        set_provider_login(tx, current, provider_login(&tx.db, token)?)?;
         let sessions = token::end_sessions(tx, user, |it| it == token)?;
         Ok(Reply::SessionsEnded { sessions })
     }

@@ -4,11 +4,12 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
 
 use crate::account::alert::Alert;
 use crate::account::api_token::Scope;
 use crate::account::login::Challenge;
-use crate::account::{self, token};
+use crate::account::{self, former_identity, provider, token};
 use crate::engine::command::Reply;
 use crate::engine::key;
 use crate::engine::read::Read;
@@ -130,6 +131,12 @@ impl ExternalIdentity {
         let identity = format!("{} {}", self.issuer, self.subject);
         key::UserByIdentity { identity }
     }
+
+    /// Returns the first 8 bytes of the identity's SHA-256.
+    pub(crate) fn digest(&self) -> u64 {
+        let digest: [u8; 32] = Sha256::digest(self.key().identity).into();
+        u64::from_be_bytes(*digest.first_chunk().expect("8 of 32 bytes"))
+    }
 }
 
 impl ChangeLoginMethod {
@@ -139,6 +146,17 @@ impl ChangeLoginMethod {
         let mut new = old.clone();
         let is_announced = !matches!(self.change, MethodChange::BeginTotp(_));
         self.change.apply(tx, &mut new)?;
+        if tx.has_v0_11() && new.identity != old.identity {
+            tx.active_actor()?;
+            // Otherwise a leaver could continue with a friend's identity.
+            if old.identity.is_some() {
+                provider::check_optional(&tx.db)?;
+            }
+            if let Some(identity) = &new.identity {
+                former_identity::check_not_held(&tx.db, identity)?;
+                provider::confirm(tx, user)?;
+            }
+        }
 
         store(tx, user, &new)?;
         if is_announced && new != old {
@@ -225,12 +243,16 @@ pub(crate) fn store(
     if old.identity != methods.identity {
         if let Some(identity) = &old.identity {
             tx.db.delete(&identity.key());
+            if tx.has_v0_11() {
+                former_identity::add(tx, user, identity.digest())?;
+            }
         }
         if let Some(identity) = &methods.identity {
             if tx.db.has(&identity.key())? {
                 return Err(Rejection::IdentityTaken.into());
             }
             tx.db.put(&identity.key(), &user);
+            former_identity::remove(tx, identity.digest())?;
         }
     }
     if old == *methods {
@@ -245,6 +267,16 @@ pub(crate) fn store(
         false => tx.db.put(&key::MethodsOf { user }, methods),
     }
     Ok(())
+}
+
+/// Like [`remove_all`], but keeps the identity if the site has no other way to log in.
+pub(crate) fn reset(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Error> {
+    let mut methods = LoginMethods::default();
+    if provider::is_required(&tx.db)? {
+        methods.identity = of(&tx.db, user)?.identity;
+        methods.is_passwordless = provider::replaces_password(&tx.db, user)?;
+    }
+    store(tx, user, &methods)
 }
 
 /// Leaves `user` with a password alone.

@@ -5,14 +5,15 @@
 //! released, so the look-alikes of a deleted account's name stay unavailable.
 use serde::{Deserialize, Serialize};
 
-use crate::account::login::{Challenge, Proof};
+use crate::account::login::{self, Challenge, Proof};
 use crate::account::methods::{self, ExternalIdentity, LoginMethods};
 use crate::account::token::TokenHash;
 use crate::account::user::{self, Login};
-use crate::account::{self, CodeHash, Recovery};
+use crate::account::{self, CodeHash, Recovery, former_identity, provider};
 use crate::cluster::site;
 use crate::engine::command::Reply;
 use crate::engine::key::{self, Key as _};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
@@ -102,14 +103,26 @@ pub struct WithdrawInvitation {
 /// Checks that registration is possible at log time `now`. Returns the invitation that it would use.
 ///
 /// # Errors
-/// A rejection if registration is closed, or needs an invitation and `code` is not a valid one.
+/// A rejection if registration is closed, or needs a valid `code` or an `identity`, or if that identity is not free.
 pub fn check_admission(
     view: &impl View,
     code: Option<CodeHash>,
+    identity: Option<&ExternalIdentity>,
     now: Timestamp,
 ) -> Result<Option<Invitation>, Error> {
+    match identity {
+        Some(identity) => former_identity::check_not_held(view, identity)?,
+        None => provider::check_optional(view)?,
+    }
     match site::value(view, &site::REGISTRATION)?.as_deref() {
         Some("closed") => Err(Rejection::RegistrationClosed.into()),
+        Some("provider") if level::of(view)? >= level::V0_11 => {
+            // Otherwise a member could create accounts for strangers, by unlinking each.
+            match former_identity::user(view, identity.ok_or(Rejection::ProviderRequired)?)? {
+                Some(_) => Err(Rejection::IdentityHeld.into()),
+                None => Ok(None),
+            }
+        }
         Some("invite") => {
             let found = invitation(view, code.ok_or(Rejection::InvitationRequired)?)?;
             let valid = found.filter(|it| it.expires > now);
@@ -181,9 +194,10 @@ impl Register {
     pub(crate) fn apply(mut self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let (identity, challenge) = self.identity.take().unzip();
         if let Some(challenge) = challenge {
-            challenge.consume(tx)?;
+            let ticket = challenge.consume(tx)?;
+            login::set_provider_login(tx, self.token, ticket.map(|it| it.authenticated))?;
         }
-        let user = self.create(tx)?;
+        let user = self.create(tx, identity.as_ref())?;
         if identity.is_some() {
             let methods = LoginMethods {
                 is_passwordless: true,
@@ -191,12 +205,17 @@ impl Register {
                 ..LoginMethods::default()
             };
             methods::store(tx, user, &methods)?;
+            provider::confirm(tx, user)?;
         }
         Ok(Reply::Registered { user })
     }
 
-    fn create(self, tx: &mut Transaction<'_, impl View>) -> Result<UserId, Error> {
-        let invitation = check_admission(&tx.db, self.invitation, tx.now)?;
+    fn create(
+        self,
+        tx: &mut Transaction<'_, impl View>,
+        identity: Option<&ExternalIdentity>,
+    ) -> Result<UserId, Error> {
+        let invitation = check_admission(&tx.db, self.invitation, identity, tx.now)?;
         // A name that is taken gets the more specific rejection.
         if user::named(&tx.db, &self.name)?.is_none() {
             check_name(&tx.db, &self.forms)?;
@@ -215,7 +234,7 @@ impl Register {
             proof: Proof::Password,
             code: None,
         };
-        login.apply(tx)?;
+        login.begin_session(tx)?;
         let recovery = Recovery {
             codes: self.recovery_codes,
             ..Recovery::default()

@@ -134,7 +134,8 @@ pub(crate) fn end_sessions(
     Ok(ended)
 }
 
-/// Returns the user of a token that `view` knows and that has not expired by log time.
+/// Returns the user of a token that `view` knows, that has not expired by log time, and whose account is
+/// [admitted](account::provider).
 pub fn user(view: &impl View, token: TokenHash) -> Result<Option<UserId>, Fault> {
     Ok(valid(view, token)?.map(|it| it.user))
 }
@@ -146,13 +147,11 @@ pub fn valid(view: &impl View, token: TokenHash) -> Result<Option<Token>, Fault>
     let totals = reads.add([key::Watermarks {}]);
     let mut fetched = reads.fetch(view)?;
     let session = fetched.take(session)?.pop().flatten();
-    let clock = fetched
-        .take(totals)?
-        .pop()
-        .flatten()
-        .unwrap_or_default()
-        .clock;
-    Ok(session.filter(|session| session.expires > clock))
+    let totals = fetched.take(totals)?.pop().flatten().unwrap_or_default();
+    let Some(session) = session.filter(|it| it.expires > totals.clock) else {
+        return Ok(None);
+    };
+    Ok(account::provider::admits(view, &totals, session.user, totals.clock)?.then_some(session))
 }
 
 /// Rejects a token that exists already: its secret was not random.
@@ -238,5 +237,6 @@ pub(crate) fn remove(
     if tx.db.read_once(&key::ExportLink { user, token })?.is_some() {
         tx.db.delete(&key::ExportLink { user, token });
     }
+    account::login::set_provider_login(tx, token, None)?;
     crate::social::push::remove(tx, user, |session, _| session == token)
 }

@@ -322,7 +322,7 @@ pub(crate) fn create(
 }
 
 impl Login {
-    /// Only [`Login::apply`] may call this, because it does not check the second factor.
+    /// Only [`Login::apply`] and a registration may call this, because it does not check the second factor.
     pub(super) fn begin_session(&self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let user = self.user;
         let key = key::AccountOf { user };

@@ -278,6 +278,9 @@ pub(crate) fn applied<T: FromStr>(view: &impl View, spec: &SettingSpec) -> Resul
 /// Stores a changed value. The record is kept even after a reset to the default, to preserve its
 /// revision.
 fn store(tx: &mut Transaction<'_, impl View>, change: record::SettingChange) {
+    if change.name == super::site::PROVIDER_ONLY.name && tx.has_v0_11() {
+        tx.totals.provider_only_since = (change.new == "true").then_some(tx.now);
+    }
     tx.totals.revision += 1;
     let revision = tx.totals.revision;
     let name = change.name.clone();

@@ -10,10 +10,10 @@ use crate::error::Fault;
 
 pub const REGISTRATION: SettingSpec = SettingSpec {
     name: "registration",
-    kind: SettingKind::Word(&["open", "invite", "closed"]),
+    kind: SettingKind::Word(&["open", "invite", "provider", "closed"]),
     unit: "",
     default: Some("open"),
-    purpose: "Who may create an account: anybody, holders of an invitation, or nobody.",
+    purpose: "Who may create an account: anybody, holders of an invitation, people whom the OpenID provider confirms, or nobody.",
 };
 pub const STAFF_SECOND_FACTOR: SettingSpec = SettingSpec {
     name: "login.staff_second_factor",
@@ -22,10 +22,22 @@ pub const STAFF_SECOND_FACTOR: SettingSpec = SettingSpec {
     default: Some("false"),
     purpose: "Whether moderators and admins need a passkey or an authenticator app to use their role.",
 };
+pub const PROVIDER_ONLY: SettingSpec = SettingSpec {
+    name: "login.provider_only",
+    kind: SettingKind::Switch,
+    unit: "",
+    default: Some("false"),
+    purpose: "Whether every login needs the OpenID provider. An account's sessions and API tokens then work for 23 hours after its last login there.",
+};
+pub const REQUIRED_CLAIM: SettingSpec = text(
+    "login.required_claim",
+    1_000,
+    "A claim that every OpenID login needs, with its allowed values, for example `groups=pupils,teachers`.",
+);
 pub const PASSKEY_DOMAIN: SettingSpec = text(
     "login.passkey_domain",
     253,
-    "The domain below which all nodes have their host names, so that a passkey works at each. Default: one host name.",
+    "The domain below which all nodes have their host names, so that a passkey works at each. Needs `api.public_url`. Default: one host name.",
 );
 pub const CONFUSABLE_NAMES: SettingSpec = SettingSpec {
     name: "names.confusable",
@@ -120,9 +132,11 @@ pub const PRIVACY: SettingSpec = text(
     "The privacy policy of the site, as plain text of several lines.",
 );
 
-pub static SETTINGS: [SettingSpec; 19] = [
+pub static SETTINGS: [SettingSpec; 21] = [
     REGISTRATION,
     STAFF_SECOND_FACTOR,
+    PROVIDER_ONLY,
+    REQUIRED_CLAIM,
     PASSKEY_DOMAIN,
     CONFUSABLE_NAMES,
     RESERVED_NAMES,

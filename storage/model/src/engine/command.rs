@@ -278,6 +278,10 @@ commands! {
     117 DeleteMessage in social::message [since V0_10],
     118 ResolveMessageRequest in social::conversation [since V0_10],
 
+    // Membership through an OpenID provider.
+    127 IssueTicket in account::ticket [since V0_11],
+    128 ReleaseIdentity in account::former_identity [since V0_11],
+
     forms:
     82 SendVideo of SendMessage,
     89 PublishUpload of Publish,
@@ -327,7 +331,7 @@ impl Operation {
             | O::Login(_) | O::Logout(_) | O::EndSession(_) | O::ChangePassword(_)
             | O::IssueResetCode(_) | O::ResetPassword(_) | O::SetRecoveryCodes(_) | O::IssueServiceToken(_)
             | O::ConsumeChallenge(_) | O::ConfirmSession(_) | O::ChangeLoginMethod(_)
-            | O::LinkIdentity(_)
+            | O::LinkIdentity(_) | O::IssueTicket(_) | O::ReleaseIdentity(_)
             // Privacy and moderation.
             | O::EditVideo(_) | O::SetPrivacy(_) | O::SetBlock(_) | O::RemoveFollower(_) | O::UnsubscribePush(_)
             | O::LimitReach(_) | O::FileReport(_) | O::Decide(_) | O::WithdrawInvitation(_) | O::SetWebhook(_)

@@ -19,9 +19,11 @@ use crate::account::Recovery;
 use crate::account::alert::Mail;
 use crate::account::methods::LoginMethods;
 use crate::account::profile::AvatarId;
+use crate::account::provider::Admission;
 use crate::account::quota::DailyUse;
 use crate::account::registration::Invitation;
 use crate::account::registration::UsedInvitation;
+use crate::account::ticket::Ticket;
 use crate::account::token::TokenHash;
 use crate::cluster::acme::AcmeState;
 use crate::cluster::backup::BackupStatus;
@@ -422,4 +424,15 @@ keys! {
     0xfe02 ExposedTotp { user: UserId } => () [Custom, File("account.json")];
     /// The hash of the export link of a session.
     0xfe03 ExportLink { user: UserId, token: TokenHash } => CodeHash [Custom, Secret];
+    // Membership through an OpenID provider, from level 12 on.
+    /// An unused ticket, by the hash of its text; oldest first.
+    0xfe10 IssuedTicket { issued: Timestamp, id: RequestId } => Ticket [Global, Temporary];
+    /// When the provider authenticated the user of a session; zero: unknown.
+    0xfe11 ProviderLogin { token: TokenHash } => Timestamp [Global, Temporary];
+    /// Until when a user's tokens work under `login.provider_only`.
+    0xfe12 AdmissionOf { user: UserId } => Admission [Custom, Temporary];
+    /// The hash of an identity that a user once had.
+    0xfe13 FormerIdentity { user: UserId, hash: u64 } => () [Custom, Former];
+    /// Whose former identity this is.
+    0xfe14 UserByFormerIdentity { hash: u64 } => UserId [Global, Former];
 }

@@ -3,10 +3,13 @@
 //! A record whose format changes gets the next version and a [`Record::migrate`] that still reads
 //! the older ones. So no upgrade has to rewrite the store. `tests/suite/formats.rs` freezes the
 //! bytes.
+mod totals;
+
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
+pub use self::totals::Totals;
 use crate::account::Recovery;
 use crate::account::alert::Mail;
 use crate::account::api_token::Scopes;
@@ -117,6 +120,9 @@ records! {
     AvatarId, BlobRef, Recovery, SessionOrigin, Unread, Holds, Job, Transcoders,
     Barrier, LoginMethods,
 
+    // Membership through an OpenID provider.
+    crate::account::provider::Admission, crate::account::ticket::Ticket,
+
     // Automatic HTTPS.
     crate::cluster::acme::AcmeState,
 
@@ -201,55 +207,6 @@ extended_record!(Comment: reply_to, reply_count; like_count, edited);
 extended_record!(SettingChange: author, reason);
 extended_record!(VideoCounts: view_count; guest_play_count);
 extended_record!(crate::video::viewing::Preferences: cleared);
-
-/// The counters and times that nearly every command changes. They share one record, so updating
-/// them takes one write.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Totals {
-    /// Log time: the latest stamp of a command that was not rejected.
-    pub clock: Timestamp,
-    /// How many ids of each noun were assigned.
-    pub users: u64,
-    pub videos: u64,
-    pub comments: u64,
-    pub messages: u64,
-    pub nodes: u64,
-    /// Counts follows, likes and notifications, and so orders them in all lists.
-    pub sequence: u64,
-    /// Counts changes of settings.
-    pub revision: u64,
-    /// Publish time of the newest video.
-    pub newest: Timestamp,
-    /// All remembered requests that were issued before this are deleted.
-    pub requests_swept: Timestamp,
-    /// All tokens that expired before this are deleted.
-    pub expiries_swept: Timestamp,
-    /// The feature level; see [`crate::engine::level`]. This field and the next two came with version 2.
-    pub level: u32,
-    /// The stamp of the last command that was not rejected. Unlike `clock` it may decrease.
-    pub stamped: Timestamp,
-    /// The time by which remembered requests expire; see [`crate::time`].
-    pub request_time: Timestamp,
-}
-
-/// Release 0.9.0 writes version 1 for the first entries of a log, until the level is set. It lacks the last three
-/// fields.
-impl Record for Totals {
-    const VERSION: u8 = 2;
-
-    fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
-        if version != 1 {
-            return Err(unknown_version(version, Self::VERSION));
-        }
-        let body = [body, &[0; 3]].concat();
-        let totals: Self = read_body(&body)?;
-        Ok(Self {
-            stamped: totals.clock,
-            request_time: totals.clock,
-            ..totals
-        })
-    }
-}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {

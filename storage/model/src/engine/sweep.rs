@@ -22,7 +22,8 @@ pub const SWEEP_MAX: u32 = 10_000;
 
 /// Removes what has expired: remembered requests and views by request time; session tokens, join tokens and
 /// sums of traffic by log time. At most `limit`, and never more than [`SWEEP_MAX`]. It also ends timed
-/// suspensions and removes expired uploads and copies of reported texts and deleted messages, within separate limits.
+/// suspensions and removes expired tickets, uploads and copies of reported texts and deleted messages, within
+/// separate limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sweep {
     pub limit: u32,
@@ -66,6 +67,7 @@ impl Sweep {
         let tokens = sweep_tokens(tx, limit - requests)?;
         let reports = traffic::sweep(tx, limit - requests - tokens)?;
         moderation::sweep(tx)?;
+        crate::account::ticket::sweep(tx)?;
         crate::social::message::deletion::sweep(tx)?;
         let removed = requests + tokens + reports;
         let removed = removed + crate::video::viewing::sweep(tx, limit - removed)?;

@@ -1,4 +1,5 @@
 //! The context of the command being applied: its reads, its pending changes and its actor.
+use crate::account::provider;
 use crate::account::token::TokenHash;
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
@@ -68,7 +69,12 @@ impl<'a, V: View> Transaction<'a, V> {
         let token = self.actor.ok_or(Rejection::InvalidToken)?;
         let session = self.db.read(&key::Session { token })?;
         match session {
-            Some(session) if session.expires > self.now => Ok((token, session.user)),
+            Some(session)
+                if session.expires > self.now
+                    && provider::admits(&self.db, &self.totals, session.user, self.now)? =>
+            {
+                Ok((token, session.user))
+            }
             _ => Err(Rejection::InvalidToken.into()),
         }
     }

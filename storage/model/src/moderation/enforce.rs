@@ -310,6 +310,8 @@ pub(super) fn end_due_suspensions(tx: &mut Transaction<'_, impl View>) -> Result
                 tx.stamp,
             );
             record(tx, &action)?;
+        } else if standing.state == UserState::Deleted {
+            crate::account::former_identity::remove_all(tx, user)?;
         }
     }
     Ok(())

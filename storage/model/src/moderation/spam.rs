@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 use super::action::Measure;
 use super::reversal::Prior;
 use super::{Subject, Target, enforce, named};
-use crate::account::quota;
 use crate::account::registration::UsedInvitation;
 use crate::account::user::{self, Profile};
+use crate::account::{methods, quota};
 use crate::engine::command::Reply;
 use crate::engine::key::Key;
 use crate::engine::key::{self};
@@ -56,6 +56,8 @@ pub struct AccountFilter<'a> {
     pub invitation: Option<u64>,
     /// A part of their name or display name, in any case.
     pub text: &'a str,
+    /// Whether `text` may also be a part of the subject of their identity.
+    pub matches_identity: bool,
     /// Their lowest role.
     pub role: Role,
 }
@@ -107,7 +109,10 @@ pub fn accounts(
         let mut items = Vec::new();
         for user in users {
             let record = named(view, &key::UserById { user })?;
-            let names = [record.name, record.display_name];
+            let mut names = vec![record.name, record.display_name];
+            if filter.matches_identity && !text.is_empty() {
+                names.extend(methods::of(view, user)?.identity.map(|it| it.subject));
+            }
             if record.standing.role >= filter.role
                 && names.iter().any(|it| user::fold_name(it).contains(&text))
                 && (invitation.is_none()

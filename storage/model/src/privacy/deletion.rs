@@ -86,6 +86,12 @@ pub(crate) fn delete_account(
     let sessions = token::end_sessions(tx, user, |_| true)?;
     tx.db.delete(&key::AccountOf { user });
     account::methods::remove_all(tx, user)?;
+    if record.standing.state != UserState::Suspended {
+        account::former_identity::remove_all(tx, user)?;
+    }
+    if tx.db.has(&key::AdmissionOf { user })? {
+        tx.db.delete(&key::AdmissionOf { user });
+    }
     // All codes end now. The address stays until the purge, because a legal hold may require it.
     let recovery = Recovery {
         email: account::recovery(&tx.db, user)?.email,

@@ -3,6 +3,7 @@ use super::Audit;
 use crate::account::methods::{self, LoginMethods, PASSKEYS_MAX};
 use crate::account::profile::{AvatarId, avatar_tag};
 use crate::account::{OPEN_CODES_MAX, Recovery};
+use crate::cluster::site;
 use crate::engine::key::{self, Key as _};
 use crate::engine::read::Read;
 use crate::engine::view::View;
@@ -30,6 +31,7 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     }
     methods(audit)?;
     secrets(audit)?;
+    provider(audit)?;
     avatars(audit)
 }
 
@@ -78,6 +80,33 @@ fn methods<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let linked = methods::of(audit.view, user)?.identity.map(|it| it.key());
         let what = || format!("user {user} identity");
         audit.compare(what, &linked, &Some(key));
+    }
+    Ok(())
+}
+
+fn provider<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    let is_set = site::value(audit.view, &site::PROVIDER_ONLY)?.is_some_and(|it| it == "true");
+    let is_required = crate::account::provider::is_required(audit.view)?;
+    audit.compare(
+        || site::PROVIDER_ONLY.name.to_owned(),
+        &is_required,
+        &is_set,
+    );
+    for entry in audit.view.list((), None) {
+        let (key @ key::ProviderLogin { token }, _) = entry?;
+        audit.expect_that(&key, &key::Session { token }, "a session", |_| true)?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::AdmissionOf { user }, _) = entry?;
+        audit.expect_that(&key, &key::AccountOf { user }, "an account", |_| true)?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::FormerIdentity { user, hash }, ()) = entry?;
+        audit.expect(&key, &key::UserByFormerIdentity { hash }, user)?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::UserByFormerIdentity { hash }, user) = entry?;
+        audit.expect(&key, &key::FormerIdentity { user, hash }, ())?;
     }
     Ok(())
 }

@@ -99,6 +99,7 @@ fn world() -> World {
     crate::admin::add_data(&mut world, users[1]);
     crate::login::add_data(&mut world, users[0]);
     crate::secrets::add_data(&mut world);
+    crate::provider::add_data(&mut world, users[0]);
     crate::abuse::add_data(&mut world, users[1], videos[3]);
 
     world
@@ -258,6 +259,7 @@ const ALONE: &[&str] = &[
     "FormerFile",
     "ClusterIdentity",
     "Imported",
+    "IssuedTicket",
     "Journal",
     "NameForm",
     "NamesIndexed",
@@ -295,6 +297,8 @@ const OPTIONAL: &[&str] = &[
     "LegalHold",
     "LimitedReach",
     "MethodsOf",
+    "AdmissionOf",
+    "ProviderLogin",
     "PushOf",
     "RecoveryOf",
     "ServiceAccount",

@@ -168,6 +168,7 @@ fn records_are_encoded_as_before() {
     crate::login::records(&mut out);
     interaction_records(&mut out);
     crate::secrets::records(&mut out);
+    crate::provider::records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()
@@ -308,6 +309,7 @@ fn user_records(out: &mut String) {
         // Version 1 does not store these two: the reader sets them to `clock`.
         stamped: Timestamp(1),
         request_time: Timestamp(1),
+        provider_only_since: None,
     };
     line(out, "Totals", &totals);
     let at_level_1 = record::Totals {

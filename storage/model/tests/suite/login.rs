@@ -1,12 +1,14 @@
 //! Samples and the script syntax for login methods and API tokens. `scripts/login.txt` has their rules.
 use model::account::CodeHash;
 use model::account::api_token::{API_TOKENS_MAX, CreateApiToken, Scope};
+use model::account::former_identity::ReleaseIdentity;
 use model::account::login::{Challenge, ConfirmSession, ConsumeChallenge, Proof, SecondFactor};
 use model::account::methods::{
     ChangeLoginMethod, ExternalIdentity, LinkIdentity, LoginMethods, MethodChange, PASSKEYS_MAX,
     Passkey, Totp, TotpSecret,
 };
 use model::account::registration::Register;
+use model::account::ticket::IssueTicket;
 use model::account::token::{self, SESSIONS_PER_USER_MAX};
 use model::account::user::Login;
 use model::engine::command::{Operation, Reply, RequestId};
@@ -153,6 +155,24 @@ pub(crate) fn operation(word: &str, args: &Args, user: UserId) -> Option<Operati
         "consume_challenge" => ConsumeChallenge(challenge).into(),
         "confirm_session" => ConfirmSession { token }.into(),
         "link_identity" => LinkIdentity { user, identity }.into(),
+        _ => return provider_operation(word, args, identity, challenge),
+    })
+}
+
+fn provider_operation(
+    word: &str,
+    args: &Args,
+    identity: ExternalIdentity,
+    challenge: Challenge,
+) -> Option<Operation> {
+    Some(match word {
+        "issue_ticket" => IssueTicket {
+            challenge,
+            identity: Some(identity),
+            login_age_ms: args.number("age"),
+        }
+        .into(),
+        "release_identity" => ReleaseIdentity(identity).into(),
         _ => return None,
     })
 }

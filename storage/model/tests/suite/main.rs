@@ -27,6 +27,7 @@ mod names;
 mod notifications;
 mod overlay;
 mod privacy;
+mod provider;
 mod push;
 mod rebootstrap;
 mod samples;

@@ -214,6 +214,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::comments::operations(VideoId(2), CommentId(3), true));
     operations.extend(crate::messages::operations(UserId(4), MessageId(300), true));
     operations.extend(crate::secrets::numbered(300));
+    operations.extend(crate::provider::operations());
     operations
 }
 
@@ -578,6 +579,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     all.push(Rejection::TooManyCaptions);
     all.extend(crate::login::REJECTIONS);
     all.extend([Rejection::CannotRepost, Rejection::CannotPinReply]);
+    all.extend([Rejection::ProviderRequired, Rejection::IdentityHeld]);
     all
 }
 

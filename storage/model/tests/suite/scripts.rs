@@ -191,6 +191,7 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
         ", media: None",
         ", view_count: 0",
         ", scopes: Scopes(0)",
+        ", provider_only_since: None",
         &format!(", standing: {:?}", Standing::default()),
         &format!(", access: {:?}", Access::default()),
     ];

@@ -48,6 +48,8 @@ impl Oracle {
             },
             Operation::ConfirmSession(_)
             | Operation::LinkIdentity(_)
+            | Operation::IssueTicket(_)
+            | Operation::ReleaseIdentity(_)
             | Operation::CreateApiToken(_) => None,
             _ => return None,
         };
@@ -138,6 +140,7 @@ impl Oracle {
                 self.sessions.insert(it.token, (user, end));
                 self.scopes.insert(it.token, it.scopes);
             }
+            Operation::ReleaseIdentity(it) => self.identities.retain(|key, _| *key != it.0.subject),
             _ => fresh?,
         }
         Ok(Reply::Done)
@@ -194,6 +197,7 @@ impl Oracle {
         fresh: Result<(), Rejection>,
     ) -> Result<Methods, Rejection> {
         fresh?;
+        let old = own.identity.clone();
         match change {
             MethodChange::BeginTotp(_) => own.is_totp_pending = true,
             MethodChange::ActivateTotp(_) if !own.is_totp_pending => {
@@ -205,14 +209,40 @@ impl Oracle {
             MethodChange::RemoveTotp => (own.is_totp_pending, own.totp_step) = (false, None),
             MethodChange::AddPasskey(it, _) => own.passkeys.push(it.id),
             MethodChange::RemovePasskey(id) => own.passkeys.retain(|it| it != id),
-            MethodChange::Link(identity, _) => {
-                self.check_identity(user, identity)?;
-                own.identity = Some(identity.clone());
-            }
+            MethodChange::Link(identity, _) => own.identity = Some(identity.clone()),
             MethodChange::Unlink if own.is_passwordless => return Err(Rejection::LastLoginMethod),
             MethodChange::Unlink => own.identity = None,
         }
+        if own.identity != old && self.has_v0_11() {
+            self.active(user)?;
+        }
+        if let Some(identity) = own.identity.as_ref().filter(|_| own.identity != old) {
+            self.check_identity(user, identity)?;
+            if self
+                .identities
+                .get(&identity.subject)
+                .is_some_and(|it| it.1)
+            {
+                return Err(Rejection::IdentityHeld);
+            }
+        }
         Ok(own)
+    }
+
+    pub(super) fn follow_identities(&mut self) {
+        if !self.has_v0_11() {
+            return;
+        }
+        let users = self.users.iter();
+        for user in users.filter(|it| it.standing.state != UserState::Deleted) {
+            if let Some(identity) = &user.account.methods.identity {
+                self.identities
+                    .insert(identity.subject.clone(), (user.id, false));
+            }
+            for own in self.identities.values_mut().filter(|it| it.0 == user.id) {
+                own.1 = user.standing.state == UserState::Suspended;
+            }
+        }
     }
 
     fn check_identity(&self, user: UserId, identity: &ExternalIdentity) -> Result<(), Rejection> {

@@ -2,11 +2,13 @@
 use harness::rng::Rng;
 use model::account::CodeHash;
 use model::account::api_token::{CreateApiToken, Scope};
+use model::account::former_identity::ReleaseIdentity;
 use model::account::login::{Challenge, ConfirmSession, ConsumeChallenge, Proof, SecondFactor};
 use model::account::methods::{
     ChangeLoginMethod, ExternalIdentity, LinkIdentity, MethodChange, Passkey, Totp, TotpSecret,
 };
 use model::account::registration::Register;
+use model::account::ticket::IssueTicket;
 use model::account::user::Login;
 use model::engine::command::{Operation, RequestId};
 use model::id::UserId;
@@ -27,7 +29,7 @@ impl Steps {
         let (identity, verified_hash) = (named(id), oracle.password_of(me).unwrap_or_default());
         let passkey = Passkey { id, name: text(), domain: text(), credential: text(), created: issued, last_used: None };
         let change = |change| ChangeLoginMethod { verified_hash: verified_hash.clone(), change }.into();
-        match rng.below(22) {
+        match rng.below(25) {
             0 | 1 => change(MethodChange::BeginTotp(secret)),
             2 | 3 => change(MethodChange::ActivateTotp(totp)),
             4 => change(MethodChange::RemoveTotp),
@@ -43,6 +45,8 @@ impl Steps {
                 let (token, scopes) = (self.some_token(rng, oracle), [Scope::ALL[rng.index(4)]].into_iter().collect());
                 CreateApiToken { verified_hash, token, name: text(), scopes, lifetime_days: (id == 0).then_some(1) }.into()
             }
+            16 | 17 => IssueTicket { challenge, identity: Some(identity), login_age_ms: Some(id) }.into(),
+            18 => ReleaseIdentity(identity).into(),
             _ => {
                 let proofs = [Proof::Password, Proof::Identity(identity, challenge), Proof::Passkey { id, credential: text(), challenge }];
                 let codes = [None, Some(SecondFactor::Totp(totp)), Some(SecondFactor::RecoveryCode(CodeHash([1; 32])))];

@@ -1,0 +1,73 @@
+//! The record that every command reads and writes.
+use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
+
+use super::{Record, encode_as, read_body, unknown_version};
+use crate::error::Fault;
+use crate::time::Timestamp;
+
+/// The counters and times that nearly every command changes. They share one record, so updating
+/// them takes one write.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Totals {
+    /// Log time: the latest stamp of a command that was not rejected.
+    pub clock: Timestamp,
+    /// How many ids of each noun were assigned.
+    pub users: u64,
+    pub videos: u64,
+    pub comments: u64,
+    pub messages: u64,
+    pub nodes: u64,
+    /// Counts follows, likes and notifications, and so orders them in all lists.
+    pub sequence: u64,
+    /// Counts changes of settings.
+    pub revision: u64,
+    /// Publish time of the newest video.
+    pub newest: Timestamp,
+    /// All remembered requests that were issued before this are deleted.
+    pub requests_swept: Timestamp,
+    /// All tokens that expired before this are deleted.
+    pub expiries_swept: Timestamp,
+    /// The feature level; see [`crate::engine::level`]. This field and the next two came with version 2.
+    pub level: u32,
+    /// The stamp of the last command that was not rejected. Unlike `clock` it may decrease.
+    pub stamped: Timestamp,
+    /// The time by which remembered requests expire; see [`crate::time`].
+    pub request_time: Timestamp,
+    /// The log time at which `login.provider_only` was turned on. Every token check needs it, and reads this record
+    /// anyway. It came with version 3.
+    pub provider_only_since: Option<Timestamp>,
+}
+
+/// Release 0.9.0 writes version 1 for the first entries of a log, until the level is set. It lacks the last four
+/// fields. Version 3 is written only if its field is set.
+impl Record for Totals {
+    const VERSION: u8 = 3;
+
+    fn encode(&self) -> Vec<u8> {
+        let mut bytes = encode_as(Self::VERSION, self);
+        if self.provider_only_since.is_none() {
+            bytes[0] = 2;
+            bytes.pop();
+        }
+        bytes
+    }
+
+    fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
+        if version == 2 {
+            let mut padded = SmallVec::<[u8; 256]>::from_slice(body);
+            padded.push(0);
+            return read_body(&padded);
+        }
+        if version != 1 {
+            return Err(unknown_version(version, Self::VERSION));
+        }
+        let body = [body, &[0; 4]].concat();
+        let totals: Self = read_body(&body)?;
+        Ok(Self {
+            stamped: totals.clock,
+            request_time: totals.clock,
+            ..totals
+        })
+    }
+}
