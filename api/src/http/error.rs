@@ -82,6 +82,10 @@ codes! {
     2037 LastLoginMethod       200 409 "this account has no password: set one first";
     2040 RoleRequired          200 403 "your role does not allow this: ask an admin";
     2041 StaffSecondFactor     200 403 "this site requires a second factor of its staff: add a passkey or an authenticator app in your settings";
+    2050 ProviderRequired      200 403 "this site requires a login with its OpenID provider: use the web app";
+    2051 NotMember             200 403 "the OpenID provider does not list you as a member of this site: use another identity, or ask the operator";
+    2052 IdentityHeld          200 403 "an earlier account holds this identity: log in to that account, or ask the operator";
+    2053 ProviderLoginOld      200 403 "the OpenID provider did not confirm a new login: log out there and begin again, or ask the operator";
     2060 RegistrationClosed    200 403 "registration is closed on this site";
     2061 InvitationRequired    200 403 "this site requires an invitation: open its link, or enter its code in the web app";
     2062 InvitationNotFound    200 404 "the invitation is unknown, used up or expired: ask for a new one";
@@ -329,6 +333,8 @@ impl From<Rejection> for ApiError {
             Rejection::TooManyCaptions => Code::TooManyCaptions,
             Rejection::SecondFactorRequired => Code::SecondFactorRequired,
             Rejection::ChallengeExpired => Code::ChallengeExpired,
+            Rejection::ProviderRequired => Code::ProviderRequired,
+            Rejection::IdentityHeld => Code::IdentityHeld,
             Rejection::IdentityTaken => Code::IdentityTaken,
             Rejection::LastLoginMethod => Code::LastLoginMethod,
             Rejection::TooManyCredentials => Code::TooManyCredentials,

@@ -2,11 +2,11 @@
 //!
 //! Every password check here counts against the same limit as logins for that name.
 use lettre::Address;
-use model::account::user;
 use model::account::{
     self, ChangePassword, CodeHash, IssueResetCode, Recovery, ResetPassword, SecureAccount,
     SetEmail, SetRecoveryCodes, VerifyEmail,
 };
+use model::account::{provider, user};
 use model::engine::command::Reply;
 use model::id::UserId;
 use model::privacy::deletion::DeleteAccount;
@@ -22,7 +22,9 @@ use crate::service::identity::Identity;
 use crate::service::logins::{self, PendingLogin};
 use crate::service::session::Caller;
 use crate::service::text::Input;
-use crate::service::user::{PASSWORD_CHARACTERS_MAX, check_new_password, hash_password, id_of};
+use crate::service::user::{
+    PASSWORD_CHARACTERS_MAX, check_new_password, hash_password, id_of, unusable_hash,
+};
 
 /// The longest address that SMTP can carry (RFC 5321, section 4.5.3.1.3).
 const EMAIL_BYTES_MAX: usize = 254;
@@ -59,9 +61,14 @@ pub(crate) async fn secure(
         return Err(ApiError::invalid(Code::TextInvalid, new.field, message));
     }
     let texts = codes::recovery_set(&*call.app.parts.random);
+    let verified_hash = confirm_password(call, caller, old).await?;
+    let is_unused = provider::replaces_password(&call.read_locally().await?.view, caller.user)?;
     let secure = SecureAccount {
-        verified_hash: confirm_password(call, caller, old).await?,
-        password_hash: hash_password(call, new.value).await?,
+        verified_hash,
+        password_hash: match is_unused {
+            true => unusable_hash(&*call.app.parts.random),
+            false => hash_password(call, new.value).await?,
+        },
         codes: texts.iter().map(|code| codes::hash(code)).collect(),
         kept_email: kept_email.filter(|it| it.len() <= EMAIL_BYTES_MAX),
     };
@@ -167,6 +174,9 @@ pub(crate) async fn verify_email(call: &Call, name: &str, code: Input<'_>) -> Re
 /// Mails a reset code if the account `name` has a verified address. The work is done in the background,
 /// so that neither the response nor its latency reveals that.
 pub(crate) async fn request_reset(call: &Call, name: String) -> Result<(), ApiError> {
+    if provider::is_required(&call.read_locally().await?.view)? {
+        return Err(Code::ProviderRequired.into());
+    }
     let mailer = mailer(&call.app)?.clone();
     let slot = mailer.reserve().ok_or(Code::Overloaded)?;
     let app = call.app.clone();
@@ -260,10 +270,12 @@ pub(crate) async fn confirm_password(
     let name = name_of(&view, caller.user)?;
     let stored = account::password_hash(&view, caller.user)?.ok_or(Code::TokenInvalid)?;
     let methods = account::methods::of(&view, caller.user)?;
-    if methods.is_passwordless || methods.has_second_factor() {
+    let is_passwordless =
+        methods.is_passwordless || provider::replaces_password(&view, caller.user)?;
+    if is_passwordless || methods.has_second_factor() {
         call.check_recent_login(&view, caller)?;
     }
-    if methods.is_passwordless {
+    if is_passwordless {
         return Ok(stored);
     }
     let (app, address) = (&call.app, call.origin.address);

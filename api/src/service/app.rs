@@ -38,7 +38,7 @@ use crate::service::feed::NewestVideos;
 use crate::service::health::Health;
 use crate::service::listeners::Listeners;
 use crate::service::live_options::{LiveOptions, ParsedOptions};
-use crate::service::login::oidc::OidcProvider;
+use crate::service::login::oidc::provider::OidcProvider;
 use crate::service::logins::Logins;
 use crate::service::operator::Operator;
 use crate::service::password::Hasher;
@@ -72,7 +72,7 @@ pub struct NodeParts {
     /// `None` if no SMTP server is configured.
     pub mailer: Option<Mailer>,
     /// `None` if no OpenID provider is configured.
-    pub oidc: Option<OidcProvider>,
+    pub oidc: Option<Arc<OidcProvider>>,
     /// A directory only for uploads in progress. Its contents are deleted at startup.
     pub spool: PathBuf,
     /// Measures the disk of the spool, and of local videos.

@@ -2,21 +2,28 @@
 //!
 //! A *ceremony* takes two requests, which may reach different nodes. The client carries its signed state from the
 //! first to the second, and the log accepts its challenge once.
+//!
+//! The signing key is in the state, so a signature proves nothing about a user. What does is a *ticket*: a ceremony
+//! whose hash is stored instead. See decision 0087.
 pub(crate) mod oidc;
 pub(crate) mod passkey;
+pub(crate) mod settings;
 pub(crate) mod totp;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use model::account::login::{Challenge, Proof, SecondFactor};
-use model::account::methods::{self, ChangeLoginMethod, MethodChange};
+use model::account::methods::{self, ChangeLoginMethod, ExternalIdentity, MethodChange};
+use model::account::ticket::{self, IssueTicket};
 use model::account::user::Login;
 use model::account::{self};
 use model::engine::command::{Reply, RequestId};
+use model::engine::level;
 use model::id::UserId;
 use model::time;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use sha2::{Digest as _, Sha256};
 use storage::state::SharedView;
 use url::Url;
 
@@ -131,6 +138,13 @@ struct Ceremony<T> {
     state: T,
 }
 
+/// Whom a ticket is issued to.
+enum Holder {
+    Caller(Caller),
+    /// With [`IssueTicket::login_age_ms`].
+    Identity(ExternalIdentity, Option<u64>),
+}
+
 impl<T: Serialize + DeserializeOwned> Ceremony<T> {
     /// `view` must be current, or the ceremony has less time.
     fn new(call: &Call, view: &SharedView, state: T) -> Result<Self, ApiError> {
@@ -143,7 +157,7 @@ impl<T: Serialize + DeserializeOwned> Ceremony<T> {
 
     /// Returns the text for the client. It is valid only for `purpose`.
     fn sign(&self, view: &SharedView, purpose: &str) -> Result<String, ApiError> {
-        let body = URL_SAFE_NO_PAD.encode(to_json(&(self.challenge, &self.state)));
+        let body = self.encode();
         let signature = SigningKey::of(view, purpose)?.sign(body.as_bytes());
         Ok(format!("{body}.{signature}"))
     }
@@ -152,12 +166,77 @@ impl<T: Serialize + DeserializeOwned> Ceremony<T> {
         let key = SigningKey::of(view, purpose)?;
         let signed = text.value.split_once('.');
         let signed = signed.filter(|(body, signature)| key.verify(body.as_bytes(), signature));
-        let body = signed.and_then(|(body, _)| URL_SAFE_NO_PAD.decode(body).ok());
-        let parsed = body.and_then(|body| serde_json::from_slice(&body).ok());
-        let (challenge, state) =
-            parsed.ok_or_else(|| ApiError::from(Code::ChallengeExpired).about(text.field))?;
-        Ok(Self { challenge, state })
+        let ceremony = signed.and_then(|(body, _)| Self::decode(body));
+        ceremony.ok_or_else(|| ApiError::from(Code::ChallengeExpired).about(text.field))
     }
+
+    /// Stores a ticket, and returns its text. Before level 12, it is signed instead.
+    async fn issue(
+        self,
+        call: &Call,
+        view: &SharedView,
+        purpose: &str,
+        holder: Holder,
+    ) -> Result<String, ApiError> {
+        if level::of(view)? < level::V0_11 {
+            return self.sign(view, purpose);
+        }
+        let text = self.encode();
+        let (actor, identity, login_age_ms) = match holder {
+            Holder::Caller(caller) => (Some(caller.token), None, None),
+            Holder::Identity(identity, age_ms) => (None, Some(identity), age_ms),
+        };
+        let challenge = self.ticket_hash(view, purpose, &text)?;
+        let issue = IssueTicket {
+            challenge,
+            identity,
+            login_age_ms,
+        };
+        call.write(actor, issue.into()).await?;
+        Ok(text)
+    }
+
+    /// The reverse of [`Self::issue`]; the challenge is the one for the log. `view` must be current.
+    fn of_ticket(view: &SharedView, purpose: &str, text: Input<'_>) -> Result<Self, ApiError> {
+        if level::of(view)? < level::V0_11 {
+            return Self::verify(view, purpose, text);
+        }
+        let expired = || ApiError::from(Code::ChallengeExpired).about(text.field);
+        let mut ceremony = Self::decode(text.value).ok_or_else(expired)?;
+        ceremony.challenge = ceremony.ticket_hash(view, purpose, text.value)?;
+        let is_stored = ticket::exists(view, ceremony.challenge)?;
+        is_stored.then_some(ceremony).ok_or_else(expired)
+    }
+
+    /// It covers the epoch, so that a restore does not revive a used ticket.
+    fn ticket_hash(
+        &self,
+        view: &SharedView,
+        purpose: &str,
+        text: &str,
+    ) -> Result<Challenge, ApiError> {
+        let epoch = model::cluster::identity(view)?
+            .ok_or(Code::Unavailable)?
+            .epoch;
+        Ok(hashed(self.challenge, (epoch, purpose, text)))
+    }
+
+    fn encode(&self) -> String {
+        URL_SAFE_NO_PAD.encode(to_json(&(self.challenge, &self.state)))
+    }
+
+    fn decode(text: &str) -> Option<Self> {
+        let (challenge, state) =
+            serde_json::from_slice(&URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
+        Some(Self { challenge, state })
+    }
+}
+
+/// Replaces the challenge's random id with a hash of it and of `context`.
+fn hashed(challenge: Challenge, context: impl Serialize) -> Challenge {
+    let digest: [u8; 32] = Sha256::digest(to_json(&(challenge, context))).into();
+    let id = RequestId(*digest.first_chunk().expect("16 of 32 bytes"));
+    Challenge { id, ..challenge }
 }
 
 /// Returns the URL of the web app in which a ceremony runs, with a slash at the end. That page may come from
@@ -170,7 +249,7 @@ fn app_url(call: &Call, given: Option<&str>) -> Result<Url, ApiError> {
         let mut own = nodes.nodes.values().map(|it| &*it.url).chain([site]);
         // Without a public URL, a node does not know its names.
         call.app.parsed.public.is_none()
-            || url.domain().and_then(|it| it.rsplit('.').next()) == Some("localhost")
+            || url.domain().is_some_and(is_localhost)
             || own.any(|it| parse(it).as_ref() == Some(url))
     };
     let url = parse(given.unwrap_or(site)).filter(is_own);
@@ -178,6 +257,10 @@ fn app_url(call: &Call, given: Option<&str>) -> Result<Url, ApiError> {
         let message = format!("this is not the site's address: open {site}");
         ApiError::invalid(Code::ValueUnknown, "app_url", message)
     })
+}
+
+fn is_localhost(domain: &str) -> bool {
+    domain.rsplit('.').next() == Some("localhost")
 }
 
 fn to_json(value: &impl Serialize) -> String {

@@ -69,6 +69,12 @@ impl Call {
 }
 
 impl Reader {
+    /// Returns whether the caller is an admin, for a reader from [`Call::read_as`].
+    pub(crate) fn is_admin(&self) -> Result<bool, ApiError> {
+        let role = self.viewer().map(|it| role::effective(&self.view, it));
+        Ok(role.transpose()? == Some(Role::Admin))
+    }
+
     /// Hides a video that only the caller's role would show, from an API token without the scope `moderate`.
     pub(crate) fn check_review(&self, video: VideoRef) -> Result<(), ApiError> {
         match self.caller.filter(|it| !it.scopes.allows(Scope::Moderate)) {

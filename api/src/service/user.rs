@@ -3,9 +3,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use model::account::login::{Challenge, Proof};
 use model::account::methods::{self, ExternalIdentity};
-use model::account::registration;
 use model::account::registration::Register;
 use model::account::user::{self, Profile};
+use model::account::{provider, registration};
 use model::engine::command::Reply;
 use model::engine::view::View;
 use model::error::Fault;
@@ -77,8 +77,12 @@ pub(crate) async fn register(
         check_password(password.field, password.value, PASSWORD_CHARACTERS_MAX)?;
     }
     let invitation = invitation.filter(|it| !it.is_empty()).map(codes::hash);
+    let identity = match &method {
+        FirstMethod::Password(_) => None,
+        FirstMethod::Identity(identity, _) => Some(identity),
+    };
     call.precheck(|view| {
-        registration::check_admission(view, invitation, call.now(view)?).map(drop)
+        registration::check_admission(view, invitation, identity, call.now(view)?).map(drop)
     })
     .await
     .map_err(|error| match error.code {
@@ -170,6 +174,14 @@ async fn try_login(
     // The user may just have registered on another node.
     let reader = call.read_behind_barrier().await?;
     let account = user::account(&reader.view, name)?;
+    // Before the password is checked, so that it cannot be guessed here.
+    let needs_provider = match &account {
+        Some(account) => provider::is_required_of(&reader.view, account.id)?,
+        None => provider::is_required(&reader.view)?,
+    };
+    if needs_provider {
+        return Err(Code::ProviderRequired.into());
+    }
     let stored = account
         .as_ref()
         .map(|account| account.password_hash.as_str());

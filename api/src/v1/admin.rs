@@ -17,6 +17,7 @@ use utoipa::ToSchema;
 
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service::codes;
+use crate::service::login::settings::LoginSupport;
 use crate::service::operator::CommunitySetting;
 use crate::service::profile::AVATAR_BYTES_MAX;
 use crate::v1::V1;
@@ -232,6 +233,13 @@ pub(super) async fn update_setting(call: V1Call) -> HandlerResult {
     let row = rows
         .find(|row| row.spec.name == name)
         .ok_or(Code::SettingNotFound)?;
+    let support = LoginSupport {
+        level: model::engine::level::of(&call.read_locally().await?.view)?,
+        has_provider: call.app.parts.oidc.is_some(),
+        has_public_url: call.app.parsed.public.is_some(),
+    };
+    let checked = support.check(name, value.trim());
+    checked.map_err(|advice| ApiError::invalid(Code::ValueUnknown, "value", advice))?;
     let change = Administer::Setting {
         name: name.to_owned(),
         value: stored_form(name, row.spec.kind, &value)?,

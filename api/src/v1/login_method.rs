@@ -35,10 +35,10 @@ struct TotpCode {
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct CeremonyStart {
+struct CeremonyStart {
     /// The URL of the web app, if another node has served it.
     #[schema(nullable = false)]
-    pub(super) app_url: Option<String>,
+    app_url: Option<String>,
 }
 
 #[derive(Deserialize, ToSchema)]

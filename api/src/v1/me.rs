@@ -53,7 +53,7 @@ struct OwnSettings {
     pending_email: Option<String>,
     /// The number of unused recovery codes.
     recovery_code_count: u64,
-    /// False for an account that OpenID Connect created, until it sets one.
+    /// False for an account that OpenID Connect created, until it sets one, and while the provider replaces it.
     has_password: bool,
     has_totp: bool,
     /// Whether the secret of your authenticator app may have been stolen from the site. Enrol again to replace it.
@@ -97,7 +97,8 @@ fn respond(call: &V1Call, reader: &Reader, caller: Caller) -> HandlerResult {
             email: recovery.email,
             pending_email: recovery.pending_email,
             recovery_code_count: recovery.codes.len() as u64,
-            has_password: !methods.is_passwordless,
+            has_password: !methods.is_passwordless
+                && !account::provider::replaces_password(&reader.view, caller.user)?,
             has_totp: methods.totp.is_some(),
             totp_exposed: account::methods::is_totp_exposed(&reader.view, caller.user)?,
             passkey_count: methods.passkeys.len() as u64,

@@ -126,6 +126,17 @@ struct Standing {
     legal_hold: bool,
     /// The size of the uploaded videos, as for the storage quota.
     stored_bytes: u64,
+    /// Only for admins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    identity: Option<OidcIdentity>,
+}
+
+/// A person at an OpenID provider.
+#[derive(Serialize, ToSchema)]
+struct OidcIdentity {
+    issuer: String,
+    subject: String,
 }
 
 /// The size of the site, and the lengths of the queues up to 10,000. On a large site the size may be minutes old.
@@ -260,7 +271,15 @@ pub(super) async fn get_standing(call: V1Call) -> HandlerResult {
     let user = call.id("id", UserId)?;
     let record = view.read(&key::UserById { user })?;
     let standing = record.ok_or(Code::UserNotFound)?.standing;
+    let (identity, is_admin) = (
+        model::account::methods::of(view, user)?.identity,
+        reader.is_admin()?,
+    );
     Ok(ok(&Standing {
+        identity: identity.filter(|_| is_admin).map(|it| OidcIdentity {
+            issuer: it.issuer,
+            subject: it.subject,
+        }),
         role: standing.role.name(),
         suspended: standing.state == UserState::Suspended,
         legal_hold: reader.viewer() != Some(user) && view.has(&key::LegalHold { user })?,

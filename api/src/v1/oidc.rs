@@ -13,8 +13,20 @@ use crate::service::text::Input;
 use crate::service::user::FirstMethod;
 use crate::v1::account::{self, Registration};
 use crate::v1::call::{V1Call, created};
-use crate::v1::login_method::{self, CeremonyStart};
+use crate::v1::login_method;
 use crate::v1::session::{self, Login};
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct OidcStart {
+    /// The URL of the web app, if another node has served it.
+    #[schema(nullable = false)]
+    app_url: Option<String>,
+    /// Makes the provider authenticate the person again. Set it after a logout and after `login_too_old`. Requires the
+    /// feature `reauthentication`.
+    #[serde(default)]
+    reauthenticate: bool,
+}
 
 #[derive(Serialize, ToSchema)]
 struct OidcAuthorization {
@@ -72,12 +84,13 @@ struct OidcLink {
 
 /// Begin a login at the site's OpenID provider
 #[utoipa::path(
-    post, path = "/v1/oidc/authorizations", tag = "login", request_body = CeremonyStart,
+    post, path = "/v1/oidc/authorizations", tag = "login", request_body = OidcStart,
     responses((status = 201, description = "Where to log in", body = OidcAuthorization))
 )]
 pub(super) async fn begin_oidc(call: V1Call) -> HandlerResult {
-    let CeremonyStart { app_url } = call.json()?;
-    let (url, ceremony) = oidc::authorize(&call, app_url.as_deref()).await?;
+    let start: OidcStart = call.json()?;
+    let (url, ceremony) =
+        oidc::authorize(&call, start.app_url.as_deref(), start.reauthenticate).await?;
     let url = url.into();
     Ok(created(&OidcAuthorization { url, ceremony }))
 }
@@ -100,7 +113,7 @@ pub(super) async fn callback(RawQuery(query): RawQuery) -> Response {
 pub(super) async fn create_oidc_ticket(call: V1Call) -> HandlerResult {
     let sent: OidcResponse = call.json()?;
     let ceremony = Input::new("ceremony", &sent.ceremony);
-    let redeemed = oidc::redeem(&call, ceremony, sent.code, &sent.state).await?;
+    let redeemed = oidc::redeem(&call, ceremony, &sent.code, &sent.state).await?;
     Ok(created(&OidcTicket {
         ticket: redeemed.ticket,
         linked: redeemed.is_linked,

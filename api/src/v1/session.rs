@@ -1,5 +1,5 @@
 //! Logging in and out, and the list of the caller's sessions.
-use model::account::login::ConfirmSession;
+use model::account::login::{self, ConfirmSession};
 use model::account::token::{self, EndSession, SessionId, SessionItem};
 use model::account::user::Logout;
 use model::time::Timestamp;
@@ -103,6 +103,10 @@ pub(super) async fn confirm_session(call: V1Call) -> HandlerResult {
     let token = UnverifiedToken::parse(&token)
         .ok_or(Code::SessionNotFound)?
         .hash;
+    let view = call.read_behind_barrier().await?.view;
+    if login::provider_login(&view, token)?.is_some() && !login::is_recent(&view, token)? {
+        return Err(Code::ProviderLoginOld.into());
+    }
     call.write_and_respond(caller, ConfirmSession { token })
         .await
 }

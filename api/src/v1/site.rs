@@ -28,6 +28,7 @@ const FEATURES: &[(&str, u32)] = &[
     ("notifications", level::UNSET),
     ("privacy", level::UNSET),
     ("push", level::UNSET),
+    ("reauthentication", level::V0_11),
     ("replies", level::UNSET),
     ("resumable_uploads", level::UNSET),
     ("search", level::UNSET),
@@ -61,12 +62,14 @@ struct Site {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     contact: Option<String>,
-    /// Known values: `open`, `invite`, `closed`.
+    /// Known values: `open`, `invite`, `provider`, `closed`.
     registration: String,
     /// The name of the OpenID provider, if users can log in with one.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     oidc_provider: Option<String>,
+    /// Whether every login needs that provider. An account's tokens then work for 23 hours after its last login there.
+    provider_only: bool,
     quotas: Quotas,
     /// The `applicationServerKey` for push subscriptions, in base64url. Absent without the feature `push`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -83,7 +86,7 @@ struct Site {
     /// The available features. Known values: `accounts`, `admin`, `automatic_captions`, `captions`, `conversations`,
     /// `conversion`, `deletion`, `discovery`, `email`, `everyday` (bookmarks, reposts, muted words, statistics, message
     /// requests, and changes to comments and messages), `login_methods`, `moderation`, `notifications`, `privacy`, `push`,
-    /// `reach`, `replies`, `resumable_uploads`, `search`, `transcoding`, `video_editing`.
+    /// `reach`, `reauthentication`, `replies`, `resumable_uploads`, `search`, `transcoding`, `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
     features: Vec<&'static str>,
 }
@@ -160,6 +163,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
         contact: text(&site::CONTACT)?,
         registration: text(&site::REGISTRATION)?.unwrap_or_default(),
         oidc_provider: call.app.parts.oidc.as_ref().map(|it| it.name.clone()),
+        provider_only: model::account::provider::is_required(&view)?,
         quotas: Quotas {
             stored_bytes: site::limit(&view, &site::STORED_BYTES)?,
             uploads_per_day: site::limit(&view, &site::UPLOADS)?,

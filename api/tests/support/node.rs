@@ -95,23 +95,41 @@ impl Cluster {
             options,
             model::engine::level::LATEST,
             Arc::new(SystemClock),
+            None,
         )
         .await
     }
 
     /// Like [`Cluster::one`], with the test's own clock.
     pub(crate) async fn with_clock(clock: Arc<dyn Clock>) -> Self {
-        Self::start(1, options(), model::engine::level::LATEST, clock).await
+        Self::start(1, options(), model::engine::level::LATEST, clock, None).await
     }
 
-    async fn start(count: u64, options: api::Options, level: u32, clock: Arc<dyn Clock>) -> Self {
+    pub(crate) async fn start(
+        count: u64,
+        options: api::Options,
+        level: u32,
+        clock: Arc<dyn Clock>,
+        oidc: Option<Arc<api::OidcProvider>>,
+    ) -> Self {
         // For tests that use reqwest directly. Only the first call can install it.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let hub = Hub::new();
         let blobs = MemoryBlobs::new(1 << 30);
         let mut nodes = Vec::new();
         for id in 1..=count {
-            nodes.push(Node::start(id, &hub, &blobs, options.clone(), level, &clock).await);
+            nodes.push(
+                Node::start(
+                    id,
+                    &hub,
+                    &blobs,
+                    options.clone(),
+                    level,
+                    &clock,
+                    oidc.clone(),
+                )
+                .await,
+            );
         }
         let cluster = Self { hub, blobs, nodes };
         let first = &cluster.nodes[0].replica;
@@ -181,6 +199,7 @@ impl Node {
         options: api::Options,
         level: u32,
         clock: &Arc<dyn Clock>,
+        oidc: Option<Arc<api::OidcProvider>>,
     ) -> Self {
         let network = hub.join(PeerId(id));
         let log = MemoryLog::new(Syncing::AtOnce);
@@ -197,7 +216,7 @@ impl Node {
         let parts = api::NodeParts {
             cache: None,
             mailer: None,
-            oidc: None,
+            oidc,
             node: NodeId(id),
             cluster: CLUSTER.to_owned(),
             replica: replica.for_clients(),

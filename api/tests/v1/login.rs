@@ -1,4 +1,4 @@
-//! Second factors, recent logins and the scopes of API tokens. `tests/app/login.mjs` has passkeys and OpenID Connect.
+//! Second factors, recent logins and the scopes of API tokens. `tests/app/login.mjs` has passkeys.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -20,7 +20,7 @@ const SCOPES: [&str; 4] = ["read", "write", "upload", "moderate"];
 
 /// The wall clock stands still, so codes stay valid. Cluster time can skip this many seconds.
 #[derive(Default)]
-struct SkippingClock(AtomicU64);
+pub(super) struct SkippingClock(pub(super) AtomicU64);
 
 impl Clock for SkippingClock {
     fn now(&self) -> Timestamp {

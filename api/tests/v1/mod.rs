@@ -13,6 +13,7 @@ mod login;
 mod message_requests;
 mod moderation;
 mod muted_words;
+mod oidc;
 mod push;
 mod reach;
 mod renditions;

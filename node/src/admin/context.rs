@@ -85,6 +85,7 @@ pub(crate) struct AdminContext {
     pub(crate) misplaced: watch::Receiver<Option<String>>,
     pub(crate) traces: ClusterTraces,
     pub(crate) https: Option<api::Https>,
+    pub(crate) oidc: Option<Arc<api::OidcProvider>>,
 }
 
 impl AdminContext {

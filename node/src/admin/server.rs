@@ -91,6 +91,7 @@ pub(crate) async fn serve(listener: UnixListener, state: AdminState, stop: Cance
         .route("/token", get(tokens::list).post(tokens::make))
         .route("/user/reset-code", post(users::issue_reset_code))
         .route("/user/identity", post(users::link_identity))
+        .route("/user/release-identity", post(users::release_identity))
         .route("/user/delete", post(super::deletion::delete_user))
         .route("/video/delete", post(super::deletion::delete_video))
         .route(

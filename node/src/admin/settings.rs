@@ -232,8 +232,20 @@ pub(crate) async fn change(
             .any(|it| it.name == edit.name)
     };
     if edits.iter().any(is_of_site) {
-        // Before their feature level, these would be stored without effect.
-        admin.current_view().await?;
+        let support = api::LoginSupport {
+            level: model::engine::level::of(&admin.current_view().await?).map_err(unavailable)?,
+            has_provider: admin.oidc.is_some(),
+            has_public_url: admin.public_url.is_some(),
+        };
+        let is_new = |edit: &&SettingEdit| {
+            before
+                .get(&edit.name)
+                .is_none_or(|it| it.value != edit.value)
+        };
+        for SettingEdit { name, value, .. } in edits.iter().filter(is_new) {
+            let checked = support.check(name, value);
+            checked.map_err(|advice| failure(StatusCode::BAD_REQUEST, advice.to_owned()))?;
+        }
     }
     let probed = backups::check_settings(&admin, &edits).await;
     probed.map_err(|cause| failure(StatusCode::BAD_REQUEST, cause))?;

@@ -5,6 +5,7 @@ use anyhow::Result;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
+use model::account::methods::{self, ExternalIdentity};
 use model::account::user;
 use model::engine::key::{self, Row};
 use model::engine::read::Read as _;
@@ -87,6 +88,7 @@ pub(crate) struct StoredUser {
     pub(crate) favorite_count: u64,
     /// Logins that have not expired.
     pub(crate) session_count: u32,
+    pub(crate) identity: Option<ExternalIdentity>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -204,6 +206,7 @@ fn stored_user(view: &impl View, user: UserId) -> Result<StoredUser, NotShown> {
         work_count: counts.work_count,
         favorite_count: counts.favorite_count,
         session_count: account.map_or(0, |account| account.tokens),
+        identity: methods::of(view, user)?.identity,
     })
 }
 

@@ -214,6 +214,7 @@ pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
     warnings.extend(blobs::warnings(admin));
     warnings.extend(super::jobs::warnings(&admin.jobs.statuses()));
     warnings.extend(admin.https.iter().flat_map(api::Https::warnings));
+    warnings.extend(admin.oidc.iter().flat_map(|it| it.warnings()));
     warnings
 }
 

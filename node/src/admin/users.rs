@@ -5,6 +5,7 @@ use api::runtime::SystemRandom;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
+use model::account::former_identity::{self, ReleaseIdentity};
 use model::account::methods::{ExternalIdentity, LinkIdentity};
 use model::account::{CODE_LIFETIME_MS, IssueResetCode};
 use model::id::UserId;
@@ -55,6 +56,22 @@ pub(crate) async fn link_identity(
         .propose(LinkIdentity { user, identity }.into())
         .await?;
     tracing::info!(target: "audit", user = user.0, "an identity was linked by an operator");
+    Ok(Json(user.0))
+}
+
+/// Releases a former identity, and returns the id of the user who held it.
+pub(crate) async fn release_identity(
+    ReadyNode(admin): ReadyNode,
+    Json(identity): Json<ExternalIdentity>,
+) -> Result<Json<u64>, Response> {
+    let holder = former_identity::user(&admin.current_view().await?, &identity);
+    let Some(user) = holder.map_err(unavailable)? else {
+        let reason =
+            "this is not a former identity of any account: check the issuer and the subject";
+        return Err(failure(StatusCode::NOT_FOUND, reason.to_owned()));
+    };
+    admin.propose(ReleaseIdentity(identity).into()).await?;
+    tracing::info!(target: "audit", user = user.0, "an identity was released by an operator");
     Ok(Json(user.0))
 }
 

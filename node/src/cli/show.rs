@@ -111,6 +111,12 @@ fn text(shown: &ShowResponse) -> String {
             ],
             ["likes given".to_owned(), user.favorite_count.to_string()],
             ["logins".to_owned(), user.session_count.to_string()],
+            [
+                "identity".to_owned(),
+                user.identity.as_ref().map_or("none".to_owned(), |it| {
+                    format!("{:?} at {}", it.subject, it.issuer)
+                }),
+            ],
         ]),
         FoundRecord::Video(video) => table([
             ["video".to_owned(), video.id.to_string()],

@@ -13,10 +13,18 @@ pub(crate) enum UserCommand {
     /// Prints a single-use code with which a user chooses a new password. It is valid for 24 hours, and replaces
     /// earlier reset codes. The old password and all sessions remain valid until the code is used.
     /// Using it also removes the recovery codes, the email address, passkeys, the authenticator app, the OpenID
-    /// identity and API tokens.
+    /// identity and API tokens. Under `login.provider_only`, the identity stays, and the password works for 23 hours.
     ResetPassword(UserArgs),
     /// Lets an OpenID identity log in to an account, in place of its previous one. Use it after a change of provider.
     Link(LinkArgs),
+    /// Lets an OpenID identity register again, although an earlier account holds it, such as a suspended one that was
+    /// deleted.
+    ReleaseIdentity {
+        #[command(flatten)]
+        admin: AdminArgs,
+        #[command(flatten)]
+        identity: IdentityArgs,
+    },
     /// Deletes an account with its videos, comments, likes, follows and message texts. This cannot be undone, and
     /// the name cannot be registered again.
     Delete(UserArgs),
@@ -36,12 +44,25 @@ pub(crate) struct UserArgs {
 pub(crate) struct LinkArgs {
     #[command(flatten)]
     user: UserArgs,
+    #[command(flatten)]
+    identity: IdentityArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct IdentityArgs {
     /// The provider, exactly as in `oidc.issuer`.
     #[arg(long, value_parser = issuer)]
     issuer: String,
     /// The person's id at the provider: the claim `sub`.
     #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
     subject: String,
+}
+
+impl IdentityArgs {
+    fn get(&self) -> ExternalIdentity {
+        let (issuer, subject) = (self.issuer.clone(), self.subject.clone());
+        ExternalIdentity { issuer, subject }
+    }
 }
 
 fn issuer(text: &str) -> Result<String, &'static str> {
@@ -53,13 +74,13 @@ pub(crate) async fn run(command: &UserCommand) -> Result<()> {
     match command {
         UserCommand::Moderate(action) => moderation::run_for_user(action).await,
         UserCommand::ResetPassword(flags) => reset_password(flags).await,
-        UserCommand::Link(LinkArgs {
-            user,
-            issuer,
-            subject,
-        }) => {
-            let (issuer, subject) = (issuer.clone(), subject.clone());
-            let link = (&user.name, ExternalIdentity { issuer, subject });
+        UserCommand::ReleaseIdentity { admin, identity } => {
+            let id: u64 =
+                client::post(&admin.data, "/user/release-identity", &identity.get()).await?;
+            output::print(admin, &id, |id| format!("user {id} no longer holds it"))
+        }
+        UserCommand::Link(LinkArgs { user, identity }) => {
+            let link = (&user.name, identity.get());
             let id: u64 = client::post(&user.admin.data, "/user/identity", &link).await?;
             output::print(&user.admin, &id, |id| format!("user {id} is linked"))
         }

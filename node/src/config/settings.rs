@@ -454,7 +454,7 @@ impl Config {
     ///
     /// # Errors
     /// When a setting is invalid, or the file with the secret cannot be read.
-    pub(crate) fn oidc_provider(&self) -> Result<Option<api::OidcProvider>> {
+    pub(crate) fn oidc_provider(&self) -> Result<Option<Arc<api::OidcProvider>>> {
         let file = self.oidc.client_secret_file.as_deref();
         let secret = environment_secret("YIN_OIDC_CLIENT_SECRET", file)?;
         api::OidcProvider::new(&self.oidc, secret.filter(|it| !it.is_empty()))

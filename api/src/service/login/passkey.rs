@@ -1,8 +1,10 @@
 //! Passkeys (WebAuthn). Each verifies its user, so it logs in alone, without a name or a password.
 //!
 //! Options and credentials travel as JSON texts, in the forms of WebAuthn Level 3.
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use model::account;
-use model::account::login::Proof;
+use model::account::login::{Challenge, Proof};
 use model::account::methods::{self, MethodChange};
 use model::cluster::site;
 use model::engine::level;
@@ -18,7 +20,7 @@ use webauthn_rs::prelude::{
     WebauthnBuilder, WebauthnError,
 };
 
-use super::{Ceremony, Verified, to_json};
+use super::{Ceremony, Holder, Verified, to_json};
 use crate::http::error::{ApiError, Code};
 use crate::service::account::{confirm_password, name_of};
 use crate::service::call::Call;
@@ -28,6 +30,8 @@ use crate::service::signing::SigningKey;
 use crate::service::text::Input;
 use crate::service::user::NewSession;
 
+pub(super) const NEEDS_PUBLIC_URL: &str =
+    "login.passkey_domain needs known origins: the operator must set api.public_url on every node";
 const LOGIN: &str = "passkey logins";
 /// A credential may carry a chain of certificates.
 const CREDENTIAL_BYTES_MAX: usize = 16 << 10;
@@ -77,9 +81,10 @@ pub(crate) async fn begin_registration(
     options["authenticatorSelection"]["residentKey"] = json!("required");
     options["authenticatorSelection"]["requireResidentKey"] = json!(true);
     let ceremony = Ceremony::new(call, &view, (party, state))?;
+    let (purpose, holder) = (registration_purpose(caller, &hash), Holder::Caller(caller));
     Ok(Begun {
         options: options.to_string(),
-        ceremony: ceremony.sign(&view, &registration_purpose(caller, &hash))?,
+        ceremony: ceremony.issue(call, &view, &purpose, holder).await?,
     })
 }
 
@@ -93,7 +98,7 @@ pub(crate) async fn register(
 ) -> Result<(methods::Passkey, Vec<String>), ApiError> {
     let view = call.read_behind_barrier().await?.view;
     let hash = account::password_hash(&view, caller.user)?.ok_or(Code::TokenInvalid)?;
-    let ceremony = Ceremony::verify(&view, &registration_purpose(caller, &hash), ceremony)?;
+    let ceremony = Ceremony::of_ticket(&view, &registration_purpose(caller, &hash), ceremony)?;
     let (party, state): (RelyingParty, PasskeyRegistration) = ceremony.state;
     let created = party
         .verifier()?
@@ -116,12 +121,11 @@ pub(crate) async fn begin_login(call: &Call, app_url: Option<&str>) -> Result<Be
     call.require_level(level::V0_10).await?;
     let view = call.read_behind_barrier().await?.view;
     let party = RelyingParty::of(call, &view, app_url)?;
-    let begun = party.verifier()?.start_discoverable_authentication();
-    let (options, state) = begun.map_err(rejected)?;
-    Ok(Begun {
-        options: to_json(&options.public_key),
-        ceremony: Ceremony::new(call, &view, (party, state))?.sign(&view, LOGIN)?,
-    })
+    let challenge = Ceremony::new(call, &view, ())?.challenge;
+    let (options, state) = party.login_request(challenge)?;
+    let state = (party, state);
+    let ceremony = Ceremony { challenge, state }.sign(&view, LOGIN)?;
+    Ok(Begun { options, ceremony })
 }
 
 /// Verifies the authenticator's response, and begins a session.
@@ -132,7 +136,12 @@ pub(crate) async fn log_in(
 ) -> Result<NewSession, ApiError> {
     let view = call.read_behind_barrier().await?.view;
     let Ceremony { challenge, state } = Ceremony::verify(&view, LOGIN, ceremony)?;
-    let (party, state): (RelyingParty, DiscoverableAuthentication) = state;
+    let (mut party, mut state): (RelyingParty, DiscoverableAuthentication) = state;
+    // A holder of the signing key could choose the origin, waive user verification, or replay a response.
+    if level::of(&view)? >= level::V0_11 {
+        party = RelyingParty::of(call, &view, Some(party.page.as_str()))?;
+        (_, state) = party.login_request(challenge)?;
+    }
     let (verifier, response) = (party.verifier()?, parse::<PublicKeyCredential>(credential)?);
     let identified = verifier.identify_discoverable_authentication(&response);
     let (handle, id) = identified.map_err(rejected)?;
@@ -175,9 +184,31 @@ impl RelyingParty {
         let page = login::app_url(call, app_url)?;
         let host = page.domain().ok_or(Code::PasskeysUnavailable)?;
         let shared = site::value(view, &site::PASSKEY_DOMAIN)?.map(|it| it.to_lowercase());
-        let shared = shared.filter(|it| host.ends_with(&format!(".{it}")));
+        let shared = shared.filter(|it| host == it || host.ends_with(&format!(".{it}")));
+        // Otherwise any other site below that domain could pass as this one.
+        if shared.is_some() && call.app.parsed.public.is_none() && !login::is_localhost(host) {
+            return Err(ApiError::invalid(
+                Code::ValueUnknown,
+                "app_url",
+                NEEDS_PUBLIC_URL,
+            ));
+        }
         let domain = shared.unwrap_or_else(|| host.to_owned());
         Ok(Self { page, domain })
+    }
+
+    /// Returns the options and the state of a login. The authenticator signs a hash of `challenge`, so its response
+    /// is used up with that. The library has no parameter for this.
+    fn login_request(
+        &self,
+        challenge: Challenge,
+    ) -> Result<(String, DiscoverableAuthentication), ApiError> {
+        let begun = self.verifier()?.start_discoverable_authentication();
+        let (options, state) = begun.map_err(rejected)?;
+        let (mut options, mut state) = (json!(options.public_key), json!(state));
+        options["challenge"] = json!(URL_SAFE_NO_PAD.encode(Sha256::digest(to_json(&challenge))));
+        state["ast"]["challenge"] = options["challenge"].clone();
+        Ok((options.to_string(), parse(&state.to_string())?))
     }
 
     fn verifier(&self) -> Result<Webauthn, ApiError> {

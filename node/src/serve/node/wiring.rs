@@ -48,6 +48,7 @@ impl RunningNode {
             cache: self.cache.clone(),
             data: self.directory.path().to_owned(),
             replica: self.replica.for_clients(),
+            oidc: self.oidc.clone(),
             logins: self.services.logins.clone(),
             clock: self.clock.clone(),
             edge: self.services.edge.edge.clone(),
@@ -110,6 +111,7 @@ impl RunningNode {
             misplaced: self.tasks.misplaced.subscribe(),
             traces: self.services.traces.clone(),
             https,
+            oidc: self.oidc.clone(),
             jobs: self.runner.clone(),
             cover_worker: self.cover_worker.clone(),
         }
