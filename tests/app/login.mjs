@@ -11,7 +11,7 @@ import { createServer } from "node:http";
 
 import { PASSWORD, PHONE, Person, addAuthenticator, need, openBrowser, traceFailures } from "./people.mjs";
 import { call, register, until } from "./sample.mjs";
-import { lookAt } from "./screens.mjs";
+import { glanceAt, lookAt } from "./screens.mjs";
 
 const [program, out, issuer, ...nodes] = process.argv.slice(2);
 const learner = nodes.at(-1);
@@ -146,7 +146,73 @@ await step("guesses of a code are counted across the nodes", async () => {
   assert.equal(statuses.at(-1), 429);
 });
 
+const cleo = await Person.arrive(browser, `${pageOf(nodes[0])}/#/me`, PHONE);
+const refuses = (code, ...request) => assert.rejects(call(nodes[0], ...request), new RegExp(`"code":${code}`));
+let recoveryCode;
+await step("a member of the provider signs up, and a stranger cannot", async () => {
+  yin("config", "set", "registration", "provider");
+  assert.throws(() => yin("config", "set", "login.required_claim", "pupils"), /NAME=VALUE/);
+  yin("config", "set", "login.required_claim", "groups=pupils");
+  await refuses(2050, null, "POST", "users", { name: "eve", password: PASSWORD });
+  provider.subject = "stranger";
+  await cleo.open("/signup");
+  await cleo.reads("You need an account with School");
+  await glanceAt(cleo, "provider-registration", out);
+  await cleo.button("Continue with School").click();
+  await cleo.reads("isn’t a member of this site");
+  await glanceAt(cleo, "not-a-member", out);
+  provider.subject = "cleo-at-school";
+  await cleo.open("/signup");
+  await cleo.button("Continue with School").click();
+  await cleo.submit({ "User name": "cleo" });
+  [recoveryCode] = (await cleo.page.locator(".codes").textContent()).match(/\w{4}(-\w{4}){3}/);
+  await cleo.button("I’ve saved them").click();
+  yin("user", "role", "cleo", "admin");
+  await cleo.open("/moderation/people");
+  await cleo.page.reload();
+  await cleo.field("Search by name or provider ID").fill("ben-at-school");
+  await cleo.page.getByRole("link", { name: /ben/ }).click();
+  await cleo.reads(`ID at ${issuer}`);
+  await glanceAt(cleo, "identity", out);
+});
+
+await step("a disabled member has no way in, except with the operator's code", async () => {
+  await call(nodes[0], await cleo.token(), "PUT", "me/password", { old_password: "", new_password: PASSWORD });
+  yin("config", "set", "login.provider_only", "true");
+  provider.disabled = "cleo-at-school";
+  await refuses(2050, await cleo.token(), "DELETE", "me/identity");
+  await refuses(2050, null, "POST", "sessions", { name: "cleo", password: PASSWORD });
+  const reset = (code) => [null, "POST", "password-resets", { name: "cleo", code, new_password: PASSWORD }];
+  await refuses(2050, ...reset(recoveryCode));
+  await cleo.open("/settings");
+  await cleo.button("Log out").click();
+  await cleo.open("/me");
+  await cleo.button("Log in").click();
+  await cleo.reads("Use your School account");
+  await glanceAt(cleo, "provider-only", out);
+  await cleo.button("Continue with School").click();
+  await cleo.reads("(access_denied)");
+  assert.equal(provider.prompt, "login");
+  await call(nodes[0], ...reset(yin("user", "reset-password", "cleo").trim()));
+  await call(nodes[0], null, "POST", "sessions", { name: "cleo", password: PASSWORD });
+  // Ada still awaits her second step, for which a passkey remains valid.
+  await ada.button("Use a passkey").click();
+  await ada.reads("Last used");
+  yin("config", "set", "login.provider_only", "false");
+});
+
+await step("an expired client secret appears in yin status", async () => {
+  provider.isSecretExpired = true;
+  for (let attempt = 0; attempt < 3; attempt += 1) {
+    const { url, ceremony } = await call(nodes[0], null, "POST", "oidc/authorizations", {});
+    await refuses(2034, null, "POST", "oidc/tickets", { ceremony, code: "c", state: new URL(url).searchParams.get("state") });
+  }
+  assert.throws(() => yin("status", "--output", "json"), { stdout: /3 logins with OpenID Connect have failed: invalid_client/ });
+  provider.isSecretExpired = false;
+});
+
 yin("user", "link", "ben", "--issuer", issuer, "--subject", "ben-elsewhere");
+assert.match(yin("user", "release-identity", "--issuer", issuer, "--subject", "ben-at-school"), /no longer holds/);
 console.log("restore");
 const restored = String(await once(process.stdin, "data")).trim();
 
@@ -163,6 +229,7 @@ await step("all three methods work after a restore, also an identity that the op
 
 ada.hasNoErrors(401, 403);
 ben.hasNoErrors(404, 409);
+cleo.hasNoErrors(401, 403);
 await browser.close();
 process.exit(0);
 
@@ -202,21 +269,28 @@ function finishAt(person, path, node) {
 async function startProvider() {
   const { default: Provider } = await import(need.resolve("oidc-provider"));
   const state = { subject: "", redemptions: 0 };
+  // As with Authelia, only the userinfo endpoint has the groups.
+  const claims = (sub, use) => ({
+    sub, preferred_username: "ada", email: "ada@example.org", groups: use === "userinfo" ? [sub === "stranger" ? "guests" : "pupils"] : undefined,
+  });
   const oidc = new Provider(issuer, {
     clients: [{ client_id: "yin", client_secret: "s3cret/+ :", redirect_uris: ["http://localhost/"] }],
     pkce: { required: () => true },
-    claims: { profile: ["preferred_username", "email"] },
+    claims: { profile: ["preferred_username", "email", "groups"] },
     conformIdTokenClaims: false,
     expiresWithSession: () => false,
     features: { devInteractions: { enabled: false } },
-    findAccount: (_, sub) => ({ accountId: sub, claims: () => ({ sub, preferred_username: "ada", email: "ada@example.org" }) }),
+    findAccount: (_, sub) => ({ accountId: sub, claims: (use) => claims(sub, use) }),
   });
   // The restored node's port is not known yet.
   oidc.Client.prototype.redirectUriAllowed = (uri) => /^http:\/\/n\d+\.site\.localhost:\d+\/v1\/oidc\/callback$/.test(uri);
   const serve = oidc.callback();
   const server = createServer(async (request, response) => {
     if (request.url === "/token") state.redemptions += 1;
+    if (state.isSecretExpired) request.headers.authorization = `Basic ${btoa("yin:expired")}`;
     if (!request.url.startsWith("/interaction/")) return serve(request, response);
+    state.prompt = (await oidc.interactionDetails(request, response)).params.prompt;
+    if (state.subject === state.disabled) return oidc.interactionFinished(request, response, { error: "access_denied" });
     const grant = new oidc.Grant({ accountId: state.subject, clientId: "yin" });
     grant.addOIDCScope("openid profile");
     await oidc.interactionFinished(request, response, { login: { accountId: state.subject }, consent: { grantId: await grant.save() } });

@@ -10,6 +10,9 @@ export const SLOW = { isSlow: true };
 /** `{ id, name, token }`, or `null`. */
 export const account = persistentStore("account", null);
 
+/** Whether the OpenID provider may still be logged in as somebody who has left this browser. */
+export const needsReauthentication = persistentStore("reauthenticate", null);
+
 /** While the login dialog is open: the function that closes it. */
 export const loginRequest = new Store(null);
 
@@ -173,6 +176,13 @@ export async function secureAccount(body, show) {
   await logIn(name, body.new_password);
 }
 
+/** Like `secureAccount`, on a site without passwords. The API requires one, but ignores it. The user must log in again. */
+export async function secureProviderAccount(keep_email, show) {
+  const body = { old_password: "", new_password: crypto.getRandomValues(new Uint32Array(8)).join(), keep_email };
+  show((await call("POST", "me/security-reset", { body, ...SLOW })).recovery_codes);
+  account.value = null;
+}
+
 /** Sets a new password with a one-time code, and logs in. For an account with a second factor, the login fails. */
 export async function resetPassword(name, code, new_password) {
   try {
@@ -187,6 +197,7 @@ export async function resetPassword(name, code, new_password) {
 /** Ends the session. This browser forgets it even if the cluster is unreachable, and then reports it. */
 export async function logOut() {
   const { token } = account.value;
+  needsReauthentication.value = true;
   account.value = null;
   try {
     await request("DELETE", "v1/me/sessions/current", { token });
@@ -209,6 +220,7 @@ export async function deleteAccount(password) {
     }
   });
   account.value = null;
+  needsReauthentication.value = true;
   removeStored("draft.");
 }
 

@@ -1,5 +1,5 @@
 // This browser's Web Push subscription. It belongs to the session. worker.js shows the messages.
-import { account, call } from "./account.js";
+import { account, call, endedName } from "./account.js";
 import { newKey } from "./keys.js";
 import { home } from "./server.js";
 import { site } from "./site.js";
@@ -15,6 +15,8 @@ const isSupported = Boolean(navigator.serviceWorker && globalThis.PushManager &&
 
 /** The endpoint that the cluster knows, or `null` if push is off. */
 export const pushEndpoint = persistentStore("push", null);
+/** The user whose session ended with push on. Under `provider_only` that happens daily, so their next login resumes it. */
+const pausedFor = persistentStore("pushPaused", null);
 /** The cluster may have dropped the subscription, for example in a restore, so each start sends it again. */
 let isConfirmed = false;
 
@@ -44,6 +46,7 @@ async function subscribe() {
   await call("POST", "me/push-subscriptions", { body: { endpoint, keys }, key: newKey() });
   isConfirmed = true;
   pushEndpoint.value = endpoint;
+  pausedFor.value = null;
 }
 
 async function unsubscribe() {
@@ -72,7 +75,8 @@ function workerLocale() {
 
 /** Gives the worker the language, and replaces a subscription that has expired. The next start repeats a failure. */
 function renew() {
-  const isOn = pushEndpoint.value && account.value && Notification.permission === "granted";
+  const resumes = site.value?.provider_only && pausedFor.value === account.value?.name;
+  const isOn = (pushEndpoint.value || resumes) && account.value && Notification.permission === "granted";
   if (isOn && site.value?.push_public_key) subscribe().catch(() => {});
 }
 
@@ -80,7 +84,11 @@ if (isSupported) {
   for (const store of [site, locale]) store.subscribe(renew);
   renew();
   // The cluster has dropped the subscription together with the session, even if this fails.
-  account.subscribe(() => pushEndpoint.value && unsubscribe().catch(() => {}));
+  account.subscribe(() => {
+    if (!pushEndpoint.value) return renew();
+    pausedFor.value = endedName.value ?? null;
+    unsubscribe().catch(() => {});
+  });
   if (!account.value) pushEndpoint.value = null;
   navigator.serviceWorker.addEventListener("message", ({ data }) => { location.hash = data.route; });
   navigator.serviceWorker.startMessages();

@@ -35,7 +35,7 @@ export function Invites() {
   });
   return html`
     <div class="stack">
-      ${["open", "closed"].includes(registration) && html`
+      ${["open", "provider", "closed"].includes(registration) && html`
         <p class="note"><${Icon} name="info" />${t(`invitesWhile.${registration}`)}</p>
       `}
       <button class="button main" onClick=${create}><${Icon} name="plus" />${t("newInvite")}</button>

@@ -7,8 +7,9 @@ import { Log } from "./log.js";
 import { Queue } from "./queue.js";
 import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
-import { loadMe } from "../lib/me.js";
+import { loadMe, me as own } from "../lib/me.js";
 import { cacheUser } from "../lib/records.js";
+import { site } from "../lib/site.js";
 import { sizeOf, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { CopyDialog } from "../ui/copy_dialog.js";
@@ -28,7 +29,7 @@ export function FindUser() {
   const [isStaff, setStaff] = useState(false);
   return html`
     <div class="stack">
-      <${SearchField} label=${t("findUsers")} value=${q} onSearch=${setQ} />
+      <${SearchField} label=${t(site.value?.oidc_provider && own.value?.role === "admin" ? "findUsersOrIdentity" : "findUsers")} value=${q} onSearch=${setQ} />
       <div class="switches"><${Switch} label=${t("staffOnly")} isOn=${isStaff} onChange=${setStaff} /></div>
       <${Found} key="${isStaff} ${q}" query=${{ q, role: isStaff && "moderator" }} />
     </div>
@@ -87,7 +88,7 @@ function Account({ id, isAdmin, onDone }) {
   const profile = useResource(`users/${id}`, cacheUser);
   if (!standing.value) return html`<${ListEnd} ...${standing} />`;
   if (!profile.value && !profile.failure?.isNotFound) return html`<${ListEnd} ...${profile} />`;
-  const { role, suspended, legal_hold, stored_bytes } = standing.value;
+  const { role, suspended, legal_hold, stored_bytes, identity } = standing.value;
   // A deleted account has no profile, but its data can still be held.
   const user = profile.value ?? { id, name: "", bio: "" };
   const [first, ...others] = [
@@ -106,13 +107,14 @@ function Account({ id, isAdmin, onDone }) {
       <//>
     </ul>
     ${user.bio && html`<p class="quoted">${user.bio}</p>`}
+    ${identity && html`<p class="quoted"><small>${t("identityAt", identity)}</small>${identity.subject}</p>`}
     <div class="buttons choices">
       ${first && (isAdmin || role === "user") && html`
         ${button(`kind.${first}`, decide([first]), "main")}
         ${others.length > 0 && button("otherDecision", decide(others))}
       `}
       ${isAdmin && user.name && button("changeRole", () => chooseRole({ ...user, role }, onDone))}
-      ${isAdmin && user.name && role === "user" && button("resetLink", () => offerResetLink(user, onDone))}
+      ${isAdmin && user.name && role === "user" && !site.value?.provider_only && button("resetLink", () => offerResetLink(user, onDone))}
     </div>
   `;
 }

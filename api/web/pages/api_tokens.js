@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 
 import { Row } from "./login_methods.js";
 import { SLOW, call } from "../lib/account.js";
+import { site } from "../lib/site.js";
 import { t, term } from "../lib/texts.js";
 import { day } from "../lib/times.js";
 import { Dialog } from "../ui/dialog.js";
@@ -32,6 +33,7 @@ export function ApiTokens({ me }) {
   return html`
     <div class="stack">
       <p class="hint">${t("tokensHint")} <a class="link" href="v1/docs" target="_blank">${t("apiReference")}</a></p>
+      ${site.value?.provider_only && html`<p class="hint">${t("providerTokensHint")}</p>`}
       <button class="button main" onClick=${create}><${Icon} name="plus" />${t("newToken")}</button>
       <ul class="sessions">
         ${tokens.value?.items.map((token) => html`

@@ -41,8 +41,8 @@ export function SignUp() {
 
 export function Login() {
   const [isNew, setNew] = useState(route.value[0] === "signup");
-  const { registration, rules } = useStore(site) ?? {};
-  useEffect(() => { if (isNew) loadSite(); }, [isNew]);
+  const { registration, rules, provider_only, oidc_provider: provider } = useStore(site) ?? {};
+  useEffect(() => { if (isNew || provider) loadSite(); }, [isNew]);
   const [codes, setCodes] = useState(null);
   const [ended] = useState(endedName.value);
   const close = () => loginRequest.value?.();
@@ -82,14 +82,26 @@ export function Login() {
   `;
   const closed = html`<p class="note"><${Icon} name="lock" />${t("registrationClosed")}</p><${SiteTexts} />`;
   const title = isNew ? signUpTitle(siteName.value) : t("welcomeBack");
+  const toggle = html`
+    <p class="other">${t(isNew ? "hasAccount" : "noAccount")}
+      <button class="link" onClick=${() => setNew(!isNew)}>${t(isNew ? "logIn" : "register")}</button>
+    </p>
+  `;
+  if (provider && (provider_only || (isNew && registration === "provider"))) {
+    return html`
+      <${Dialog} title=${isNew ? title : t("logIn")} icon="logo" onClose=${close}>
+        <p class="hint">${t(provider_only ? "providerOnly" : "providerSignUp", { provider })}</p>
+        <${ProviderButton} purpose="login" isMain />
+        ${provider_only ? html`<p class="other"><a class="link" href="#/reset-password" onClick=${close}>${t("useOperatorCode")}</a></p>` : toggle}
+      <//>
+    `;
+  }
   return html`
     <${Dialog} title=${title} icon="logo" onClose=${close}>
       ${isNew && registration === "closed" ? closed : form}
       ${!isNew && html`<${PasskeyButton} onSession=${adopt} />`}
       <${ProviderButton} purpose="login" />
-      <p class="other">${t(isNew ? "hasAccount" : "noAccount")}
-        <button class="link" onClick=${() => setNew(!isNew)}>${t(isNew ? "logIn" : "register")}</button>
-      </p>
+      ${toggle}
     <//>
   `;
 }
@@ -105,7 +117,7 @@ export function ConfirmLogin() {
     ${me.has_password && html`
       <${Form} action=${t("confirm")} onSubmit=${({ password }) => logIn(me.name, password)}><${PasswordField} /><//>
     `}
-    ${me.passkey_count > 0 && html`<${PasskeyButton} onSession=${adopt} />`}
+    ${me.passkey_count > 0 && (me.has_password || !site.value?.provider_only) && html`<${PasskeyButton} onSession=${adopt} />`}
     ${me.identity_issuer && html`<${ProviderButton} purpose="confirm" />`}
   `;
   return html`<${Dialog} title=${t("confirmLogin")} icon="shield" onClose=${() => end(false)} isSticky>${secondStep || methods}<//>`;
@@ -143,9 +155,9 @@ function PasskeyButton({ onSession }) {
   return canUsePasskeys && html`<${Form} action=${t("usePasskey")} isSecondary onSubmit=${() => logInWithPasskey().then(onSession)} />`;
 }
 
-function ProviderButton({ purpose }) {
+function ProviderButton({ purpose, isMain }) {
   const provider = useStore(site)?.oidc_provider;
-  return provider && html`<${Form} action=${t("continueWith", { provider })} isSecondary onSubmit=${() => visitProvider(purpose)} />`;
+  return provider && html`<${Form} action=${t("continueWith", { provider })} isSecondary=${!isMain} onSubmit=${() => visitProvider(purpose)} />`;
 }
 
 /** People also paste the whole link of an invitation. */

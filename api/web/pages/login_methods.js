@@ -25,7 +25,7 @@ const MARGIN = 4;
 /** @param {Props} props */
 export function LoginMethods({ me }) {
   const passkeys = useResource("me/passkeys");
-  const provider = useStore(site)?.oidc_provider;
+  const { oidc_provider: provider, provider_only } = useStore(site) ?? {};
   const reload = () => Promise.all([passkeys.more(), loadMe()]);
   const add = (Steps, title) => () => {
     const done = async (notice, { recovery_codes: codes = [] }) => {
@@ -53,7 +53,7 @@ export function LoginMethods({ me }) {
   const identity = provider ?? me.identity_issuer;
   return html`
     <div class="stack">
-      <p class="hint">${t("methodsHint")}</p>
+      <p class="hint">${t(provider_only ? "providerMethodsHint" : "methodsHint", { provider })}</p>
       ${me.needs_second_factor && html`<p class="note"><${Icon} name="shield" />${t("error2041")}</p>`}
       ${(me.has_totp || me.passkey_count > 0) && me.recovery_code_count === 0 && html`
         <div class="warning">
@@ -76,7 +76,7 @@ export function LoginMethods({ me }) {
           action=${t(me.has_totp ? "remove" : "add")} onClick=${me.has_totp ? remove("me/totp", app) : add(NewTotp, "authenticatorApp")} />
         ${identity && html`
           <${Row} icon="globe" name=${identity} lines=${[t(me.identity_issuer ? "identityLinked" : "identityHint")]}
-            action=${t(me.identity_issuer ? "remove" : "link")}
+            action=${me.identity_issuer ? !provider_only && t("remove") : t("link")}
             onClick=${me.identity_issuer ? remove("me/identity", identity) : () => attempt(() => visitProvider("link"))} />
         `}
       </ul>

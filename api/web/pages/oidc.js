@@ -3,7 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 
 import { SiteTexts } from "./about.js";
 import { InviteField, SecondFactor, codeOf } from "./login.js";
-import { SECOND_FACTOR_REQUIRED, SLOW, account, begin, call, confirmSession } from "../lib/account.js";
+import { SECOND_FACTOR_REQUIRED, SLOW, account, begin, call, confirmSession, needsReauthentication } from "../lib/account.js";
 import { takeVisit } from "../lib/logins.js";
 import { useMe } from "../lib/me.js";
 import { go, query, rename } from "../lib/route.js";
@@ -20,9 +20,11 @@ import { showNotice } from "../ui/notice.js";
 const CHALLENGE_EXPIRED = 2017;
 const PROVIDER_REJECTED = 2034;
 const IDENTITY_UNKNOWN = 2035;
+const NOT_MEMBER = 2051;
 
 export function ProviderReturn() {
   const [visit] = useState(takeVisit);
+  const [{ code, state, error }] = useState(() => Object.fromEntries(new URLSearchParams(query.value)));
   const [content, setContent] = useState(html`<${Spinner} />`);
   const provider = useStore(site)?.oidc_provider;
   const route = /^\/(?!signup|oidc)/.test(visit?.route) ? visit.route : "/";
@@ -30,14 +32,18 @@ export function ProviderReturn() {
   const adopt = async (session) => {
     if (visit.purpose === "confirm") await confirmSession(session).then(() => showNotice(t("confirmedRepeat")));
     else begin(session);
+    needsReauthentication.value = null;
     leave();
   };
   const run = async () => {
-    const { code, state } = Object.fromEntries(new URLSearchParams(query.value));
     rename("/oidc");
     if (!visit || !code) throw new Failure({ code: visit ? PROVIDER_REJECTED : CHALLENGE_EXPIRED });
     const body = { ceremony: visit.ceremony, code, state };
-    const { ticket, linked, suggested_name } = await request("POST", "v1/oidc/tickets", { body, ...SLOW });
+    const { ticket, linked, suggested_name } = await request("POST", "v1/oidc/tickets", { body, ...SLOW }).catch((failure) => {
+      // The next attempt lets the person choose another identity.
+      if (failure.code === NOT_MEMBER) needsReauthentication.value = true;
+      throw failure;
+    });
     if (visit.purpose === "link" && account.value) return setContent(html`<${Link} ticket=${ticket} onDone=${leave} />`);
     if (!linked && visit.purpose === "confirm") throw new Failure({ code: IDENTITY_UNKNOWN });
     const invite = new URLSearchParams(visit.route.split("?")[1]).get("invite");
@@ -50,7 +56,8 @@ export function ProviderReturn() {
   };
   useEffect(() => {
     run().catch((failure) => setContent(html`
-      <p class="problem" role="alert">${explain(failure)}</p><button class="button" onClick=${leave}>${t("back")}</button>
+      <p class="problem" role="alert">${explain(failure)}${visit && /^\w{1,40}$/.test(error ?? "") && ` (${error})`}</p>
+      <button class="button" onClick=${leave}>${t("back")}</button>
     `));
   }, []);
   return html`
@@ -61,15 +68,16 @@ export function ProviderReturn() {
 }
 
 function NewAccount({ ticket, name, invite, onDone }) {
-  const { registration, rules } = useStore(site) ?? {};
+  const { registration, rules, provider_only } = useStore(site) ?? {};
   const [created, setCreated] = useState(null);
   if (created) return html`<${Codes} name=${created.user.name} codes=${created.recovery_codes} onDone=${onDone} />`;
-  const hint = html`<small class="other">${t("linkInstead")}</small>`;
+  const hint = html`<small class="other">${t(provider_only ? "askToLink" : "linkInstead")}</small>`;
   if (registration === "closed") return html`<p class="note"><${Icon} name="lock" />${t("registrationClosed")}</p>${hint}`;
   const create = async ({ name, invite }) => {
     const body = { ticket, name: name.trim(), invite: invite && codeOf(invite) };
     const session = await request("POST", "v1/oidc/users", { body, ...SLOW });
     begin(session);
+    needsReauthentication.value = null;
     setCreated(session);
   };
   return html`

@@ -16,7 +16,8 @@ import { Subpage } from "../ui/subpage.js";
 
 export function ResetPassword() {
   const link = linkParameters();
-  const hasEmail = useStore(site)?.features.includes("email");
+  const { features, provider_only } = useStore(site) ?? {};
+  const hasEmail = features?.includes("email") && !provider_only;
   const [wantsMail, setWantsMail] = useState(false);
   const [mailedName, setMailedName] = useState(null);
   const mail = async ({ name }) => {
@@ -50,7 +51,7 @@ export function ResetPassword() {
     <${Form} action=${t("resetPassword")} onSubmit=${reset} key="code">
       ${mailedName
         ? html`<p class="note" role="status"><${Icon} name="mail" />${t("codeMailed")}</p>`
-        : html`<p class="hint">${t(link.code ? "resetLinkHint" : "resetHint")}</p>`}
+        : html`<p class="hint">${t(link.code ? "resetLinkHint" : provider_only ? "operatorCodeHint" : "resetHint")}</p>`}
       <${NameField} defaultValue=${mailedName ?? link.name} />
       <${CodeField} label=${t("resetCode")} defaultValue=${link.code} />
       <${PasswordField} label=${t("newPassword")} name="new_password" isNew />

@@ -2,9 +2,11 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 
 import { verifyEmail } from "./recovery.js";
-import { SLOW, call, changePassword, newRecoveryCodes, secureAccount } from "../lib/account.js";
+import { SLOW, call, changePassword, newRecoveryCodes, secureAccount, secureProviderAccount } from "../lib/account.js";
 import { cacheMe, loadMe } from "../lib/me.js";
 import { goBack } from "../lib/route.js";
+import { site } from "../lib/site.js";
+import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { Codes } from "../ui/codes.js";
 import { Dialog } from "../ui/dialog.js";
@@ -36,6 +38,7 @@ export function Password({ me }) {
 /** @param {Props} props */
 export function SecureAccount({ me }) {
   const [keepsEmail, setKeepsEmail] = useState(false);
+  const usesProvider = useStore(site)?.provider_only && !me.has_password;
   // A dialog, because the new session replaces this page.
   const show = (codes) => {
     const done = () => {
@@ -45,14 +48,15 @@ export function SecureAccount({ me }) {
     modal.value = html`<${Dialog} title=${t("secured")} icon="key" isSticky><${Codes} name=${me.name} codes=${codes} onDone=${done} /><//>`;
   };
   const save = ({ old_password, new_password }) => {
-    return secureAccount({ old_password, new_password, keep_email: keepsEmail ? me.email : undefined }, show);
+    const keep_email = keepsEmail ? me.email : undefined;
+    return usesProvider ? secureProviderAccount(keep_email, show) : secureAccount({ old_password, new_password, keep_email }, show);
   };
   return html`
     <${Form} action=${t("secureAccount")} onSubmit=${save}>
-      <p class="hint">${t("secureHint")}</p>
+      <p class="hint">${t(usesProvider ? "providerSecureHint" : "secureHint")}</p>
       <input hidden autocomplete="username" value=${me.name} />
       <${OwnPassword} label=${t("currentPassword")} name="old_password" />
-      <${PasswordField} label=${t("newPassword")} name="new_password" isNew />
+      ${!usesProvider && html`<${PasswordField} label=${t("newPassword")} name="new_password" isNew />`}
       ${me.email && html`
         <div class="switches">
           <${Switch} label=${t("keepEmail", me)} hint=${t("keepEmailHint")} isOn=${keepsEmail} onChange=${setKeepsEmail} />

@@ -131,7 +131,7 @@ function Account({ name }) {
       <${Entry} to="notifications" icon="bell" />
       <${Entry} to="history" icon="sparkle" />
       ${useFeature("everyday") && html`<${Entry} to="muted-words" icon="hash" />`}
-      <${Entry} to="password" icon="lock" />
+      ${(!site.value?.provider_only || me?.has_password) && html`<${Entry} to="password" icon="lock" />`}
       <${Entry} to="login" icon="phone" />
       <${Entry} to="secure" icon="shield" />
       <${Entry} to="recovery-codes" icon="key" value=${me && (count ? t("codesLeft", { count }) : t("notSet"))} />
