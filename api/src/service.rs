@@ -6,6 +6,7 @@
 pub(crate) mod account;
 pub(crate) mod admission;
 pub(crate) mod app;
+mod bar;
 pub(crate) mod call;
 pub mod codes;
 pub(crate) mod comment;

@@ -30,6 +30,7 @@ use crate::limits::fair_share::Share;
 use crate::limits::rate_limit::LimitScope;
 use crate::runtime;
 use crate::service::app::App;
+use crate::service::bar::check_bar;
 use crate::service::call::Call;
 use crate::service::details;
 use crate::service::idempotency::fingerprint_of;
@@ -391,9 +392,7 @@ impl<F: UploadForm> Upload<F> {
             (None, Some(id)) => Resumable::assemble(call, caller, id).await?,
         };
         // The command sees only the hash of the cleaned file, and cleaning changes a rendition.
-        if model::moderation::is_barred(&call.read_locally().await?.view, video.sha256())? {
-            return Err(Code::FileBarred.into());
-        }
+        check_bar(call, video.sha256()).await?;
         let captions = details::embedded(&call.app, &video, trim, &details).await?;
         let options = call.app.options().upload.clone();
         let stored = video
@@ -431,7 +430,14 @@ async fn write(
 ) -> Result<Written, ApiError> {
     let may_repeat = call.idempotency_key.is_some()
         || matches!(&operation, Operation::Publish(it) if it.upload.is_some());
-    let written = call.write_checked(caller, sent, Ok(operation)).await;
+    let mut written = call.write_checked(caller, sent, Ok(operation)).await;
+    if let Err(error) = &mut written
+        && error.code == Code::FileBarred
+        && let Err(detailed) = check_bar(call, stored.video.sha256).await
+        && detailed.code == error.code
+    {
+        error.message = detailed.message;
+    }
     let is_unused = match &written {
         // If this check fails, the sweeper decides later.
         Ok(written) => may_repeat && is_repeat(call, written, &stored).await == Ok(true),

@@ -15,6 +15,7 @@ use model::engine::level;
 use model::engine::record::Video;
 use model::error::Rejection;
 use model::id::{NodeId, UserId, VideoId};
+use model::moderation::bar;
 use model::moderation::copies::{self, Fingerprint, FrameHash};
 use model::video::details::{self, AnnounceTranscriber};
 use model::video::job::{
@@ -353,17 +354,19 @@ impl Worker {
                 .await
                 .map(|it| JobResult::Fingerprint(Fingerprint::new(it))),
             Task::Compare => match processor.frame_hashes(video, 1).await {
-                Ok(samples) => Ok(JobResult::Compared(self.original_of(&samples).await?)),
+                Ok(samples) => Ok(JobResult::Compared(
+                    self.original_of(job.video, &samples).await?,
+                )),
                 Err(error) => Err(error),
             },
         })
     }
 
-    /// Returns the first removed video that `samples` match.
-    async fn original_of(&self, samples: &[FrameHash]) -> Result<Option<VideoId>> {
+    /// Returns the first removed video that the `samples` of `copy` match, and whose bar applies to it.
+    async fn original_of(&self, copy: VideoId, samples: &[FrameHash]) -> Result<Option<VideoId>> {
         let (view, mut after) = (self.shared.read().await?.view, VideoId(0));
         while let Some((video, fingerprint)) = copies::next(&view, after)? {
-            if fingerprint.matches(samples) {
+            if fingerprint.matches(samples) && !bar::is_exempt(&view, copy, video)? {
                 return Ok(Some(video));
             }
             after = video;

@@ -6,9 +6,11 @@
 //! The order of all variants in these modules is a stored format: append only.
 pub mod action;
 pub mod admin;
+pub mod bar;
 pub mod case;
 pub mod copies;
 mod decide;
+mod deleted;
 mod enforce;
 pub mod outbox;
 pub mod queue;
@@ -127,11 +129,6 @@ impl Subject {
     }
 }
 
-/// Returns whether a file belongs to a video that was taken down.
-pub fn is_barred(view: &impl View, sha256: FileHash) -> Result<bool, Fault> {
-    Ok(!first(view.list::<key::BarredFile>(sha256, None), 1)?.is_empty())
-}
-
 /// Builds the indexes of level 11. It reads the audit log, which has every change of role, and the open reports.
 pub(crate) fn upgrade(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
     let mut users = BTreeSet::new();
@@ -198,19 +195,22 @@ pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), E
 }
 
 /// Informs the classifier about a video whose account has become public, and holds it if its file is barred.
-fn reveal(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Fault> {
+fn reveal(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Error> {
     let mut record = named(&tx.db, &key::VideoById { video })?;
     if !record.access.is_published() {
         return Ok(());
     }
-    if is_barred(&tx.db, record.video.sha256)? {
+    if tx.has_v0_11() {
+        bar::check(tx, video)?;
+    } else if !bar::against(&tx.db, video)?.is_empty() {
         let access = Access {
             state: VideoState::Held,
             ..record.access
         };
         video::set_access(tx, video, &mut record, access)?;
     }
-    outbox::push(tx, Hook::Moderation, outbox::Subject::VideoUpdated(video))
+    let subject = outbox::Subject::VideoUpdated(video);
+    Ok(outbox::push(tx, Hook::Moderation, subject)?)
 }
 
 /// Checks an upload of `author`, and returns the state in which it starts.
@@ -219,7 +219,7 @@ pub(crate) fn admit(
     author: UserId,
     file: &BlobRef,
 ) -> Result<VideoState, Error> {
-    if is_barred(&tx.db, file.sha256)? {
+    if !first(bar::on_file(&tx.db, file.sha256), 1)?.is_empty() {
         return Err(Rejection::FileBarred.into());
     }
     Ok(match is_reviewed(tx, author)? {
@@ -272,11 +272,14 @@ pub(crate) fn track(
     video: VideoId,
     record: &record::Video,
 ) -> Result<(), Fault> {
+    let state = record.access.state;
+    set(tx, &Queue::Review.key(video.0), state == VideoState::Held)?;
+    if tx.has_v0_11() {
+        return bar::track(tx, video, record);
+    }
     if tx.has_v0_10() {
         copies::track(tx, video, record)?;
     }
-    let state = record.access.state;
-    set(tx, &Queue::Review.key(video.0), state == VideoState::Held)?;
     for sha256 in record.sources().map(|file| file.sha256) {
         if state != VideoState::Deleted {
             let is_barred = state == VideoState::TakenDown;

@@ -313,6 +313,10 @@ pub(crate) fn set_access(
     }
     tx.db.put(&key::VideoById { video }, record);
     moderation::track(tx, video, record)?;
+    // A takedown of only the post lifts this bar again. One that a restore repeats needs it.
+    if tx.has_v0_11() && new.state == VideoState::TakenDown && old.state != new.state {
+        moderation::bar::impose(tx, video, record)?;
+    }
     tx.emit(Event::VideoAccessChanged { video, old, new });
     // Not for a new audience: with edits of the title, that would be spam without a quota.
     if old.state == VideoState::Held && new.state == VideoState::Live {
@@ -468,17 +472,11 @@ impl EditVideo {
             }
         }
         let mut access = sharing.applied_to(record.access);
-        let is_shared = ![record.access.audience, Audience::Private].contains(&access.audience);
-        if tx.has_v0_10()
-            && is_shared
-            && access.state != VideoState::TakenDown
-            && moderation::is_barred(&tx.db, record.video.sha256)?
-        {
-            return Err(Rejection::FileBarred.into());
-        }
+        let old_audience = record.access.audience;
         access.labels.is_sensitive |= labels.is_sensitive;
         access.labels.is_ai_generated |= labels.is_ai_generated;
         set_access(tx, video, &mut record, access)?;
+        moderation::bar::check_audience(tx, video, &record, old_audience)?;
         details.map_or(Ok(Reply::Done), |changes| details::edit(tx, video, changes))
     }
 }

@@ -3,6 +3,7 @@
 mod abuse;
 mod accounts;
 mod admin;
+mod bars;
 mod cluster;
 mod comments;
 mod decisions;

@@ -292,6 +292,7 @@ commands! {
     104 Authenticate of Login [since V0_10],
     108 RegisterIdentity of Register [since V0_10],
     113 RecordPlays of RecordViews [since V0_10],
+    138 DecideExtended of Decide [since V0_11],
 }
 
 impl Operation {

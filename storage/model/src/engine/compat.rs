@@ -15,6 +15,7 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::id::VideoId;
 use crate::moderation::Decide;
+use crate::moderation::action::Measure;
 use crate::social::message::SendMessage;
 use crate::video::details::{Captions, Changes};
 use crate::video::media::{self, Properties, Status, Trim};
@@ -134,6 +135,24 @@ impl Form for DecideUnchanged {
             version: Some(version),
             ..base
         }
+    }
+}
+
+/// A decision whose measure nodes of level 11 cannot decode.
+#[derive(Deserialize)]
+pub(super) struct DecideExtended(Option<u64>, Decide);
+
+impl Form for DecideExtended {
+    type Command = Decide;
+
+    fn encode(it: &Decide) -> Option<impl Serialize> {
+        use Measure::{LiftBar, TakeDownPost, Warn};
+        matches!(it.measure, TakeDownPost | LiftBar | Warn).then_some((it.version, it))
+    }
+
+    fn decode(self) -> Decide {
+        let Self(version, base) = self;
+        Decide { version, ..base }
     }
 }
 

@@ -123,6 +123,10 @@ pub enum Event {
     LegalHoldChanged {
         user: UserId,
     },
+    /// The bar of a video began or ended, other than through a change of its state.
+    BarChanged {
+        video: VideoId,
+    },
     // Views and feeds.
     /// Batches of views were stored, counted or deleted.
     ViewsChanged,

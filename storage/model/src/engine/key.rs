@@ -41,6 +41,7 @@ use crate::engine::record::{
 use crate::error::Fault;
 use crate::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use crate::moderation::action::{Action, Appeal};
+use crate::moderation::bar::Bar;
 use crate::moderation::case::{CaseSummary, Evidence};
 use crate::moderation::copies::Fingerprint;
 use crate::moderation::outbox::{QueuedEvent, Webhook};
@@ -435,4 +436,8 @@ keys! {
     0xfe13 FormerIdentity { user: UserId, hash: u64 } => () [Custom, Former];
     /// Whose former identity this is.
     0xfe14 UserByFormerIdentity { hash: u64 } => UserId [Global, Former];
+    /// The bar of a video that was taken down, from level 12 on.
+    0xfe30 BarOf { video: VideoId } => Bar [Custom, Confidential];
+    /// The latest id of moderation when a person approved or restored a video. Earlier bars do not apply to it.
+    0xfe31 Approved { video: VideoId } => u64 [Video, Confidential];
 }

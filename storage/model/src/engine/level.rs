@@ -85,9 +85,14 @@ impl RaiseLevel {
             tx.db.put(&key::Erasure {}, &progress);
         }
         let is_upgrade = !tx.has_v0_10() && self.to >= V0_10;
-        tx.totals.level = tx.totals.level.max(self.to);
+        let converts_bars = !tx.has_v0_11() && self.to >= V0_11;
         if is_upgrade {
+            tx.totals.level = V0_10;
             crate::moderation::upgrade(tx)?;
+        }
+        tx.totals.level = tx.totals.level.max(self.to);
+        if converts_bars {
+            crate::moderation::bar::upgrade(tx)?;
         }
         Ok(Reply::Done)
     }

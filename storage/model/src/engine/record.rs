@@ -30,6 +30,7 @@ use crate::error::Fault;
 use crate::id::{CommentId, MessageId, UserId, VideoId};
 use crate::moderation::Progress;
 use crate::moderation::action::{Action, Appeal};
+use crate::moderation::bar::Bar;
 use crate::moderation::case::{CaseSummary, Evidence};
 use crate::moderation::copies::Fingerprint;
 use crate::moderation::outbox::{QueuedEvent, Webhook};
@@ -156,7 +157,7 @@ records! {
     ErasureProgress, JournalEntry,
 
     // Moderation.
-    Action, Appeal, Case, Progress, Report, String, CaseSummary, Evidence, Prior, Mail, Fingerprint,
+    Action, Appeal, Case, Progress, Report, String, CaseSummary, Evidence, Prior, Mail, Fingerprint, Bar,
 
     // Registration, quotas and webhooks.
     UsedInvitation, Webhook, QueuedEvent,

@@ -12,7 +12,7 @@ use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Fault, Rejection};
-use crate::id::UserId;
+use crate::id::{UserId, VideoId};
 use crate::privacy::visibility::{Labels, Role};
 use crate::time::Timestamp;
 
@@ -44,6 +44,13 @@ pub enum Measure {
     ChangeSetting,
     RetryJobs,
     ResetLink,
+    /// Hides a video without a bar, because only this post is at fault: spam, or a stolen copy. This and the following
+    /// ones need level 12.
+    TakeDownPost,
+    /// Ends the bar of a video, which stays taken down or deleted.
+    LiftBar,
+    /// Closes a case as actioned, and only notifies the user.
+    Warn,
 }
 
 /// An entry of the audit log.
@@ -95,6 +102,8 @@ pub struct ActionItem {
     pub appeal: Option<Appeal>,
     /// The action is against its user, has no appeal yet, and was not reversed or replaced.
     pub can_appeal: bool,
+    /// The action took down a video that has a [bar](super::bar) now. Always false below level 12.
+    pub is_barred: bool,
 }
 
 impl Measure {
@@ -102,7 +111,9 @@ impl Measure {
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
-            Self::TakeDown => "take_down",
+            Self::TakeDown | Self::TakeDownPost => "take_down",
+            Self::LiftBar => "lift_bar",
+            Self::Warn => "warn",
             Self::Restore => "restore",
             Self::Hold => "hold",
             Self::Approve => "approve",
@@ -123,6 +134,12 @@ impl Measure {
         }
     }
 
+    /// Returns whether this is a takedown of either scope.
+    #[must_use]
+    pub fn is_takedown(self) -> bool {
+        matches!(self, Self::TakeDown | Self::TakeDownPost)
+    }
+
     /// Returns whether the measure deals with `subject` itself. Content returns after a timed suspension.
     pub(crate) fn settles(self, subject: Subject) -> bool {
         match self {
@@ -141,19 +158,28 @@ impl Measure {
             Self::Label(labels) => labels != Labels::default(),
             Self::TakeDown | Self::Hold | Self::Suspend(_) | Self::RemoveComments => true,
             Self::ResetAvatar | Self::ResetBio | Self::ResetDisplayName => true,
+            Self::TakeDownPost | Self::Warn => true,
             Self::Restore | Self::Approve | Self::Unsuspend | Self::Dismiss => false,
-            Self::LegalHold | Self::ReleaseHold | Self::SetRole(_) => false,
+            Self::LegalHold | Self::ReleaseHold | Self::SetRole(_) | Self::LiftBar => false,
             Self::ChangeSetting | Self::RetryJobs | Self::ResetLink => false,
         }
     }
 }
 
 impl Action {
+    /// Returns whether this is a takedown of the content, and not only of the post. Those of a removal as spam, which
+    /// have no actor, are not: nobody has seen the video.
+    #[must_use]
+    pub fn forbids_content(&self) -> bool {
+        self.measure == Measure::TakeDown && (self.by.is_some() || !self.is_automated)
+    }
+
     /// Returns whether the affected user is notified.
     pub(crate) fn has_notice(&self) -> bool {
         match self.measure {
             Measure::LegalHold
             | Measure::ReleaseHold
+            | Measure::LiftBar
             | Measure::ChangeSetting
             | Measure::RetryJobs => false,
             Measure::Dismiss => self.appeal.is_some(),
@@ -164,9 +190,10 @@ impl Action {
     /// Returns the key that names this action until it is reversed or replaced; `None` if it cannot be.
     pub(crate) fn in_force(&self) -> Option<key::InForce> {
         match (self.measure, self.target.subject) {
-            (Measure::TakeDown | Measure::Hold, video @ Subject::Video(_)) => {
-                Some(video.in_force())
-            }
+            (
+                Measure::TakeDown | Measure::TakeDownPost | Measure::Hold,
+                video @ Subject::Video(_),
+            ) => Some(video.in_force()),
             (Measure::Suspend(_), _) => Some(Subject::User(self.target.user).in_force()),
             _ => None,
         }
@@ -190,8 +217,13 @@ pub fn get(view: &impl View, id: u64) -> Result<ActionItem, Fault> {
     let current = action.in_force().map(|key| view.read(&key)).transpose()?;
     let is_current = current.is_none_or(|current| current == Some(id));
     let is_first_instance = appeal.is_none() && action.appeal.is_none();
+    let is_barred = match action.target.subject {
+        Subject::Video(video) if action.measure.is_takedown() => view.has(&key::BarOf { video })?,
+        _ => false,
+    };
     Ok(ActionItem {
         id,
+        is_barred,
         can_appeal: action.measure.is_adverse() && is_first_instance && is_current,
         action,
         appeal,
@@ -222,6 +254,25 @@ pub fn audit_log(
     let listed = view.list_from::<key::ActionById>((), below::<key::ActionById>((), after));
     let items = listed.map(|entry| get(view, entry?.0.action.0));
     items.filter(is_shown).take(limit).collect()
+}
+
+/// Like [`audit_log`], for the actions about one video. It reads those about its author.
+pub fn about_video(
+    view: &impl View,
+    viewer: Option<UserId>,
+    video: VideoId,
+    after: Option<u64>,
+    limit: usize,
+) -> Result<Vec<ActionItem>, Fault> {
+    let author = view.read(&key::VideoById { video })?.map(|it| it.author);
+    let Some(user) = author.filter(|_| author != viewer) else {
+        return Ok(Vec::new());
+    };
+    let listed = view.list_from::<key::ActionOn>(user, below::<key::ActionOn>(user, after));
+    let items = listed.map(|entry| get(view, entry?.0.action.0));
+    let is_other = |it: &ActionItem| it.action.target.subject != Subject::Video(video);
+    let items = items.filter(|item| !item.as_ref().is_ok_and(is_other));
+    items.take(limit).collect()
 }
 
 /// Returns the actions that `user` is told about: latest first, after `after`. Do not show [`Action::by`].

@@ -4,7 +4,7 @@
 //! [`Task::Compare`]. Different takes of one scene can match, so a match is held for review and never rejected.
 use serde::{Deserialize, Serialize};
 
-use super::{enforce, first, named};
+use super::{Subject, Target, bar, enforce, first, named};
 use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::record::Video;
@@ -13,7 +13,7 @@ use crate::engine::view::View;
 use crate::error::{Error, Fault};
 use crate::id::VideoId;
 use crate::privacy::visibility::{self, Audience, UserState, VideoState};
-use crate::video::job::{self, JobId, Task};
+use crate::video::job::{self, Task};
 
 /// Frames match up to this Hamming distance, as PDQ's authors recommend.
 const DISTANCE_MAX: u32 = 31;
@@ -66,7 +66,7 @@ pub fn next(view: &impl View, video: VideoId) -> Result<Option<(VideoId, Fingerp
     Ok(next.transpose()?.map(|(key, it)| (key.video, it)))
 }
 
-/// Queues the fingerprint of a video that is taken down, and removes that of a restored one.
+/// Below level 12, queues the fingerprint of a video that is taken down, and removes that of a restored one.
 pub(super) fn track(
     tx: &mut Transaction<'_, impl View>,
     video: VideoId,
@@ -87,9 +87,7 @@ pub(super) fn track(
 
 /// Queues the comparison of a video that its author has begun to share.
 pub(crate) fn compare(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Fault> {
-    if !first(tx.db.list::<key::BarredFile>((), None), 1)?.is_empty()
-        && job::has_transcoder(&tx.db, tx.request_time)?
-    {
+    if is_any_barred(&tx.db)? && job::has_transcoder(&tx.db, tx.request_time)? {
         let record = named(&tx.db, &key::VideoById { video })?;
         if is_shared(&record) {
             job::enqueue(tx, Task::Compare.of(record.author, video), None);
@@ -98,21 +96,41 @@ pub(crate) fn compare(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Re
     Ok(())
 }
 
-/// Holds the video of `job`, which matches `original`, unless either has changed its state since.
-pub(crate) fn hold(
+/// Holds `video`, which matches the fingerprint of `original`, unless that bar has ended or does not apply to it.
+pub(crate) fn hold_match(
     tx: &mut Transaction<'_, impl View>,
-    job: JobId,
-    record: &Video,
+    video: VideoId,
     original: VideoId,
 ) -> Result<(), Error> {
-    let standing = visibility::standing(&tx.db, job.author)?;
-    if is_shared(record)
-        && standing.state != UserState::Deleted
-        && tx.db.has(&key::FingerprintOf { video: original })?
+    if tx.db.has(&key::FingerprintOf { video: original })?
+        && !bar::is_exempt(&tx.db, video, original)?
     {
-        enforce::hold_copy(tx, job, standing, original)?;
+        hold(tx, video, original)?;
     }
     Ok(())
+}
+
+/// Holds a shared video as a copy of `original`, with a notice that its author can appeal.
+pub(super) fn hold(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    original: VideoId,
+) -> Result<(), Error> {
+    let record = named(&tx.db, &key::VideoById { video })?;
+    let (user, subject) = (record.author, Subject::Video(video));
+    let standing = visibility::standing(&tx.db, user)?;
+    // A second hold would replace the first, whose appeal could then release nothing.
+    let has_hold = tx.has_v0_11()
+        && record.access.state == VideoState::Held
+        && tx.db.has(&subject.in_force())?;
+    if is_shared(&record) && standing.state != UserState::Deleted && !has_hold {
+        enforce::hold_copy(tx, Target { user, subject }, standing, original)?;
+    }
+    Ok(())
+}
+
+pub(super) fn is_any_barred(view: &impl View) -> Result<bool, Fault> {
+    Ok(!first(view.list::<key::BarredFile>((), None), 1)?.is_empty())
 }
 
 fn is_shared(record: &Video) -> bool {

@@ -3,10 +3,10 @@ use serde::{Deserialize, Serialize};
 
 use super::action::{self, Action, AppealStatus, Measure};
 use super::case;
-use super::enforce::{bar_deleted, close_appeal, close_case, enforce, record};
+use super::enforce::{close_appeal, close_case, enforce, lift, record};
 use super::queue::Queue;
 use super::reversal::{self, Prior};
-use super::{Subject, Target, named, role};
+use super::{Subject, Target, bar, deleted, named, role};
 use crate::engine::command::Reply;
 use crate::engine::key::{self, Newest};
 use crate::engine::level;
@@ -15,7 +15,7 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{UserId, VideoId};
-use crate::privacy::visibility::{self, Audience, Labels, Role, VideoState};
+use crate::privacy::visibility::{self, Audience, Labels, Role, UserState, VideoState};
 use crate::time::Timestamp;
 use crate::video;
 
@@ -56,19 +56,12 @@ impl Decide {
         {
             return Err(Rejection::OwnCase.into());
         }
-        let hides = matches!(
-            self.measure,
-            Measure::TakeDown | Measure::Hold | Measure::Suspend(_) | Measure::LegalHold
-        );
-        if !hides && self.version.is_some() && self.version != Some(case::version(&tx.db, target)?)
-        {
-            return Err(Rejection::SubjectChanged.into());
-        }
+        self.check_version(&tx.db, target)?;
         let (measure, has_effect) = match self.appeal {
             Some(appealed) => verdict(tx, appealed, self.measure)?,
             None => (
                 self.measure,
-                self.measure != Measure::Dismiss || case.is_none(),
+                !matches!(self.measure, Measure::Dismiss | Measure::Warn) || case.is_none(),
             ),
         };
         let expires = match measure {
@@ -90,7 +83,7 @@ impl Decide {
         let prior = Prior::capture(&tx.db, &action)?;
         let is_checked = tx.has_v0_10() && by.is_some() && measure == Measure::Restore;
         let was_closed = is_checked && !is_reviewable(&tx.db, target.subject)?;
-        if has_effect && !bar_deleted(tx, &action, standing)? {
+        if has_effect && !deleted::enforce(tx, &action, standing)? {
             enforce(tx, target, measure, standing)?;
         }
         // A video that was held returns to review. Unless its author appeals, that must not reveal it.
@@ -105,16 +98,29 @@ impl Decide {
             (None, Some(case)) => close_case(tx, case, &action)?,
             (None, None) => {}
         }
+        if tx.has_v0_11() {
+            bar::follow(tx, &action, has_effect)?;
+        }
         let id = record(tx, &action)?;
         prior.store(tx, id);
         Ok(Reply::Recorded { id })
     }
 
+    fn check_version(&self, view: &impl View, target: Target) -> Result<(), Error> {
+        use Measure::{Hold, LegalHold, Suspend};
+        let hides =
+            self.measure.is_takedown() || matches!(self.measure, Hold | Suspend(_) | LegalHold);
+        if !hides && self.version.is_some() && self.version != Some(case::version(view, target)?) {
+            return Err(Rejection::SubjectChanged.into());
+        }
+        Ok(())
+    }
+
     /// Returns the actor, and whether it is a service account.
     fn moderator(&self, tx: &Transaction<'_, impl View>) -> Result<(UserId, bool), Error> {
-        use Measure::{Approve, Hold, Label, TakeDown};
+        use Measure::{Approve, Hold, Label};
         let user = tx.actor()?;
-        if matches!(self.measure, Hold | Approve | Label(_) | TakeDown)
+        if (self.measure.is_takedown() || matches!(self.measure, Hold | Approve | Label(_)))
             && self.appeal.is_none()
             && tx.db.has(&key::ServiceAccount { user })?
             && role::effective(&tx.db, user)? >= Role::Moderator
@@ -183,6 +189,8 @@ impl Decide {
         let is_open = match level::of(view)? {
             level::V0_10.. => {
                 (state, self.measure) == (VideoState::TakenDown, Measure::Restore)
+                    || (matches!(self.measure, Measure::Restore | Measure::LiftBar)
+                        && view.has(&key::BarOf { video: id })?)
                     || visibility::is_reviewable(view, id, &record)?
             }
             _ => record.access.audience == Audience::Public || state != VideoState::Live,
@@ -213,6 +221,7 @@ fn verdict(
     }
     let is_in_force =
         is_reversal && current.flatten() == Some(appealed) && !reversal::reinstate(tx, appealed)?;
+    let is_in_force = is_in_force && !(tx.has_v0_11() && lift_if_outdated(tx, &action)?);
     Ok(match (action.measure, wanted) {
         (_, Dismiss) => (Dismiss, false),
         (Label(_), Label(_)) => (wanted, true),
@@ -222,6 +231,29 @@ fn verdict(
         (_, Restore | Approve | Unsuspend) => (Restore, is_in_force),
         _ => return Err(Rejection::ActionNotApplicable.into()),
     })
+}
+
+/// Ends an action and returns true if its subject has another state now: a restore repeats states, but not decisions.
+fn lift_if_outdated(tx: &mut Transaction<'_, impl View>, action: &Action) -> Result<bool, Fault> {
+    let Target { user, mut subject } = action.target;
+    let is_outdated = match (action.measure, subject) {
+        (Measure::Hold | Measure::TakeDown | Measure::TakeDownPost, Subject::Video(video)) => {
+            match named(&tx.db, &key::VideoById { video })?.access.state {
+                VideoState::Live => true,
+                VideoState::Held => action.measure != Measure::Hold,
+                VideoState::TakenDown => action.measure == Measure::Hold,
+                VideoState::Deleted => false,
+            }
+        }
+        _ => {
+            subject = Subject::User(user);
+            visibility::standing(&tx.db, user)?.state == UserState::Active
+        }
+    };
+    if is_outdated {
+        lift(tx, subject, None)?;
+    }
+    Ok(is_outdated)
 }
 
 fn is_reviewable(view: &impl View, subject: Subject) -> Result<bool, Error> {

@@ -4,7 +4,7 @@ use super::case;
 use super::queue::Queue;
 use super::report::CaseStatus;
 use super::reversal::Prior;
-use super::{Subject, Target, first, named, next_id};
+use super::{Subject, Target, bar, first, named, next_id};
 use crate::account::{profile, user};
 use crate::engine::event::Event;
 use crate::engine::key::{self, Newest};
@@ -19,7 +19,6 @@ use crate::social::comment;
 use crate::social::notification::{self, Kind};
 use crate::time::Timestamp;
 use crate::video;
-use crate::video::job::JobId;
 
 /// The maximum number of suspensions that one sweep ends.
 const ENDED_MAX: usize = 100;
@@ -39,7 +38,13 @@ pub(super) fn enforce(
             tx.emit(Event::LegalHoldChanged { user });
         }
         (M::ReleaseHold, _) if tx.db.has(&key::LegalHold { user })? => release_hold(tx, user)?,
+        (M::LiftBar, Subject::Video(video)) => {
+            if !bar::change(tx, video, false)? {
+                return Err(Rejection::ActionNotApplicable.into());
+            }
+        }
         _ if standing.state == UserState::Deleted => return Err(Rejection::UserNotFound.into()),
+        (M::TakeDownPost, Subject::Video(video)) => take_down_post(tx, video)?,
         (M::TakeDown | M::Restore | M::Hold | M::Approve | M::Label(_), Subject::Video(video)) => {
             moderate_video(tx, video, measure)?;
         }
@@ -101,16 +106,15 @@ pub(super) fn suspend_unseen(
     Ok(())
 }
 
-/// Holds the video of `job` as a copy of `original`.
+/// Holds a video as a copy of `original`.
 pub(super) fn hold_copy(
     tx: &mut Transaction<'_, impl View>,
-    job: JobId,
+    target: Target,
     standing: Standing,
     original: VideoId,
 ) -> Result<(), Error> {
-    let (user, subject) = (job.author, Subject::Video(job.video));
     let reason = format!("it resembles video {original}, which was taken down");
-    let action = automated(Target { user, subject }, Measure::Hold, reason, tx.stamp);
+    let action = automated(target, Measure::Hold, reason, tx.stamp);
     enforce(tx, action.target, action.measure, standing)?;
     record(tx, &action)?;
     Ok(())
@@ -141,26 +145,12 @@ pub(super) fn suspension_end(view: &impl View, user: UserId) -> Result<Option<Ti
     in_force.map_or(Ok(None), |id| Ok(action::get(view, id)?.action.expires))
 }
 
-/// If `action` takes down a reported video that its author has deleted since, bars its files and returns true.
-pub(super) fn bar_deleted(
-    tx: &mut Transaction<'_, impl View>,
-    action: &Action,
-    author: Standing,
-) -> Result<bool, Fault> {
-    let (Measure::TakeDown, Subject::Video(video), Some(_)) =
-        (action.measure, action.target.subject, action.case)
-    else {
-        return Ok(false);
-    };
-    let mut record = named(&tx.db, &key::VideoById { video })?;
-    let is_barred = tx.has_v0_10()
-        && (record.access.state == VideoState::Deleted || author.state == UserState::Deleted);
-    if is_barred && record.blobs().next().is_some() {
-        deletion::delete_video(tx, video)?;
-        record.access.state = VideoState::TakenDown;
-        super::track(tx, video, &record)?;
-    }
-    Ok(is_barred)
+/// Takes a video down, and leaves it with a bar only if it had one.
+fn take_down_post(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Error> {
+    let was_barred = tx.db.has(&key::BarOf { video })?;
+    moderate_video(tx, video, Measure::TakeDown)?;
+    bar::change(tx, video, was_barred)?;
+    Ok(())
 }
 
 fn moderate_video(
@@ -217,7 +207,7 @@ pub(crate) fn release_hold(tx: &mut Transaction<'_, impl View>, user: UserId) ->
 }
 
 /// Ends the action that is in force for `subject`, if any. Its open appeal gets the status `appeal`.
-fn lift(
+pub(super) fn lift(
     tx: &mut Transaction<'_, impl View>,
     subject: Subject,
     appeal: Option<AppealStatus>,
@@ -254,10 +244,12 @@ pub(super) fn close_case(
     case: u64,
     action: &Action,
 ) -> Result<(), Fault> {
+    let is_deleted = visibility::standing(&tx.db, action.target.user)?.state == UserState::Deleted;
     let status = match action.measure {
         Measure::Dismiss => CaseStatus::Dismissed,
         Measure::Hold => return Ok(()),
         Measure::Label(_) if action.is_automated => return Ok(()),
+        Measure::Suspend(_) if is_deleted => CaseStatus::Actioned,
         measure if tx.has_v0_10() && !measure.settles(action.target.subject) => return Ok(()),
         measure if measure.is_adverse() => CaseStatus::Actioned,
         _ => return Ok(()),

@@ -2,8 +2,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::action::{self, Action, AppealStatus, Measure};
-use super::{Subject, named};
+use super::{Subject, deleted, named};
 use crate::engine::key::{self};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
@@ -30,7 +31,13 @@ impl Prior {
         match (action.measure, action.target.subject) {
             (Measure::Suspend(_), _) => prior.action = in_force,
             (Measure::Label(_), Subject::Video(video)) => prior.labels = access(video)?.labels,
-            (Measure::TakeDown, Subject::Video(video)) => match access(video)?.state {
+            (measure, Subject::Video(video)) if measure.is_takedown() => match access(video)?.state
+            {
+                VideoState::Deleted
+                    if level::of(view)? >= level::V0_11 && deleted::is_taken_down(view, video)? =>
+                {
+                    prior.action = in_force;
+                }
                 VideoState::TakenDown => {
                     prior = Self {
                         action: in_force,

@@ -3,7 +3,7 @@ use serde::{Deserialize, Serialize};
 
 use super::action::Measure;
 use super::reversal::Prior;
-use super::{Subject, Target, enforce, named};
+use super::{Subject, Target, bar, enforce, named};
 use crate::account::registration::UsedInvitation;
 use crate::account::user::{self, Profile};
 use crate::account::{methods, quota};
@@ -154,7 +154,7 @@ pub fn comments(
     })
 }
 
-/// Takes down a video of a spam account, unless only its author can see it.
+/// Takes down a video of a spam account, unless only its author can see it. It gets no bar, since it may be stolen.
 pub(crate) fn take_down(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Fault> {
     let mut record = named(&tx.db, &key::VideoById { video })?;
     if record.access.audience == Audience::Private || record.access.state == VideoState::TakenDown {
@@ -174,6 +174,9 @@ pub(crate) fn take_down(tx: &mut Transaction<'_, impl View>, video: VideoId) -> 
     );
     let prior = Prior::capture(&tx.db, &action)?;
     video::set_access(tx, video, &mut record, access)?;
+    if tx.has_v0_11() {
+        bar::change(tx, video, false)?;
+    }
     let id = enforce::record(tx, &action)?;
     prior.store(tx, id);
     Ok(())

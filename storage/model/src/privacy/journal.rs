@@ -58,6 +58,10 @@ pub enum Change {
         to: UserId,
         message: MessageId,
     },
+    Bar {
+        video: VideoId,
+        is_barred: bool,
+    },
 }
 
 /// Returns the number of entries.
@@ -136,7 +140,7 @@ impl Change {
             Self::Video { state, .. } => state == VideoState::Deleted,
             Self::User { state, .. } => state == UserState::Deleted,
             Self::CommentDeleted { .. } | Self::MessageDeleted { .. } => true,
-            Self::LegalHold { .. } | Self::HistoryCleared { .. } => false,
+            Self::LegalHold { .. } | Self::HistoryCleared { .. } | Self::Bar { .. } => false,
         }
     }
 
@@ -159,6 +163,10 @@ impl Change {
                 Some(Self::MessageDeleted { from, to, message })
             }
             Event::HistoryCleared { user } => Some(Self::HistoryCleared { user }),
+            Event::BarChanged { video } => {
+                let is_barred = view.has(&key::BarOf { video })?;
+                Some(Self::Bar { video, is_barred })
+            }
             Event::LegalHoldChanged { user } => {
                 let is_held = view.has(&key::LegalHold { user })?;
                 Some(Self::LegalHold { user, is_held })
@@ -195,6 +203,7 @@ impl Change {
                 }
                 _ => {}
             },
+            Self::Bar { video, is_barred } => moderation::bar::repeat(tx, video, is_barred)?,
             Self::CommentDeleted { video, comment } => {
                 comment::delete(tx, video, comment)?;
             }

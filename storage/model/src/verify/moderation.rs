@@ -27,6 +27,9 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         staff(audit)?;
         references(audit)?;
     }
+    if audit.totals.level >= level::V0_11 {
+        bars(audit)?;
+    }
     queues(audit)
 }
 
@@ -204,10 +207,8 @@ fn cases<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
                 action: Newest(action),
             },
             |_, it| {
-                matches!(
-                    it.measure,
-                    Measure::Label(_) | Measure::TakeDown | Measure::Suspend(_)
-                )
+                it.measure.is_takedown()
+                    || matches!(it.measure, Measure::Label(_) | Measure::Suspend(_))
             },
         )?;
     }
@@ -239,6 +240,33 @@ fn references<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
                 |_, _| true,
             )?;
         }
+    }
+    Ok(())
+}
+
+/// Checks that lifting a bar would remove all of it.
+fn bars<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list((), None) {
+        let (key @ key::BarOf { video }, bar) = entry?;
+        for sha256 in bar.files {
+            audit.expect(&key, &key::BarredFile { sha256, video }, ())?;
+        }
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::BarredFile { video, .. }, ()) = entry?;
+        refers(audit, key, &key::BarOf { video }, |key, it| {
+            it.files.contains(&key.sha256)
+        })?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::FingerprintOf { video }, _) = entry?;
+        refers(audit, key, &key::BarOf { video }, |_, _| true)?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::Approved { video }, _) = entry?;
+        refers(audit, key, &key::VideoById { video }, |_, it| {
+            it.access.state != VideoState::Deleted
+        })?;
     }
     Ok(())
 }
@@ -286,6 +314,9 @@ fn queues<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let sha256 = record.video.sha256;
         match record.access.state {
             VideoState::Held => audit.expect(&key, &Queue::Review.key(video.0), ())?,
+            VideoState::TakenDown
+                if audit.totals.level >= level::V0_11
+                    && !audit.view.has(&key::BarOf { video })? => {}
             VideoState::TakenDown => audit.expect(&key, &key::BarredFile { sha256, video }, ())?,
             VideoState::Live | VideoState::Deleted => {}
         }

@@ -378,7 +378,7 @@ fn finish(tx: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
             return Ok(());
         }
         (Task::Compare, JobResult::Compared(Some(original)), _) => {
-            return copies::hold(tx, id, &record, original);
+            return copies::hold_match(tx, video, original);
         }
         (Task::Compare, JobResult::Compared(None), _) | (_, JobResult::Failed(_), _) => {
             return Ok(());

@@ -10,6 +10,7 @@ use model::engine::record::Record as _;
 use model::error::Rejection;
 use model::id::{NodeId, UserId, VideoId};
 use model::moderation::action::Measure as M;
+use model::moderation::bar::Bar;
 use model::moderation::case::{CaseSummary, Evidence};
 use model::moderation::copies::Fingerprint;
 use model::moderation::reversal::Prior;
@@ -101,9 +102,11 @@ pub(crate) fn records(out: &mut String) {
         },
     );
     line(out, "Fingerprint", &Fingerprint::new(vec![[1; 32]]));
+    let (files, since) = ([[1; 32]].into(), 300);
+    line(out, "Bar", &Bar { files, since });
 }
 
-/// Adds a held video that was taken down, its fingerprint, and a queued mail. Both arguments are those of bob.
+/// Adds an approved and held video that was taken down, its fingerprint, and a queued mail. Both arguments are those of bob.
 pub(crate) fn add_data(world: &mut World, author: UserId, video: VideoId) {
     let decide = |measure| Decide {
         is_operator: true,
@@ -121,6 +124,8 @@ pub(crate) fn add_data(world: &mut World, author: UserId, video: VideoId) {
         pending,
     };
     for operation in [
+        decide(M::Hold).into(),
+        decide(M::Approve).into(),
         decide(M::Hold).into(),
         decide(M::TakeDown).into(),
         ClaimJob {
@@ -178,4 +183,8 @@ pub(crate) fn decision(subject: Subject, measure: M) -> Decide {
 pub(crate) fn spam(user: UserId) -> Operation {
     let (users, reason) = (vec![user], "r".to_owned());
     RemoveSpam { users, reason }.into()
+}
+
+pub(crate) fn lift_bar() -> Operation {
+    decision(Subject::Video(VideoId(2)), M::LiftBar).into()
 }

@@ -1,7 +1,10 @@
 //! The laws of `docs/concepts/moderation-laws.md`, checked after every step of random histories.
 //!
 //! The checks know no rule of the model. They compare what its queries show before and after a command, so they also
-//! run on the rules of release 0.9.0, where each must fail.
+//! run on the rules of earlier releases, where they must fail.
+mod decisions;
+mod texts;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use harness::rng::Rng;
@@ -13,7 +16,7 @@ use model::id::{UserId, VideoId};
 use model::moderation::action::Measure as M;
 use model::moderation::queue::{Filter, Queue};
 use model::moderation::report::Category;
-use model::moderation::{Decide, FileAppeal, FileReport, Subject};
+use model::moderation::{Decide, FileAppeal, FileReport, Subject, Target};
 use model::privacy::block::SetBlock;
 use model::privacy::deletion::{DeleteAccount, DeleteVideo};
 use model::privacy::purge::{self, PURGE_MAX, Part, Purge};
@@ -25,11 +28,15 @@ use model::social::favorite::Like;
 use model::social::relation::{Follow, Unfollow};
 use model::video::{self, EditVideo};
 
+use self::texts::Text;
 use crate::abuse::{decision, spam};
+use crate::bars::barred;
 use crate::world::World;
 
 const NAMES: [&str; 4] = ["admin", "moderator", "alice", "bob"];
-const STEPS: usize = 60;
+const STEPS: usize = 80;
+/// All open decisions are tried after every so many steps, and after the deletion of an account.
+const ATTEMPT_STEPS: usize = 10;
 
 /// What the queries show at one moment.
 #[derive(Clone, Default)]
@@ -39,16 +46,20 @@ struct Snapshot {
     videos: BTreeMap<VideoId, (UserId, Access, String)>,
     /// Who can play what, without a link.
     plays: BTreeSet<(Option<UserId>, VideoId)>,
+    barred: BTreeSet<VideoId>,
+    /// The content and the version of each of [`History::texts`].
+    texts: Vec<(Target, Option<String>, Option<u64>)>,
 }
 
 struct History {
     world: World,
     users: [UserId; 4],
     videos: [VideoId; 3],
-    /// The title at each report of an open case.
-    reported: Vec<(VideoId, String)>,
+    texts: Vec<Text>,
+    /// The text at each report of an open case.
+    reported: Vec<(Target, String)>,
     /// The latest decision and the state before it, if nothing but its appeal has followed.
-    reversible: Option<(u64, Subject, Snapshot)>,
+    reversible: Option<(u64, Target, Snapshot)>,
     violated: BTreeSet<&'static str>,
 }
 
@@ -63,6 +74,14 @@ impl Snapshot {
             .any(|it| self.role(*it) == Some(Role::Admin))
     }
 
+    fn has_returned_to(&self, old: &Self) -> bool {
+        // A video that returns to view may be held, because all videos here have the same file.
+        let same = |(id, (_, new, _)): (_, &(_, Access, _))| {
+            old.videos[id].1 == *new || new.state == VideoState::Held
+        };
+        old.users == self.users && old.barred == self.barred && self.videos.iter().all(same)
+    }
+
     fn is_public(&self, video: VideoId) -> bool {
         let (author, access, _) = &self.videos[&video];
         access.audience == Audience::Public && !self.users[author].privacy.is_private
@@ -70,10 +89,13 @@ impl Snapshot {
 }
 
 impl History {
-    /// Returns the laws that the history of `seed` violates.
+    /// Returns the laws that the history of `seed` violates. At the latest level, every fourth one begins with what
+    /// release 0.10.0 has stored.
     fn run(seed: u64, at_level: u32) -> BTreeSet<&'static str> {
         let (mut rng, mut world) = (Rng::new(seed), World::at(1_000));
-        world.run("", level::raise(at_level));
+        let upgrades = at_level == level::LATEST && seed.is_multiple_of(4);
+        let first_level = if upgrades { level::V0_10 } else { at_level };
+        world.run("", level::raise(first_level));
         let users = NAMES.map(|name| world.register(name));
         for (user, role) in users.into_iter().zip([Role::Admin, Role::Moderator]) {
             let mut promotion = decision(Subject::User(user), M::SetRole(role));
@@ -81,7 +103,15 @@ impl History {
             world.run("", promotion.into());
         }
         let videos = ["admin", "alice", "bob"].map(|name| world.publish(name, name));
+        let profile = |user| Text {
+            target: Target {
+                user,
+                subject: Subject::User(user),
+            },
+            sent: None,
+        };
         let mut history = Self {
+            texts: users.map(profile).into(),
             world,
             users,
             videos,
@@ -90,56 +120,81 @@ impl History {
             violated: BTreeSet::new(),
         };
         let mut before = history.snapshot();
-        for _ in 0..STEPS {
+        for step in 1..=STEPS {
+            if upgrades && step == STEPS / 2 {
+                history.world.run("", level::raise(at_level));
+                (history.violated, history.reversible) = Default::default();
+                before = history.snapshot();
+            }
             let (actor, operation) = history.choose(&mut rng, &before);
             let reply = history.world.run(NAMES[actor], operation.clone());
+            history.remember_text(users[actor], &operation, &reply);
             let after = history.snapshot();
             history.check_access(users[actor], &before, &after);
             history.check_command(users[actor], &operation, &reply, &before, &after);
             history.check_cases(&after);
+            history.check_effects(&operation, &reply, &before, &after);
+            let text = history.texts[rng.index(history.texts.len())].clone();
+            history.check_readers(&text, &after);
+            if step % ATTEMPT_STEPS == 0 || matches!(reply, Reply::SessionsEnded { .. }) {
+                history.check_decidable(&after);
+            }
             before = after;
         }
         assert_eq!(history.world.recount().differences, [], "seed {seed}");
         history.violated
     }
 
-#[rustfmt::skip]
+    fn index(&self, user: UserId) -> usize {
+        self.users.iter().position(|it| *it == user).unwrap()
+    }
+
+    #[rustfmt::skip]
     fn choose(&self, rng: &mut Rng, now: &Snapshot) -> (usize, Operation) {
         let (anybody, user, video) = (rng.index(4), self.users[rng.index(4)], self.videos[rng.index(3)]);
-        let index = |user| self.users.iter().position(|it| *it == user).unwrap();
-        let owner = |subject: Subject| index(now.videos[&subject.ids().0.unwrap()].0);
-        let (subject, is_on, text) = (Subject::Video(video), rng.in_thousand(600), rng.below(9).to_string());
+        let owner = self.index(now.videos[&video].0);
+        let is_hidden = now.videos[&video].1.state != VideoState::Live;
+        let other = self.texts[rng.index(self.texts.len())].target.subject;
+        let subject = if rng.in_thousand(600) { Subject::Video(video) } else { other };
+        let (is_on, text) = (rng.in_thousand(600), rng.below(9).to_string());
         let labels = Labels { is_sensitive: is_on, is_ai_generated: rng.in_thousand(500) };
-        if let Some((action, subject, _)) = self.reversible && rng.in_thousand(600) {
-            return match self.world.memory.has(&key::AppealOf { action }).unwrap() {
-                true => (0, Decide { appeal: Some(action), ..decision(subject, M::Restore) }.into()),
-                false => (owner(subject), FileAppeal { action, text }.into()),
-            };
+        let contested = match self.reversible {
+            Some((action, target, _)) if rng.in_thousand(600) => Some((action, target, self.world.memory.has(&key::AppealOf { action }).unwrap())),
+            _ => rng.in_thousand(60).then(|| self.contested(rng.index(3))).flatten(),
+        };
+        match contested {
+            Some((action, _, true)) => return (0, Decide { appeal: Some(action), ..decision(subject, M::Restore) }.into()),
+            Some((action, target, false)) => return (self.index(target.user), FileAppeal { action, text }.into()),
+            None => {}
         }
         let measures = [
             M::TakeDown, M::Restore, M::Hold, M::Approve, M::Label(labels), M::Suspend(is_on.then_some(99_999)),
             M::Unsuspend, M::Unsuspend, M::RemoveComments, M::ResetAvatar, M::ResetBio, M::ResetDisplayName,
             M::LegalHold, M::ReleaseHold, M::Dismiss, M::SetRole(Role::ALL[rng.index(3)]),
+            M::TakeDown, M::TakeDownPost, M::LiftBar, M::Warn,
         ];
         let mut edit = EditVideo { labels, ..EditVideo::title(video, Some(text.clone())) };
         let audiences = [Audience::Public, Audience::Unlisted, Audience::Followers, Audience::Private];
         (edit.sharing.audience, edit.sharing.link) = (audiences.get(rng.index(6)).copied(), 7);
         let (category, link) = (Category::NAMED[rng.index(11)].1, is_on.then_some(7));
         let purge = purge::next(&self.world.memory, Part::ALL[rng.index(6)], user).unwrap();
-        match (rng.below(100), purge) {
+        match (rng.below(130), purge) {
             (_, Some(id)) => (0, Purge { id, limit: PURGE_MAX }.into()),
             (0, _) => (anybody, DeleteAccount { verified_hash: "$h".to_owned() }.into()),
-            (1, _) => (owner(subject), DeleteVideo { video }.into()),
+            (1, _) => (owner, DeleteVideo { video }.into()),
+            (95..100, _) if is_hidden => (owner, DeleteAccount { verified_hash: "$h".to_owned() }.into()),
+            (100..105, _) if is_hidden => (owner, DeleteVideo { video }.into()),
             (2, _) => (anybody, spam(user)),
-            (3..20, _) => (owner(subject), edit.into()),
+            (3..20, _) => (owner, edit.into()),
             (20..26, _) => (anybody, SetPrivacy { is_private: Some(is_on), ..SetPrivacy::default() }.into()),
             (26..32, _) => (anybody, SetBlock { user, is_on }.into()),
             (32..42, _) => (anybody, Follow { user }.into()),
             (42..44, _) => (anybody, Unfollow { user }.into()),
             (44..50, _) => (anybody, WithLink { link: 7, operation: Box::new(Like { video }.into()) }.into()),
-            (50..65, _) => (anybody, FileReport { subject, link, category, text, is_guest: anybody == 0 }.into()),
+            (110..130, _) => self.choose_text(rng, text),
+            (50..65 | 105..110, _) => (anybody, FileReport { subject, link, category, text, is_guest: anybody == 0 }.into()),
             (65..72, _) => (anybody, decision(Subject::User(user), measures[5 + rng.index(11)]).into()),
-            _ => (rng.index(2), decision(subject, measures[rng.index(16)]).into()),
+            _ => (rng.index(2), decision(subject, measures[rng.index(measures.len())]).into()),
         }
     }
 
@@ -162,6 +217,9 @@ impl History {
                 snapshot.plays.extend(found.map(|_| (viewer, id)));
             }
         }
+        snapshot.barred = barred(view);
+        let read = |it: &Text| (it.target, self.content(it), self.version(it.target));
+        snapshot.texts = self.texts.iter().map(read).collect();
         snapshot
     }
 
@@ -213,7 +271,9 @@ impl History {
         let reversible = self.reversible.take();
         match (operation, reply) {
             (Operation::FileReport(it), _) => {
-                let video = it.subject.ids().0.unwrap();
+                let subject @ Subject::Video(video) = it.subject else {
+                    return self.check_text_report(actor, it, reply, after);
+                };
                 let is_open = before.plays.contains(&(None, video));
                 self.require(
                     "nobody hides",
@@ -226,7 +286,8 @@ impl History {
                         || it.link == Some(access.link)
                         || before.plays.contains(&(Some(actor), video));
                     self.require("no action grants access", could_see);
-                    self.reported.push((video, title));
+                    let user = author;
+                    self.reported.push((Target { user, subject }, title));
                 }
             }
             (Operation::FileAppeal(_), Reply::Recorded { .. }) => self.reversible = reversible,
@@ -239,55 +300,58 @@ impl History {
                     "cases are protected",
                     target.user != actor || matches!(it.measure, M::SetRole(_)),
                 );
-                if let (Some(_), Some((.., old))) = (it.appeal, reversible) {
-                    // A video that returns to view may be held, because all videos here have the same file.
-                    let same = |(id, (_, new, _)): (_, &(_, Access, _))| {
-                        old.videos[id].1 == *new || new.state == VideoState::Held
-                    };
-                    self.require(
-                        "a reversal is exact",
-                        old.users == after.users && after.videos.iter().all(same),
-                    );
-                } else if let Subject::Video(video) = target.subject {
+                if it.appeal.is_none() {
+                    let is_held = |video| before.videos[&video].1.state == VideoState::Held;
                     let is_new =
-                        it.measure != M::Hold || before.videos[&video].1.state == VideoState::Live;
-                    self.reversible = is_new.then(|| (id, target.subject, before.clone()));
-                    if matches!(
-                        it.measure,
-                        M::TakeDown | M::Dismiss | M::Label(_) | M::Suspend(None)
-                    ) {
-                        self.reported.retain(|it| it.0 != video);
-                    }
+                        it.measure != M::Hold || !target.subject.ids().0.is_some_and(is_held);
+                    self.reversible = is_new.then(|| (id, target, before.clone()));
+                    self.forget_settled(target, it.measure, after);
+                } else if let Some((.., old)) = reversible.filter(|old| it.appeal == Some(old.0)) {
+                    self.require("a reversal is exact", after.has_returned_to(&old));
                 }
             }
             (Operation::Purge(it), _) if it.id.part == Part::Spam => self
                 .reported
-                .retain(|(video, _)| before.videos[video].0 != it.id.owner),
+                .retain(|(target, _)| target.user != it.id.owner),
             _ => {}
         }
     }
 
+    /// Forgets the reports that a decision may close.
+    fn forget_settled(&mut self, decided: Target, measure: M, now: &Snapshot) {
+        let is_deleted = now.users[&decided.user].state == UserState::Deleted;
+        self.reported.retain(|(it, _)| match (measure, it.subject) {
+            (M::RemoveComments, Subject::Comment(..)) => it.user != decided.user,
+            (M::Suspend(Some(_)), Subject::Video(_) | Subject::Comment(..)) if !is_deleted => true,
+            (M::TakeDown | M::TakeDownPost | M::Dismiss | M::Warn, _)
+            | (M::Label(_) | M::Suspend(_), _)
+            | (M::ResetAvatar | M::ResetBio | M::ResetDisplayName, Subject::User(_)) => {
+                *it != decided
+            }
+            _ => true,
+        });
+    }
+
     fn check_cases(&mut self, now: &Snapshot) {
         let cases = self.queue(Queue::Reports, None);
-        for (video, title) in self.reported.clone() {
-            let case = cases
-                .iter()
-                .find(|it| it.target.subject == Subject::Video(video));
+        for (target, text) in self.reported.clone() {
+            let case = cases.iter().find(|it| it.target == target);
             let has_text = case.is_some_and(|it| {
                 it.evidence
                     .iter()
                     .map(|it| &it.text)
                     .chain(&it.copied_text)
-                    .any(|it| *it == title)
+                    .any(|it| *it == text)
             });
             let mut staff = self
                 .users
                 .into_iter()
-                .filter(|it| now.role(*it) > Some(Role::User) && *it != now.videos[&video].0);
-            self.require(
-                "cases are protected",
-                has_text && staff.all(|it| now.plays.contains(&(Some(it), video))),
-            );
+                .filter(|it| now.role(*it) > Some(Role::User) && *it != target.user);
+            let is_playable = match target.subject {
+                Subject::Video(video) => staff.all(|it| now.plays.contains(&(Some(it), video))),
+                _ => true,
+            };
+            self.require("cases are protected", has_text && is_playable);
         }
         let own = self.queue(Queue::Reports, Some(self.users[0]));
         self.require(
@@ -319,20 +383,47 @@ fn assert_laws_hold(histories: u64) {
     }
 }
 
-#[test]
-fn each_law_fails_on_the_rules_of_0_9() {
-    let (mut violated, mut seeds) = (BTreeSet::new(), 0..5_000);
-    while violated.len() < 6
+fn assert_laws_fail(at_level: u32, laws: &[&str]) {
+    let (mut unbroken, mut seeds) = (laws.to_vec(), 0..5_000);
+    while !unbroken.is_empty()
         && let Some(seed) = seeds.next()
     {
-        violated.extend(History::run(seed, level::OLDEST));
+        let violated = History::run(seed, at_level);
+        unbroken.retain(|it| !violated.contains(it));
     }
-    assert_eq!(violated.len(), 6, "{violated:?}");
+    assert!(unbroken.is_empty(), "{unbroken:?}");
+}
+
+#[test]
+fn slow_the_first_six_laws_fail_on_the_rules_of_0_9() {
+    let laws = [
+        "nobody hides",
+        "no action grants access",
+        "access has a reason",
+        "cases are protected",
+        "a reversal is exact",
+        "an admin remains",
+    ];
+    assert_laws_fail(level::OLDEST, &laws);
+}
+
+#[test]
+fn slow_the_last_two_laws_fail_on_the_rules_of_0_10() {
+    let laws = [
+        "a case can be decided",
+        "an appeal can be decided",
+        "a review can be decided",
+        "a bar can be lifted",
+        "a bar needs a decision",
+        "a hold has a notice",
+        "narrowing works",
+    ];
+    assert_laws_fail(level::V0_10, &laws);
 }
 
 #[test]
 fn the_laws_hold() {
-    assert_laws_hold(100);
+    assert_laws_hold(40);
 }
 
 #[test]

@@ -279,6 +279,7 @@ const ALONE: &[&str] = &[
 /// Kinds that may be absent, and whose first number is stored only once.
 const OPTIONAL: &[&str] = &[
     "FailedJob",
+    "Approved",
     "BeforeAction",
     "CopiedText",
     "ExportLink",

@@ -9,6 +9,7 @@ mod abuse_laws;
 mod acme;
 mod admin;
 mod codes;
+mod bars;
 mod comments;
 mod corruption;
 mod deletion;

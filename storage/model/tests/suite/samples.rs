@@ -215,6 +215,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::messages::operations(UserId(4), MessageId(300), true));
     operations.extend(crate::secrets::numbered(300));
     operations.extend(crate::provider::operations());
+    operations.push(crate::abuse::lift_bar());
     operations
 }
 

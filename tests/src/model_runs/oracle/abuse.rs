@@ -64,6 +64,10 @@ impl Oracle {
                 self.site.invitations.retain(|it| it.creator != Some(user));
             }
             if self.has_v0_10() && !is_public(old) && is_public(self.standing(user)) {
+                if self.has_v0_11() {
+                    self.hold_published_copies(user);
+                    continue;
+                }
                 for it in &mut self.videos {
                     if it.author == user && it.access.is_published() && barred.contains(&it.hash) {
                         it.access.state = VideoState::Held;
@@ -112,7 +116,7 @@ impl Oracle {
                 (
                     self.videos[index].access.state,
                     self.videos[index].is_barred,
-                ) = (VideoState::TakenDown, true);
+                ) = (VideoState::TakenDown, !self.has_v0_11());
             }
         }
         self.moderation.reports.retain(|it| it.1 != owner);

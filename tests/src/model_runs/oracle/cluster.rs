@@ -38,6 +38,9 @@ impl Oracle {
             }
             Operation::ChangeSettings(it) => self.change_settings(it),
             Operation::RaiseLevel(it) => {
+                if !self.has_v0_11() && it.to >= 12 {
+                    self.upgrade_bars();
+                }
                 self.level = self.level.max(it.to);
                 Ok(Reply::Done)
             }

@@ -14,7 +14,7 @@ use super::moderation::Action;
 
 impl Oracle {
     /// Returns the subject and the user of a decision that `by` may make, and the appealed action.
-    fn authorize(
+    pub(super) fn authorize(
         &self,
         it: &Decide,
         by: Option<UserId>,
@@ -26,7 +26,10 @@ impl Oracle {
             Role::Moderator
         };
         let is_for_services = it.appeal.is_none()
-            && matches!(it.measure, M::Hold | M::Approve | M::Label(_) | M::TakeDown);
+            && matches!(
+                it.measure,
+                M::Hold | M::Approve | M::Label(_) | M::TakeDown | M::TakeDownPost
+            );
         if role < needed || (self.is_service(by) && !is_for_services) {
             return Err(RoleRequired);
         }
@@ -71,7 +74,10 @@ impl Oracle {
             .video_of(subject)
             .is_some_and(|it| match self.has_v0_10() {
                 true => {
-                    !self.is_reviewable(it)
+                    let lifts = self.has_v0_11()
+                        && it.is_barred
+                        && matches!(measure, M::Restore | M::LiftBar);
+                    !(self.is_reviewable(it) || lifts)
                         && (it.access.state, measure) != (VideoState::TakenDown, M::Restore)
                 }
                 false => {
@@ -87,11 +93,11 @@ impl Oracle {
         }
     }
 
-    fn video_of(&self, subject: Subject) -> Option<&super::Video> {
+    pub(super) fn video_of(&self, subject: Subject) -> Option<&super::Video> {
         self.videos.iter().find(|it| Some(it.id) == subject.ids().0)
     }
 
-    fn in_force(&self, subject: Subject) -> Option<Action> {
+    pub(super) fn in_force(&self, subject: Subject) -> Option<Action> {
         self.moderation
             .actions
             .iter()
@@ -138,6 +144,10 @@ impl Oracle {
             _ if !self.has_v0_10() => None,
             (M::Suspend(_), _) => self.in_force(Subject::User(user)).map(replaced),
             (M::TakeDown, VideoState::TakenDown) => self.in_force(subject).map(replaced),
+            (M::TakeDown, VideoState::Deleted) if self.has_v0_11() => self
+                .in_force(subject)
+                .filter(|it| it.measure == M::TakeDown)
+                .map(replaced),
             (_, state) => Some((
                 access.labels,
                 measure == M::TakeDown && state == VideoState::Held,
@@ -208,7 +218,8 @@ impl Oracle {
         let Subject::Video(id) = subject else {
             return Ok(false);
         };
-        if !self.has_v0_10() || !self.is_reported(subject) {
+        let is_held = self.has_v0_11() && self.is_held(subject);
+        if !self.has_v0_10() || !(is_held || self.is_reported(subject)) {
             return Ok(false);
         }
         let is_deleted = self
@@ -231,7 +242,8 @@ impl Oracle {
         user.is_some_and(|user| self.moderation.services.contains(&user))
     }
 
-    pub(super) fn decide(
+    /// Decides as if every takedown had a bar.
+    pub(super) fn apply_decision(
         &mut self,
         it: &Decide,
         by: Option<UserId>,
@@ -242,7 +254,7 @@ impl Oracle {
         let reverses = matches!(it.measure, M::Restore | M::Approve | M::Unsuspend);
         let action = self.action(it.measure, subject, user, now);
         let effect = match (appealed, it.measure) {
-            (None, M::Dismiss) if self.is_reported(subject) => None,
+            (None, M::Dismiss | M::Warn) if self.is_reported(subject) => None,
             (None, _)
             | (
                 Some(Action {
@@ -273,28 +285,22 @@ impl Oracle {
         }
         let restricts = match effect {
             Some(M::TakeDown) if self.bar_deleted(subject, user)? => Some(subject),
+            Some(measure)
+                if self.has_v0_11()
+                    && self.outlives(measure, subject, user, appealed.is_some())? =>
+            {
+                matches!(measure, M::Suspend(_)).then_some(Subject::User(user))
+            }
             Some(measure) => self.enforce(measure, subject, user, stamp)?,
             None => None,
         };
-        let is_adverse = match it.measure {
-            M::Label(labels) => labels != Labels::default(),
-            measure => matches!(measure, M::TakeDown | M::Hold | M::Suspend(_) | M::ResetBio),
-        };
-        let stays_open = it.measure == M::Hold
-            || (self.is_service(by) && it.measure != M::TakeDown)
-            || (self.has_v0_10()
-                && subject != Subject::User(user)
-                && matches!(it.measure, M::Suspend(Some(_)) | M::ResetBio));
-        if appealed.is_none() && (is_adverse || it.measure == M::Dismiss) && !stays_open {
-            self.moderation.reports.retain(|it| it.0 != subject);
-            self.release_avatars(user);
-        }
+        let is_adverse = self.close_case(it, by, subject, user);
         for old in &mut self.moderation.actions {
             old.is_appeal_open &= Some(old.id) != it.appeal;
             old.is_overturned |= reverses && Some(old.id) == it.appeal;
         }
         let id = self.next_moderation_id(now);
-        let has_notice = it.measure != M::Dismiss || appealed.is_some();
+        let has_notice = !matches!(it.measure, M::Dismiss | M::LiftBar) || appealed.is_some();
         let can_appeal = is_adverse && appealed.is_none();
         self.moderation.actions.push(Action {
             id,
@@ -304,6 +310,34 @@ impl Oracle {
             ..action
         });
         Ok(Reply::Recorded { id })
+    }
+
+    /// Closes the case that a decision settles, and returns whether the decision is adverse.
+    fn close_case(
+        &mut self,
+        it: &Decide,
+        by: Option<UserId>,
+        subject: Subject,
+        user: UserId,
+    ) -> bool {
+        let is_adverse = match it.measure {
+            M::Label(labels) => labels != Labels::default(),
+            measure => matches!(
+                measure,
+                M::TakeDown | M::Hold | M::Suspend(_) | M::ResetBio | M::Warn
+            ),
+        };
+        let stays_open = it.measure == M::Hold
+            || (self.is_service(by) && it.measure != M::TakeDown)
+            || (self.has_v0_10()
+                && subject != Subject::User(user)
+                && (it.measure == M::ResetBio || self.standing(user).state != UserState::Deleted)
+                && matches!(it.measure, M::Suspend(Some(_)) | M::ResetBio));
+        if it.appeal.is_none() && (is_adverse || it.measure == M::Dismiss) && !stays_open {
+            self.moderation.reports.retain(|it| it.0 != subject);
+            self.release_avatars(user);
+        }
+        is_adverse
     }
 
     /// Applies a measure, and returns what it restricts.
@@ -349,7 +383,8 @@ impl Oracle {
                     }
                     _ => return Err(ActionNotApplicable),
                 }
-                video.is_barred = video.access.state == TakenDown;
+                video.is_barred =
+                    video.access.state == TakenDown && (video.is_barred || measure == M::TakeDown);
             }
             (M::TakeDown, _, Subject::Comment(_, id)) => {
                 self.comments

@@ -3,7 +3,7 @@ use model::account::user::fold_name;
 use model::engine::command::{Operation, Reply};
 use model::engine::slot;
 use model::error::Rejection::{self, RoleRequired};
-use model::id::UserId;
+use model::id::{UserId, VideoId};
 use model::moderation::action::Measure as M;
 use model::moderation::{Decide, FileHash, FileReport, IssueServiceToken, Subject};
 use model::privacy::visibility::{Labels, Role, Standing, UserState, VideoState};
@@ -20,6 +20,10 @@ pub(super) struct Moderation {
     pub(super) actions: Vec<Action>,
     pub(super) services: Vec<UserId>,
     pub(super) appealed: Vec<u64>,
+    /// Pairs of a barred video and one that a person has approved since.
+    pub(super) exempt: Vec<(VideoId, VideoId)>,
+    /// The takedowns on which the bars rest.
+    pub(super) barring: Vec<(VideoId, u64)>,
     /// How many comments had been made when a user was removed as spam.
     pub(super) spam_comments: std::collections::BTreeMap<UserId, usize>,
 }

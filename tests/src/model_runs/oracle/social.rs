@@ -76,7 +76,11 @@ impl Oracle {
             .sharing
             .audience
             .is_some_and(|new| ![old.access.audience, Audience::Private].contains(&new));
-        if self.has_v0_10() && is_shared && old.access.state != VideoState::TakenDown {
+        let is_wider = self.has_v0_11() && self.is_wider(old, it.sharing.audience);
+        if is_wider && self.bars_against(it.video).any(|it| it.author == actor) {
+            return Err(Rejection::FileBarred);
+        }
+        if self.level == 11 && is_shared && old.access.state != VideoState::TakenDown {
             self.admit_upload(actor, old.hash)?;
         }
         let is_reviewed = self.is_reviewed(actor);
@@ -87,6 +91,9 @@ impl Oracle {
             video.access.state = VideoState::Held;
         }
         video.title = it.title.as_ref().unwrap_or(&video.title).clone();
+        if is_wider {
+            self.hold_copy(it.video);
+        }
         Ok(Reply::Done)
     }
 

@@ -35,9 +35,10 @@ pub(super) fn operation(word: &str, args: &Args, named: Named) -> Option<Operati
     };
     #[rustfmt::skip]
     let measures = [
-        M::TakeDown, M::Restore, M::Hold, M::Approve, M::Label(labels), M::Suspend(args.number("ms")), M::Unsuspend,
+        if has("post") { M::TakeDownPost } else { M::TakeDown },
+        M::Restore, M::Hold, M::Approve, M::Label(labels), M::Suspend(args.number("ms")), M::Unsuspend,
         M::RemoveComments, M::ResetAvatar, M::ResetBio, M::ResetDisplayName, M::LegalHold, M::ReleaseHold, M::Dismiss,
-        M::SetRole(role.unwrap_or_default()),
+        M::SetRole(role.unwrap_or_default()), M::LiftBar, M::Warn,
     ];
     Some(match word {
         "file_report" => FileReport {
@@ -48,7 +49,7 @@ pub(super) fn operation(word: &str, args: &Args, named: Named) -> Option<Operati
             is_guest: has("guest"),
         }
         .into(),
-        "decide" => Decide {
+        "decide" | "decide_extended" => Decide {
             subject,
             appeal: args.number("appeal"),
             measure: measures.into_iter().find(|it| has(it.name()))?,
