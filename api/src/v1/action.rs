@@ -3,7 +3,7 @@ use axum::response::IntoResponse;
 use http::StatusCode;
 use model::engine::command::{Operation, Reply};
 use model::engine::level;
-use model::id::UserId;
+use model::id::{UserId, VideoId};
 use model::moderation::action::{self, ActionItem, Measure};
 use model::moderation::{Decide, FileAppeal, Subject};
 use model::privacy::visibility::{Labels, Role};
@@ -47,6 +47,12 @@ pub(super) struct Action {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     labels: Option<Vec<&'static str>>,
+    /// Of the takedown of a video. Known values: `content`, `post`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    scope: Option<&'static str>,
+    /// This is the takedown of a video whose files are barred now. It needs the feature `bars`.
+    barred: bool,
     /// Of `set_role`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -76,10 +82,14 @@ struct Appeal {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct NewAction {
-    /// For a video: `take_down`, `restore`, `hold`, `approve`, `label`. For a comment: `take_down`. For the target's
-    /// user: `suspend`, `unsuspend`, `remove_comments`, `reset_avatar`, `reset_bio`, `reset_display_name`,
-    /// `legal_hold`, `release_hold` (admins only). For reports: `dismiss`.
+    /// For a video: `take_down`, `restore`, `hold`, `approve`, `label`, `lift_bar`. For a comment: `take_down`. For the
+    /// target's user: `suspend`, `unsuspend`, `remove_comments`, `reset_avatar`, `reset_bio`, `reset_display_name`,
+    /// `legal_hold`, `release_hold` (admins only). For reports: `dismiss`, `warn`.
     kind: String,
+    /// For `take_down` of a video. `content`, the default, also bars its files for everybody. `post` does not: use it for a
+    /// stolen copy. `post`, `lift_bar` and `warn` need the feature `bars`.
+    #[schema(nullable = false)]
+    scope: Option<String>,
     #[schema(nullable = false)]
     video_id: Option<String>,
     #[schema(nullable = false)]
@@ -130,6 +140,12 @@ impl Action {
             Measure::SetRole(role) => (None, Some(role.name())),
             _ => (None, None),
         };
+        let has_scope =
+            action.measure.is_takedown() && matches!(action.target.subject, Subject::Video(_));
+        let scope = match action.forbids_content() {
+            true => "content",
+            false => "post",
+        };
         let by = action.by.filter(|_| reader >= Role::Moderator);
         Self {
             id: Id(item.id),
@@ -141,6 +157,8 @@ impl Action {
             created_at: Time(action.created),
             expires_at: action.expires.map(Time),
             labels,
+            scope: has_scope.then_some(scope),
+            barred: item.is_barred,
             role,
             action_id: action.appeal.map(Id),
             appeal: item.appeal.map(|it| Appeal {
@@ -170,7 +188,7 @@ impl NewAction {
         let measures = [
             M::TakeDown, M::Restore, M::Hold, M::Approve, M::Label(labels), M::Suspend(self.duration_ms),
             M::Unsuspend, M::RemoveComments, M::ResetAvatar, M::ResetBio, M::ResetDisplayName, M::LegalHold,
-            M::ReleaseHold, M::Dismiss,
+            M::ReleaseHold, M::Dismiss, M::LiftBar, M::Warn,
         ];
         let measure = choose("kind", &self.kind, &measures.map(|it| (it.name(), it)))?;
         if matches!(measure, M::Label(_)) != self.labels.is_some() {
@@ -186,7 +204,15 @@ impl NewAction {
                 reason,
             ));
         }
-        Ok(measure)
+        let Some(scope) = &self.scope else {
+            return Ok(measure);
+        };
+        if measure != M::TakeDown || self.video_id.is_none() || self.comment_id.is_some() {
+            let reason = "scope is only for take_down of a video";
+            return Err(ApiError::invalid(Code::TextInvalid, "scope", reason));
+        }
+        let scopes = [("content", M::TakeDown), ("post", M::TakeDownPost)];
+        choose("scope", scope, &scopes)
     }
 }
 
@@ -245,7 +271,11 @@ pub(super) async fn create_action(call: V1Call) -> HandlerResult {
 /// Decisions about yourself are omitted.
 #[utoipa::path(
     get, path = "/v1/moderation/actions", tag = "moderation",
-    params(("user_id" = Option<String>, Query, nullable = false, description = "Only actions about this user."), Paging),
+    params(
+        ("user_id" = Option<String>, Query, nullable = false, description = "Only actions about this user."),
+        ("video_id" = Option<String>, Query, nullable = false, description = "Only actions about this video, even if it is deleted. Overrides `user_id`."),
+        Paging
+    ),
     responses((status = 200, description = "Newest first", body = ActionPage))
 )]
 pub(super) async fn list_actions(call: V1Call) -> HandlerResult {
@@ -253,13 +283,12 @@ pub(super) async fn list_actions(call: V1Call) -> HandlerResult {
     let paging = Paging::of(&call)?;
     let user = call.query("user_id")?.map(|id| parse_id("user_id", id));
     let user = user.transpose()?.map(UserId);
-    let items = action::audit_log(
-        &reader.view,
-        reader.viewer(),
-        user,
-        paging.after,
-        paging.fetch(),
-    )?;
+    let video = call.query("video_id")?.map(|id| parse_id("video_id", id));
+    let (view, viewer) = (&reader.view, reader.viewer());
+    let items = match video.transpose()?.map(VideoId) {
+        Some(video) => action::about_video(view, viewer, video, paging.after, paging.fetch())?,
+        None => action::audit_log(view, viewer, user, paging.after, paging.fetch())?,
+    };
     Ok(ok(&page_of(&paging, &reader, Role::Moderator, items)))
 }
 

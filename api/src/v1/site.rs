@@ -17,6 +17,7 @@ use crate::v1::call::{V1Call, ok};
 const FEATURES: &[(&str, u32)] = &[
     ("accounts", level::UNSET),
     ("admin", level::V0_10),
+    ("bars", level::V0_11),
     ("captions", level::V0_10),
     ("conversations", level::UNSET),
     ("deletion", level::UNSET),
@@ -83,7 +84,7 @@ struct Site {
     max_duration_ms: Option<u64>,
     /// The minimum number of characters in a new password.
     min_password_length: u64,
-    /// The available features. Known values: `accounts`, `admin`, `automatic_captions`, `captions`, `conversations`,
+    /// The available features. Known values: `accounts`, `admin`, `automatic_captions`, `bars`, `captions`, `conversations`,
     /// `conversion`, `deletion`, `discovery`, `email`, `everyday` (bookmarks, reposts, muted words, statistics, message
     /// requests, and changes to comments and messages), `login_methods`, `moderation`, `notifications`, `privacy`, `push`,
     /// `reach`, `reauthentication`, `replies`, `resumable_uploads`, `search`, `transcoding`, `video_editing`.

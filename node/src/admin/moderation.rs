@@ -31,6 +31,8 @@ pub(crate) enum About {
     Id(Subject),
     /// An open case, or an action with an open appeal.
     Case(u64),
+    /// An action with an open appeal.
+    Appeal(u64),
 }
 
 /// The entry in the audit log.
@@ -65,6 +67,7 @@ pub(crate) async fn decide(
             None,
         ),
         About::Id(subject) => (Some(subject), None),
+        About::Appeal(action) => (None, Some(action)),
         About::Case(case) => {
             let found = admin
                 .current_view()

@@ -42,7 +42,7 @@ pub(crate) enum UserAction {
         /// The name with which the user logs in.
         name: String,
     },
-    /// Dismisses a case, or takes its video or comment down.
+    /// Decides a case or an appeal. By default, it is dismissed.
     CloseCase(CaseTarget),
     /// Prints a token for an outside classifier, and creates its account if necessary. Earlier tokens of the account
     /// stop working.
@@ -57,9 +57,17 @@ pub(crate) enum UserAction {
 #[derive(Debug, Subcommand)]
 pub(crate) enum VideoAction {
     /// Hides a video, and rejects further uploads of its file.
-    TakeDown(VideoTarget),
-    /// Reverses a takedown.
+    TakeDown {
+        #[command(flatten)]
+        video: VideoTarget,
+        /// Does not bar the file. Use it for a stolen copy, so that the original is unaffected.
+        #[arg(long)]
+        post_only: bool,
+    },
+    /// Reverses a takedown, and lifts its bar. A deleted video stays deleted.
     Restore(VideoTarget),
+    /// Allows uploads of a removed video's file again. The video stays taken down or deleted.
+    LiftBar(VideoTarget),
     /// Preserves all data of the video's author, even if it is deleted. The author is not told.
     LegalHold(VideoTarget),
 }
@@ -90,8 +98,14 @@ pub(crate) struct CaseTarget {
     /// The id that `yin user cases` prints.
     id: u64,
     /// Takes the video or comment down.
-    #[arg(long)]
+    #[arg(long, group = "verdict")]
     take_down: bool,
+    /// Closes the case as actioned, and only notifies the user.
+    #[arg(long, group = "verdict")]
+    warn: bool,
+    /// Accepts an appeal, and reverses its decision as far as possible.
+    #[arg(long, group = "verdict")]
+    accept_appeal: bool,
 }
 
 #[derive(Debug, Args)]
@@ -119,8 +133,13 @@ pub(crate) async fn run_for_user(action: &UserAction) -> Result<()> {
             return output::print(admin, &cases, |it| describe(it));
         }
         UserAction::CloseCase(case) => {
+            if case.accept_appeal {
+                return decide(&case.common, About::Appeal(case.id), Measure::Restore).await;
+            }
             let measure = if case.take_down {
                 Measure::TakeDown
+            } else if case.warn {
+                Measure::Warn
             } else {
                 Measure::Dismiss
             };
@@ -145,7 +164,9 @@ pub(crate) async fn run_for_user(action: &UserAction) -> Result<()> {
 /// When there is no such video, the action does not apply, or the cluster is unavailable.
 pub(crate) async fn run_for_video(action: &VideoAction) -> Result<()> {
     let (video, measure) = match action {
-        VideoAction::TakeDown(video) => (video, Measure::TakeDown),
+        VideoAction::TakeDown { video, post_only } if *post_only => (video, Measure::TakeDownPost),
+        VideoAction::TakeDown { video, .. } => (video, Measure::TakeDown),
+        VideoAction::LiftBar(video) => (video, Measure::LiftBar),
         VideoAction::Restore(video) => (video, Measure::Restore),
         VideoAction::LegalHold(video) => (video, Measure::LegalHold),
     };

@@ -17,6 +17,9 @@ async fn an_operator_moderates_before_there_is_an_admin() {
             &["video", "take-down", &video, "--reason", "rule 3"][..],
             404,
         ),
+        (&["video", "lift-bar", &video], 404),
+        (&["video", "restore", &video], 200),
+        (&["video", "take-down", &video, "--post-only"], 404),
         (&["video", "restore", &video], 200),
         (&["user", "suspend", "anna", "--hours", "1"], 404),
         (&["user", "unsuspend", "anna"], 200),
@@ -38,10 +41,25 @@ async fn an_operator_moderates_before_there_is_an_admin() {
         .call(token, "GET /moderation/actions", Value::Null, 200)
         .await;
     // The entry about the robot itself is omitted.
-    let first = &log["items"][6];
+    let first = &log["items"][9];
     assert_eq!(
         json!([first["kind"], first["reason"]]),
         json!(["take_down", "rule 3"])
     );
+    assert_eq!(
+        [&first["scope"], &log["items"][6]["scope"]],
+        ["content", "post"]
+    );
+
+    // Only the operator can decide about the only admin, who cannot be suspended.
+    let report = json!({"user_id": id, "category": "spam"});
+    let case = node.call("", "POST /reports", report, 201).await;
+    let case = case["id"].as_str().expect("an id");
+    let warning = admin(node, &["user", "close-case", case, "--warn"]).await;
+    let action = warning.expect("it is applied")["action_id"].to_string();
+    let appeal = json!({"action_id": action, "text": "no"});
+    node.call(&anna.token, "POST /appeals", appeal, 201).await;
+    let verdict = admin(node, &["user", "close-case", &action, "--accept-appeal"]).await;
+    verdict.expect("it is applied");
     cluster.verify().await;
 }
