@@ -16,6 +16,7 @@ export async function abuseStory({ browser, home, second, third, out, step }) {
   await operate("user", "role", "mira", "admin");
   await step("ann learns of a thief's recovery codes, and ends them", () => secure(browser, home.url, ann, out));
   await step("a re-encoded copy of a removed video is held", () => reupload(home.url, admin, out));
+  await step("mira lifts a bar, and removes a stolen copy without one", () => unbar(browser, home.url, admin, ann, out));
   await step("thirty bots push twenty videos", () => attack(home.url, admin));
   await step("mira removes them on her phone", () => defend(browser, nodes, admin, out));
 }
@@ -54,6 +55,41 @@ async function reupload(node, admin, out) {
   await assert.rejects(ben.publish("same", file), { status: 403 });
   const copy = await ben.publish("copy", ffmpeg("copy.mp4", "-i", file, "-s", "240x180", "-crf", "28"));
   await until(() => ben.call("GET", `videos/${copy.id}`), ({ status }) => status === "held");
+}
+
+async function unbar(browser, node, admin, ann, out) {
+  const file = `${out}/original.mp4`;
+  const refusal = await ann.publish("mine", file).then(() => assert.fail("the file is barred"), (it) => it.message);
+  const mira = await Person.arrive(browser, `${node}/#/moderation/log`, PHONE, loggedIn(admin));
+  await mira.sees("Held for review");
+  await mira.field("Find by video number").fill(refusal.match(/bar of video (\d+)/)[1]);
+  await mira.page.getByText("Held for review").waitFor({ state: "detached" });
+  await mira.sees("File blocked");
+  await glanceAt(mira, "bar", out);
+  await mira.button("Unblock file").click();
+  await glanceAt(mira, "lift-bar", out);
+  await mira.press("Unblock file");
+  await mira.seesNotice("File unblocked");
+
+  const thief = await register(node, "thief");
+  const { id } = await thief.publish("Stolen", file);
+  await ann.call("POST", "reports", { video_id: id, category: "copyright" });
+  await ann.call("POST", "reports", { user_id: thief.id, category: "harassment" });
+  await thief.call("POST", "me/deletion", { password: PASSWORD });
+  await mira.open("#/moderation");
+  await mira.button("Remove post only").scrollIntoViewIfNeeded();
+  await glanceAt(mira, "stolen", out);
+  await mira.page.locator(".choices").first().getByRole("button").last().click();
+  await mira.field("Decision").selectOption("take_down");
+  assert.ok(!(await mira.field("Block file").isChecked()));
+  await glanceAt(mira, "scope", out);
+  await mira.page.keyboard.press("Escape");
+  await mira.button("Remove post only").click();
+  await mira.seesNotice("Taken down");
+  await mira.button("Confirm violation").click();
+  await until(() => ann.call("GET", "me/reports"), ({ items }) => items.every(({ status }) => status === "actioned"));
+  await ann.publish("mine", file);
+  await mira.context.close();
 }
 
 async function attack(node, admin) {

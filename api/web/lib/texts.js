@@ -3,6 +3,7 @@ import { withFailover, home } from "./server.js";
 import { Store, persistentStore } from "./store.js";
 
 const DAILY_QUOTA = 3061;
+const FILE_BARRED = 3045;
 /** After a rejection, a longer wait is shown as a time of day. */
 const SHORT_WAIT_MS = 60_000;
 
@@ -71,6 +72,8 @@ function causeOf(failure) {
   if (failure.isUpgrading) return t("upgrading");
   if (failure.field === "email") return t("wrongEmail");
   if (failure.field === "muted_words") return t("mutedWords.wrong");
+  const id = failure.code === FILE_BARRED && failure.message.match(/video (\d+)$/)?.[1];
+  if (id) return t("fileBarredBy", { id });
   const name = `error${failure.code}`;
   if (name in locale.value.texts) return t(name);
   if (failure.status >= 500) return t("error5001");

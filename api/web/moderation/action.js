@@ -16,6 +16,7 @@ export function ActionCard({ action, title, byline, children }) {
   const { target, reason, labels, automated, created_at, expires_at, appeal } = action;
   const facts = [
     automated && t("automated"),
+    action.barred && t("fileBarred"),
     expires_at && t("until", { time: moment(expires_at) }),
     ...(labels ?? []).map((label) => term("badge", label)),
   ].filter(Boolean);

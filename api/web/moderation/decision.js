@@ -5,6 +5,7 @@ import { removeFromFeeds } from "../feed/videos.js";
 import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { nameOf } from "../lib/records.js";
+import { hasFeature } from "../lib/site.js";
 import { t, term } from "../lib/texts.js";
 import { reloadVideo } from "../lib/video.js";
 import { CATEGORIES, TEXT_MAX } from "../pages/report.js";
@@ -17,8 +18,10 @@ import { showNotice } from "../ui/notice.js";
 
 export const DAY_MS = 24 * 3_600_000;
 /** The decisions that find no violation or lift a measure. Their suggested reason does not depend on a category. */
-const LENIENT = ["dismiss", "restore", "approve", "unsuspend", "release_hold"];
+const LENIENT = ["dismiss", "restore", "approve", "unsuspend", "release_hold", "lift_bar"];
 const IRREVERSIBLE = ["remove_comments", "reset_avatar", "reset_bio", "reset_display_name"];
+/** In these categories, the file may belong to somebody who has done nothing wrong. */
+export const POST_CATEGORIES = ["spam", "copyright"];
 const SUSPENSION_DAYS = [1, 7, 30];
 
 /** Returns the kinds of decisions that apply to a video in its current status. */
@@ -51,8 +54,8 @@ export async function decide(body, key, video) {
 }
 
 /**
- * Opens the dialog. `target` has the ids for the API, `user` is the affected user, and `kinds` are the choices.
- * Optional: the `video`, the `category` of the report, and `onDone(action)`.
+ * Opens the dialog. `target` has the ids for the API, and `kinds` are the choices. Without the affected `user`, the
+ * title names the video. Optional: the `video`, the `category` of the report, and `onDone(action)`.
  */
 export function showDecision(properties) {
   modal.value = html`<${Decision} ...${properties} />`;
@@ -63,11 +66,13 @@ function Decision({ target, user, video, kinds, category: reported = "other", on
   const [form, setForm] = useState(/** @type {Props} */ ({ kind: kinds[0], category: reported, days: "7", labels: video?.labels ?? [] }));
   const set = (changes) => setForm({ ...form, ...changes });
   const { kind, category, days, labels, reason = suggestReason(kind, category) } = form;
+  const hasScope = kind === "take_down" && !target.comment_id && hasFeature("bars");
+  const { bars = !POST_CATEGORIES.includes(category) } = form;
   const key = useMemo(newKey, [form]);
   const send = async () => {
     const duration_ms = kind === "suspend" && days ? Number(days) * DAY_MS : undefined;
     const body = { ...target, kind, reason: reason.trim(), duration_ms, labels: kind === "label" ? labels : undefined };
-    const action = await decide(body, key, video);
+    const action = await decide({ ...body, scope: hasScope && !bars ? "post" : undefined }, key, video);
     closeModal();
     onDone?.(action);
   };
@@ -77,8 +82,9 @@ function Decision({ target, user, video, kinds, category: reported = "other", on
       onChange=${(isOn) => set({ labels: isOn ? [...labels, name] : labels.filter((other) => other !== name) })} />
   `;
   const isFinal = IRREVERSIBLE.includes(kind) || (kind === "take_down" && target.comment_id);
+  const name = user ? nameOf(user) || t("userNumber", user) : t("videoNumber", { id: target.video_id });
   return html`
-    <${Dialog} title=${t("decisionAbout", { name: nameOf(user) || t("userNumber", user) })} isSheet isSticky>
+    <${Dialog} title=${t("decisionAbout", { name })} isSheet isSticky>
       <${Form} action=${t(`kind.${kind}`)} onSubmit=${send}>
         ${kinds.length > 1 && html`
           <${Select} label=${t("decision")} value=${kind} options=${kinds.map((kind) => [kind, t(`kind.${kind}`)])}
@@ -88,13 +94,19 @@ function Decision({ target, user, video, kinds, category: reported = "other", on
           <${Select} label=${t("duration")} value=${days} options=${durations} onChange=${(days) => set({ days })} />
         `}
         ${kind === "label" && html`<div class="switches">${["sensitive", "ai_generated"].map(label)}</div>`}
-        ${["take_down", "suspend", ...IRREVERSIBLE].includes(kind) && html`
+        ${["take_down", "warn", "suspend", ...IRREVERSIBLE].includes(kind) && html`
           <${Select} label=${t("violation")} value=${category}
             options=${CATEGORIES.map((name) => [name, t(`category.${name}`)])}
             onChange=${(category) => set({ category, reason: undefined })} />
         `}
+        ${hasScope && html`
+          <div class="switches">
+            <${Switch} label=${t("barFile")} hint=${t("barFileHint")} isOn=${bars} onChange=${(bars) => set({ bars })} />
+          </div>
+        `}
+        ${kind === "lift_bar" && html`<p class="hint">${t("liftBarHint")}</p>`}
         <${Field} label=${t("reason")} name="reason" rows="3" maxlength=${TEXT_MAX} required value=${reason}
-          hint=${t(kind.endsWith("_hold") ? "legalHoldHint" : "reasonHint")}
+          hint=${t(kind.endsWith("_hold") ? "legalHoldHint" : kind === "lift_bar" ? "logOnlyHint" : "reasonHint")}
           onInput=${(event) => set({ reason: event.target.value })} />
         ${isFinal && html`<div class="warning"><${Icon} name="warning" /><p>${t("cannotUndo")}</p></div>`}
       <//>

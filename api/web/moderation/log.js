@@ -2,12 +2,15 @@
 import { useState } from "preact/hooks";
 
 import { ActionCard, UserLink } from "./action.js";
+import { showDecision } from "./decision.js";
 import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { useMe } from "../lib/me.js";
 import { knownVideo, useRecords } from "../lib/records.js";
+import { useFeature } from "../lib/site.js";
 import { t, term } from "../lib/texts.js";
 import { day } from "../lib/times.js";
+import { Field } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
 import { confirmFirst } from "../ui/menu.js";
@@ -18,7 +21,22 @@ import { showNotice } from "../ui/notice.js";
  * @param {Props} props
  */
 export function Log({ user }) {
-  const actions = usePages("moderation/actions", undefined, { user_id: user });
+  const [typed, setTyped] = useState("");
+  const [loads, setLoads] = useState(0);
+  const video = typed.match(/[1-9]\d*/)?.[0];
+  return html`
+    ${useFeature("bars") && !user && html`
+      <div class="filter">
+        <${Field} label=${t("findByVideo")} inputmode="numeric" maxlength="18" value=${typed}
+          onInput=${(event) => setTyped(event.target.value)} />
+      </div>
+    `}
+    <${Entries} query=${{ user_id: user, video_id: video }} reload=${() => setLoads(loads + 1)} key="${video}/${loads}" />
+  `;
+}
+
+function Entries({ query, reload }) {
+  const actions = usePages("moderation/actions", undefined, query);
   const isAdmin = useMe().me?.role === "admin";
   if (actions.isEmpty) return html`<${Empty} icon="list" title=${t("noDecisions")} />`;
   return html`
@@ -35,8 +53,8 @@ export function Log({ user }) {
               : html`<span>${t(action.automated ? "aService" : "theOperator")}</span>`}
           </p>
         `}>
-          ${isAdmin && action.kind === "take_down" && action.target.kind === "video" && html`
-            <${DeleteVideo} id=${action.target.video_id} />
+          ${action.kind === "take_down" && action.target.kind === "video" && html`
+            <${TakedownButtons} id=${action.target.video_id} isBarred=${action.barred} isAdmin=${isAdmin} onDone=${reload} />
           `}
         <//>
       `)}
@@ -45,18 +63,26 @@ export function Log({ user }) {
   `;
 }
 
-/** A takedown keeps the files, in case of an appeal. */
-function DeleteVideo({ id }) {
+/** A takedown keeps the files, in case of an appeal. Its bar outlives them. */
+function TakedownButtons({ id, isBarred, isAdmin, onDone }) {
   const [isDeleted, setDeleted] = useState(false);
   useRecords();
-  if (isDeleted || knownVideo(id)?.status !== "taken_down") return null;
+  const hasBars = useFeature("bars");
+  const hasFiles = !isDeleted && knownVideo(id)?.status === "taken_down";
+  const open = (kind) => () => showDecision({ target: { video_id: id }, kinds: [kind], onDone });
   const run = async () => {
     await call("DELETE", `videos/${id}`, { key: newKey() });
     setDeleted(true);
     showNotice(t("videoDeleted"));
   };
   const confirm = () => confirmFirst({ title: t("confirmDeleteVideo"), text: t("deleteTakenDownHint"), action: t("delete"), run });
-  return html`<div class="buttons"><button class="button small" onClick=${confirm}>${t("deleteVideo")}</button></div>`;
+  return (isBarred || hasFiles) && html`
+    <div class="buttons">
+      ${isBarred && html`<button class="button small" onClick=${open("lift_bar")}>${t("kind.lift_bar")}</button>`}
+      ${!isBarred && hasBars && html`<button class="button small" onClick=${open("take_down")}>${t("barFile")}</button>`}
+      ${isAdmin && hasFiles && html`<button class="button small" onClick=${confirm}>${t("deleteVideo")}</button>`}
+    </div>
+  `;
 }
 
 /**

@@ -2,12 +2,13 @@
 import { useMemo, useState } from "preact/hooks";
 
 import { VideoLink } from "./action.js";
-import { DAY_MS, accountKinds, decide, showDecision, suggestReason, videoKinds } from "./decision.js";
+import { DAY_MS, POST_CATEGORIES, accountKinds, decide, showDecision, suggestReason, videoKinds } from "./decision.js";
 import { History } from "./log.js";
 import { Badges } from "../feed/slide.js";
 import { newKey } from "../lib/keys.js";
 import { cacheUser, cacheVideo, useRecords } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
+import { hasFeature } from "../lib/site.js";
 import { explain, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { reloadVideo } from "../lib/video.js";
@@ -164,7 +165,7 @@ function Appeal({ appeal: { action, text } }) {
 }
 
 /** Returns the decisions that get a button, the main one first: fields of the request, and the button's `text`. */
-function choicesOf({ target, user, video, appeal }, queue) {
+function choicesOf({ target, user, video, appeal, reports }, queue) {
   if (appeal) {
     // For an appeal, `restore` reverses any kind of decision.
     const text = video?.status === "taken_down" ? "kind.restore" : "overturn";
@@ -173,10 +174,13 @@ function choicesOf({ target, user, video, appeal }, queue) {
   if (queue === "review") return [{ kind: "approve", isMain: true }, { kind: "take_down" }];
   const dismiss = { kind: "dismiss" };
   if (target.kind === "comment") return [{ kind: "take_down", text: "removeComment", isMain: true }, dismiss];
-  if (target.kind !== "video") return [user.name && !user.suspended && { ...SUSPENSION, isMain: true }, dismiss];
-  if (!video || video.status === "taken_down") return [dismiss];
+  const warn = hasFeature("bars") && { kind: "warn", isMain: true };
+  if (target.kind !== "video") return [user.name && !user.suspended ? { ...SUSPENSION, isMain: true } : warn, dismiss];
+  if (!video || video.status === "taken_down") return [warn, dismiss];
   const label = { kind: "label", labels: [...video.labels, "sensitive"], text: "markSensitive" };
-  return [{ kind: "take_down", isMain: true }, dismiss, !video.labels.includes("sensitive") && label];
+  const mayBeStolen = hasFeature("bars") && reports.every(({ category }) => POST_CATEGORIES.includes(category));
+  const post = mayBeStolen && { kind: "take_down", scope: "post", text: "removePost", isMain: true };
+  return [post, { kind: "take_down", isMain: !post }, dismiss, !video.labels.includes("sensitive") && label];
 }
 
 function Choices({ item, queue, onClose, reload }) {
@@ -191,12 +195,12 @@ function Choices({ item, queue, onClose, reload }) {
   const [edited, setEdited] = useState(null);
   const [{ isWaiting, failure }, setState] = useState(/** @type {Props} */ ({}));
   const key = useMemo(newKey, [edited]);
-  const send = async ({ kind, labels = undefined, duration_ms = undefined }) => {
+  const send = async ({ kind, labels = undefined, duration_ms = undefined, scope = undefined }) => {
     const ids = appeal ? { action_id: appeal.action.id, version: item.version } : target;
     const reason = edited?.trim() || suggest(kind);
     setState({ isWaiting: true });
     try {
-      await decide({ ...ids, kind, labels, duration_ms, reason }, `${key}-${kind}`, video);
+      await decide({ ...ids, kind, labels, duration_ms, scope, reason }, `${key}-${scope ?? kind}`, video);
       onClose();
     } catch (failure) {
       if (failure.code !== SUBJECT_CHANGED) return setState({ failure });
@@ -205,6 +209,7 @@ function Choices({ item, queue, onClose, reload }) {
     }
   };
   const kinds = [...accountKinds(user), ...(video ? videoKinds(video) : []), "legal_hold"];
+  if (queue === "reports" && hasFeature("bars")) kinds.push("warn");
   // Only some of these close the case, so the queue is loaded again.
   const more = () => showDecision({ target, user, video, kinds, category, onDone: reload });
   return html`

@@ -6,6 +6,7 @@ import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { me } from "../lib/me.js";
 import { markSeen, notices, refreshNotices } from "../lib/notices.js";
+import { knownVideo, useRecords } from "../lib/records.js";
 import { route } from "../lib/route.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
@@ -23,6 +24,7 @@ import { showNotice } from "../ui/notice.js";
 export function Standing() {
   const actions = usePages("me/actions");
   const contact = useStore(site)?.contact;
+  useRecords();
   const isLoaded = actions.items.length > 0;
   useEffect(() => { if (isLoaded) markSeen(actions.items); }, [isLoaded]);
   // A decision may arrive while the page is open.
@@ -54,7 +56,8 @@ export function Standing() {
 
 function titleOf({ kind, role, target }) {
   if (kind === "set_role" && role) return t("roleSet", { role: term("role", role) });
-  if (kind === "restore" && target.kind !== "video") return t("told.reversed");
+  // A video that its author has deleted does not return.
+  if (kind === "restore" && (target.kind !== "video" || !knownVideo(target.video_id))) return t("told.reversed");
   return term("told", kind === "take_down" && target.kind === "comment" ? "take_down.comment" : kind);
 }
 
