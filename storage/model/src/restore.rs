@@ -56,6 +56,10 @@ fn rules<V: View>() -> Vec<Rule<V>> {
         AccountOf => credentials::password, "passwords";
         RecoveryOf => copy_for_user, "recovery codes and email addresses";
         MethodsOf => credentials::login_methods, "login methods";
+        ExposedTotp => copy_for_user, "exposed authenticator apps";
+        RotatedKeys => copy, "key rotations";
+        ExportLink => update_existing, "export links";
+        IssuedTicket => update_existing, "used tickets";
         PushOf => credentials::subscriptions, "push subscriptions";
         QueuedMail => update_existing, "queued mails";
         Invited => update_existing, "invitations";
@@ -72,6 +76,7 @@ fn rules<V: View>() -> Vec<Rule<V>> {
         CommentOn => content::comment, "edited comments";
         PinnedComment => content::pin, "unpinned comments";
         SavedOf => content::repost, "withdrawn reposts";
+        BarOf => restored::bar, "bars of files";
         InForce => restored::action_in_force, "reasons and end times of moderation decisions";
     }
 }
@@ -198,14 +203,16 @@ mod tests {
         "UserCount UserByName SessionOf Expiry SessionStart AvatarOf UsedAvatar UserByIdentity VideoCount PublishedBy
          Feed UsedBlob ReplacedBlob FormerFile FeedRevision ReplyTo Following Follower Friend FollowEnded FollowRequest
          MessageIn QueuedPurge CommentBy BarredName Journal LegalHold SuspensionEnd Waiting BarredFile SizeOf StoredBy
-         Staff BeforeAction FingerprintOf CaptionsOf RepostBy DeletedMessage DeletedAge ConfiguredAt",
+         Staff BeforeAction FingerprintOf CaptionsOf RepostBy DeletedMessage DeletedAge ConfiguredAt ProviderLogin
+         FormerIdentity UserByFormerIdentity",
         // The new cluster replaces or discards these.
-        "ClusterIdentity Member Joining BucketKnown Renewed CurrentTimeline Backups Erasure UploadOf UploadExpiry Acme",
+        "ClusterIdentity Member Joining BucketKnown Renewed CurrentTimeline Backups Erasure UploadOf UploadExpiry Acme
+         KeysOfNode",
         // Ordinary writes of users and staff, which a restore is meant to undo.
         "Favorite FavoriteBy FavoriteEnded CommentLike CommentLikeBy BookmarkBy MutedWordsOf FolderOf ConversationOf
          Inbox UnreadFrom NotificationSummary UnreadNotification ReadNotification CaseById OpenCase CopiedText
          ReportById ReportIn ReportBy ActionById ActionOn Notice AppealOf OpenCaseOf EvidenceOf EvidenceAge IconTag
-         IconFile ServiceAccount InvitedWith",
+         IconFile ServiceAccount InvitedWith AdmissionOf Approved",
         // Bookkeeping, which gives nobody access.
         "Watermarks Request OwnBackup BlobHolds Transcoding UsedKey RetiredBlob QueuedJob FeedTraffic Imported Moderated
          NameForm NamesIndexed VideosCounted UsedToday Outbox ViewProgress ViewBatch PushQueue QueuedPush Warned

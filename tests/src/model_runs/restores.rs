@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use model::account::{self, methods, registration};
-use model::cluster::site;
+use model::cluster::{secrets, site};
 use model::engine::key::{self, Key};
 use model::engine::memory::Memory;
 use model::engine::read::Read as _;
@@ -50,7 +50,7 @@ fn violations(earlier: &Memory, latest: &Memory) -> Result<Vec<String>, Error> {
     let users = all::<key::UserById>(earlier).map(|it| it.0.user);
     let users = Vec::from_iter(users.filter(|&user| latest.has(&key::AccountOf { user }) == Ok(true)));
     for &user in &users {
-        let logins = |it| (account::password_hash(it, user), account::recovery(it, user), methods::of(it, user));
+        let logins = |it| (account::password_hash(it, user), account::recovery(it, user), methods::of(it, user), methods::is_totp_exposed(it, user));
         broken.extend((logins(&restored) != logins(latest)).then(|| format!("user {user} has outdated credentials")));
     }
     let [before, now, last] = [earlier, &restored, latest].map(|it| grants(it, earlier, &users));
@@ -72,6 +72,9 @@ fn grants(state: &Memory, earlier: &Memory, users: &[UserId]) -> Result<BTreeSet
     let (mut facts, mut texts) = (Vec::new(), BTreeSet::new());
     let mut grant = |is_granted: bool, what: String| facts.extend(is_granted.then_some(what));
     all::<key::Session>(state).for_each(|it| grant(true, format!("{it:?}")));
+    all::<key::ExportLink>(state).for_each(|it| grant(true, format!("{it:?}")));
+    all::<key::IssuedTicket>(state).for_each(|it| grant(true, format!("{it:?}")));
+    grant(true, format!("{:?} signs", secrets::rotation(state)?.signing.map(|it| it.0)));
     all::<key::PushOf>(state).flat_map(|it| it.1.0).for_each(|it| grant(true, format!("{it:?}")));
     all::<key::WebhookOf>(state).for_each(|(key, it)| grant(it.target.is_some(), format!("{key:?} {:?}", it.target)));
     all::<key::SavedOf>(state).for_each(|(key, it)| grant(it.repost > 0 && users.contains(&key.user), format!("{key:?}")));

@@ -425,7 +425,8 @@ keys! {
     0xfe02 ExposedTotp { user: UserId } => () [Custom, File("account.json")];
     /// The hash of the export link of a session.
     0xfe03 ExportLink { user: UserId, token: TokenHash } => CodeHash [Custom, Secret];
-    // Membership through an OpenID provider, from level 12 on.
+
+    // Membership through an OpenID provider.
     /// An unused ticket, by the hash of its text; oldest first.
     0xfe10 IssuedTicket { issued: Timestamp, id: RequestId } => Ticket [Global, Temporary];
     /// When the provider authenticated the user of a session; zero: unknown.
@@ -436,6 +437,7 @@ keys! {
     0xfe13 FormerIdentity { user: UserId, hash: u64 } => () [Custom, Former];
     /// Whose former identity this is.
     0xfe14 UserByFormerIdentity { hash: u64 } => UserId [Global, Former];
+
     /// The bar of a video that was taken down, from level 12 on.
     0xfe30 BarOf { video: VideoId } => Bar [Custom, Confidential];
     /// The latest id of moderation when a person approved or restored a video. Earlier bars do not apply to it.

@@ -266,7 +266,7 @@ fn issue_reset_code(
     if standing.ok_or(Rejection::UserNotFound)?.role > Role::User {
         return Err(Rejection::RoleRequired.into());
     }
-    crate::account::provider::check_optional(&tx.db)?;
+    account::provider::check_optional(&tx.db)?;
     let mailed_to = None;
     IssueResetCode {
         user,

@@ -1,4 +1,4 @@
-//! The rule of [`crate::restore`] for the actions that are in force.
+//! The rules of [`crate::restore`] for the actions and bars that are in force.
 use super::action::{self, AppealStatus};
 use super::reversal::Prior;
 use super::{Subject, enforce};
@@ -51,6 +51,15 @@ pub(crate) fn action_in_force<V: View>(
         prior.store(tx, id);
     }
     Ok(())
+}
+
+/// Imposes or lifts a bar as in the latest state. The journal cannot do so in a state below level 12.
+pub(crate) fn bar<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::BarOf,
+) -> Result<(), Error> {
+    Ok(super::bar::repeat(tx, key.video, latest.has(&key)?)?)
 }
 
 /// Returns the discriminant of the state of the key's user or video; `None` if that is missing or deleted.

@@ -14,7 +14,12 @@ use crate::social::push;
 
 /// The settings that restrict access, with their values from the most permissive to the strictest.
 const RESTRICTIONS: &[(SettingSpec, &[&str])] = &[
-    (site::REGISTRATION, &["open", "invite", "closed"]),
+    (
+        site::REGISTRATION,
+        &["open", "invite", "provider", "closed"],
+    ),
+    (site::PROVIDER_ONLY, &["false", "true"]),
+    (site::REQUIRED_CLAIM, &[""]),
     (site::STAFF_SECOND_FACTOR, &["false", "true"]),
     (site::REACH, &["true", "false"]),
     (setting::CHAT_FRIENDS_ONLY, &["false", "true"]),
