@@ -3,6 +3,7 @@
 //! They are not replicated, so their rules can change without a feature level. They only propose candidates: the
 //! caller applies the visibility rule to each.
 pub mod feed;
+mod newest;
 pub mod search;
 
 use model::engine::event::Event;

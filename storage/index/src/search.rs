@@ -29,7 +29,7 @@ pub use self::query::Query;
 use self::table::{Hit, Kind, Table};
 pub(crate) use self::text::tag_hash;
 pub use self::text::{simplified, tags, video_tags};
-use crate::Index;
+use crate::{Index, newest};
 
 /// Only this many of the newest videos, and of the newest users, are indexed.
 const CAPACITY: u64 = if cfg!(test) { 10_000 } else { 500_000 };
@@ -258,17 +258,19 @@ impl Index for Search {
             free_tags: Vec::new(),
         };
         let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
-        for entry in Ring::records(view, totals.users, |key: &key::UserById| key.user.0) {
+        for entry in Ring::records(view, totals.users, |key: &key::UserById| key.user.0)? {
             let (key::UserById { user }, record) = entry?;
             search.set_user(user, &record);
             let counts = view.read_once(&key::UserCount { user })?;
             let followers = counts.unwrap_or_default().follower_count;
             search.users.add(user.0, followers.cast_signed());
         }
-        for entry in Ring::records(view, totals.videos, |key: &key::VideoById| key.video.0) {
+        let id = |key: &key::VideoById| key.video.0;
+        let with_content = newest::start(view, totals.videos, CONTENT_CAPACITY, id)?;
+        for entry in Ring::records(view, totals.videos, id)? {
             let (key::VideoById { video }, record) = entry?;
             search.set_video(view, video, &record)?;
-            if (video.0 >> SLOT_BITS) + CONTENT_CAPACITY > totals.videos {
+            if video.0 >> SLOT_BITS >= with_content {
                 search.set_content(view, video, &record)?;
             }
             let counts = view.read_once(&key::VideoCount { video })?;
@@ -344,15 +346,15 @@ impl Ring {
         view: &impl View,
         count: u64,
         id: fn(&K) -> u64,
-    ) -> impl Iterator<Item = Result<(K, K::Value), Fault>> {
+    ) -> Result<impl Iterator<Item = Result<(K, K::Value), Fault>>, Fault> {
         let from = move |number: u64| view.list_from::<K>((), K::prefix(number << SLOT_BITS));
-        let wrap = count / CAPACITY * CAPACITY;
-        let older = from((count + 1).saturating_sub(CAPACITY));
-        from(wrap).chain(older.take_while(move |entry| {
+        let wrap = newest::start(view, count, count % CAPACITY + 1, id)?;
+        let older = from(newest::start(view, count, CAPACITY, id)?);
+        Ok(from(wrap).chain(older.take_while(move |entry| {
             !entry
                 .as_ref()
                 .is_ok_and(|(key, _)| id(key) >> SLOT_BITS >= wrap)
-        }))
+        })))
     }
 
     fn slot(&self, id: u64) -> usize {

@@ -26,7 +26,9 @@ impl Index for FeedIndex {
             index.reposts.entry(key.user).or_insert(key.position.0);
         }
         let count = view.read(&key::Watermarks {})?.unwrap_or_default().videos;
-        let after = VideoId(count.saturating_sub(topics::VIDEOS_MAX as u64) << SLOT_BITS);
+        let id = |key: &key::VideoById| key.video.0;
+        let start = crate::newest::start(view, count, topics::VIDEOS_MAX as u64, id)?;
+        let after = VideoId((start << SLOT_BITS).saturating_sub(1));
         for entry in model::video::records(view, after) {
             let (video, record) = entry?;
             index.topics.set(view, video, &record)?;

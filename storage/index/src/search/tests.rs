@@ -3,6 +3,7 @@ use harness::rng::Rng;
 use model::account::profile::EditProfile;
 use model::account::registration::Register;
 use model::account::token::TokenHash;
+use model::cluster::timeline::{StartTimeline, Timeline};
 use model::engine::command::{Command, Operation, Reply, RequestId};
 use model::engine::memory::Memory;
 use model::privacy::deletion::{DeleteVideo, ForceDelete};
@@ -232,6 +233,32 @@ fn descriptions_and_captions_take_bounded_memory() {
         [&world.find("w7x")[0], &world.find("long")[0]],
         ["", "long"]
     );
+}
+
+#[test]
+fn a_restore_keeps_older_videos_and_users_searchable() {
+    let (mut world, videos) = World::new(&["oldie"], &["#old"]);
+    world.describe(videos[0], "described");
+    for described in ["#old", "#old", ""] {
+        let Timeline {
+            id,
+            cause,
+            supersedes,
+            ..
+        } = Timeline::default();
+        world.run(
+            None,
+            StartTimeline {
+                id,
+                cause,
+                shared_index: 0,
+                supersedes,
+            },
+        );
+        assert_eq!(world.find("old"), ["#old", "oldie", "old 1"]);
+        assert_eq!(world.find("described")[0], described);
+        (0..CONTENT_CAPACITY / 2).for_each(|_| _ = world.publish("x"));
+    }
 }
 
 #[test]
