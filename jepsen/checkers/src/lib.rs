@@ -14,6 +14,9 @@
 //! - [`visibility`]: a deleted, private or blocked video is not returned;
 //! - [`newest_first`]: the order of a list;
 //! - [`rejections`]: no valid request is rejected.
+//!
+//! [`availability`] has its own input: it compares the outages of each node with the budgets of the faults.
+pub mod availability;
 pub mod blob;
 pub mod counter;
 pub mod graph;
