@@ -47,6 +47,7 @@ struct Inner {
     writes_until_power_cut: Option<u64>,
     has_lost_power: bool,
     fails_next_sync: bool,
+    sync_delay_ms: u64,
 }
 
 /// A node's disk from one start of its process to the next.
@@ -125,11 +126,17 @@ impl DiskState {
         self.lock().fails_next_sync = true;
     }
 
-    /// Cancels a planned power cut and a planned sync error.
+    /// Makes each sync of the log take this much longer, including one in progress.
+    pub(crate) fn delay_syncs(&self, ms: u64) {
+        self.lock().sync_delay_ms = ms;
+    }
+
+    /// Cancels a planned power cut, a planned sync error and the delay of syncs.
     pub(crate) fn clear_faults(&self) {
         let mut inner = self.lock();
         inner.writes_until_power_cut = None;
         inner.fails_next_sync = false;
+        inner.sync_delay_ms = 0;
     }
 
     /// Returns whether the power is cut. Nothing more may come out of this node then.
@@ -150,6 +157,7 @@ impl DiskState {
                 writes_until_power_cut: None,
                 has_lost_power: false,
                 fails_next_sync: false,
+                sync_delay_ms: 0,
             })),
         }
     }
@@ -167,6 +175,7 @@ impl Disk {
                 writes_until_power_cut: None,
                 has_lost_power: false,
                 fails_next_sync: false,
+                sync_delay_ms: 0,
             })),
         };
         Self::with(

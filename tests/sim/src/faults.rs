@@ -83,7 +83,7 @@ impl Kind {
         ];
         let restarts = [(Kill, 2), (PowerCut, 1)];
         let parts: &[&[(Self, usize)]] = match profile {
-            Profile::Calm => &[],
+            Profile::Calm | Profile::Availability => &[],
             Profile::Crashes => &[&crashes, &disks],
             Profile::Partitions => &[&cuts, &delays],
             Profile::Clocks => &[&clocks, &leaps, &changes],

@@ -35,6 +35,7 @@ mod processor;
 mod record;
 pub mod run_config;
 mod runtime;
+pub mod scenario;
 pub mod script;
 pub mod trace;
 mod wire;

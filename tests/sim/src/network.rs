@@ -6,6 +6,7 @@
 //! between node steps.
 mod link;
 mod sim_transport;
+mod throttle;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -90,6 +91,7 @@ struct Inner {
     /// The quality of all links that `links` does not name.
     usual: Link,
     links: BTreeMap<(u64, u64), Link>,
+    throttles: BTreeMap<(u64, u64), throttle::Throttle>,
     sockets: BTreeMap<u64, Socket>,
     /// By arrival time, then by the order of sending.
     packets: BTreeMap<(u64, u64), Packet>,
@@ -114,6 +116,7 @@ impl Net {
                 rng,
                 usual,
                 links: BTreeMap::new(),
+                throttles: BTreeMap::new(),
                 sockets: BTreeMap::new(),
                 packets: BTreeMap::new(),
                 held: Vec::new(),
@@ -204,13 +207,16 @@ impl Net {
     pub(crate) fn heal(&self) {
         let mut inner = self.lock();
         inner.links.clear();
+        inner.send_throttled(usize::MAX);
+        inner.throttles.clear();
         for packet in std::mem::take(&mut inner.held) {
             inner.put(packet);
         }
     }
 
-    /// Delivers the packets that are due.
+    /// Delivers the packets that are due. The driver calls it once per millisecond.
     pub(crate) fn deliver(&self) {
+        self.lock().send_throttled(1);
         loop {
             let packet = {
                 let mut inner = self.lock();
@@ -421,6 +427,13 @@ impl Inner {
     }
 
     fn put(&mut self, packet: Packet) {
+        match self.throttles.get_mut(&(packet.from, packet.to)) {
+            Some(throttle) => throttle.push(packet),
+            None => self.transmit(packet),
+        }
+    }
+
+    fn transmit(&mut self, packet: Packet) {
         let (from, to) = (packet.from, packet.to);
         let link = self.link(from, to);
         let mut at = clock::now_ms() + link.takes_ms(&mut self.rng);

@@ -28,6 +28,8 @@ pub enum Profile {
     /// Machines that are wiped, replaced, retired, restarted and moved to other addresses. The
     /// membership plan chooses the voters.
     Machines,
+    /// One of the [scenarios](crate::scenario), chosen by the seed.
+    Availability,
 }
 
 impl Profile {
@@ -41,6 +43,7 @@ impl Profile {
             "clocks" => Self::Clocks,
             "copies" => Self::Copies,
             "machines" => Self::Machines,
+            "availability" => Self::Availability,
             _ => return None,
         })
     }
@@ -54,6 +57,7 @@ impl Profile {
             Self::Clocks => "clocks",
             Self::Copies => "copies",
             Self::Machines => "machines",
+            Self::Availability => "availability",
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Drives a run: advances time, steps every node, injects the faults that the seed chose, and checks the
 //! invariants.
+mod availability;
 mod evaluate;
 mod inject;
 mod machines;
@@ -33,6 +34,7 @@ use super::network::Net;
 use super::panics;
 use super::record::Record;
 use super::run_config::{Profile, RunConfig};
+use super::scenario::Scenario;
 use super::script::{self, Script};
 use super::trace::{Trace, note};
 
@@ -54,6 +56,8 @@ pub struct Options {
     pub profile: Profile,
     /// Replaces the random faults.
     pub script: Option<&'static Script>,
+    /// Replaces the random faults, and enforces the availability budgets.
+    pub scenario: Option<&'static Scenario>,
     pub trace: Trace,
     /// Corrupts the history before the check. The checkers must find that.
     pub is_canary: bool,
@@ -85,6 +89,8 @@ pub struct Outcome {
     /// The last lines of the trace.
     pub last: Vec<String>,
     pub nodes: u64,
+    /// In a scenario, a description of each outage that has a budget.
+    pub outages: Vec<String>,
 }
 
 /// Why a run stops in the middle.
@@ -134,6 +140,7 @@ pub(crate) struct World {
     lingering: Vec<JoinHandle<()>>,
     /// For runs with the membership plan.
     machines: Machines,
+    outages: Vec<String>,
 }
 
 /// Initialises what libraries keep for a process, such as a clock's calibration.
@@ -142,7 +149,10 @@ pub fn warm_up() {
 }
 
 /// Runs a seed.
-pub fn run(options: Options) -> Result<Outcome, String> {
+pub fn run(mut options: Options) -> Result<Outcome, String> {
+    if options.profile == Profile::Availability {
+        options.scenario = Some(Scenario::of(options.seed));
+    }
     let mut world = World::new(options).map_err(|error| error.to_string())?;
     let went = world.play();
     let verdict = match (world.watch.violation(), went) {
@@ -158,24 +168,32 @@ pub fn run(options: Options) -> Result<Outcome, String> {
         digest: world.trace.digest(),
         last: world.trace.last(),
         nodes: world.run_config.nodes,
+        outages: world.outages,
     })
+}
+
+fn configure(options: &Options) -> RunConfig {
+    let mut run_config = match options.profile {
+        Profile::Machines => RunConfig::of(options.seed).planned(),
+        _ => RunConfig::of(options.seed),
+    };
+    if let Some(learners) = options.learners {
+        (run_config.voters, run_config.nodes) = (3, 3 + learners);
+    }
+    if options.script.is_some() {
+        script::configure(&mut run_config);
+    }
+    if let Some(scenario) = options.scenario {
+        scenario.configure(&mut run_config);
+    }
+    run_config
 }
 
 impl World {
     fn new(options: Options) -> std::io::Result<Self> {
         clock::set_ms(0);
         let seed = options.seed;
-        let mut run_config = match options.profile {
-            Profile::Machines => RunConfig::of(seed).planned(),
-            _ => RunConfig::of(seed),
-        };
-        if let Some(learners) = options.learners {
-            (run_config.voters, run_config.nodes) = (3, 3 + learners);
-        }
-        if options.script.is_some() {
-            script::configure(&mut run_config);
-        }
-        let run_config = Arc::new(run_config);
+        let run_config = Arc::new(configure(&options));
         let trace = options.trace.clone();
         note!(trace, "seed {seed} {:?} {run_config:?}", options.profile);
         let watch = Monitor::new(trace.clone());
@@ -228,6 +246,7 @@ impl World {
             removed: Arc::default(),
             lingering: Vec::new(),
             machines: Machines::default(),
+            outages: Vec::new(),
             options,
         })
     }
@@ -239,6 +258,25 @@ impl World {
         let stage = Arc::new(self.set_stage()?);
         self.stage = Some(Arc::clone(&stage));
         let clients = self.let_in(&stage);
+        let timeline = match self.options.scenario {
+            Some(scenario) => Some(self.play_scenario(scenario, &stage)?),
+            None => self.play_faults().map(|()| None)?,
+        };
+        self.converge()?;
+        self.context.is_over.store(true, Ordering::Relaxed);
+        self.wait_for(clients, STAGE_TIMEOUT_MS, "the clients' last requests")?;
+        for visit in std::mem::take(&mut self.lingering) {
+            self.wait_for(visit, STAGE_TIMEOUT_MS, "the last visits")?;
+        }
+        self.last_writes(&stage)?;
+        self.last_reads(&stage)?;
+        self.evaluate_all()?;
+        // Last, so that a known failure cannot hide a violation of safety.
+        timeline.map_or(Ok(()), |it| self.evaluate_availability(&it))
+    }
+
+    /// Injects and heals the faults of the profile or the script.
+    fn play_faults(&mut self) -> StepResult {
         self.has_faults = true;
         self.later(self.options.seconds.min(1) * 200, FaultAction::Inject);
         let until = clock::now_ms() + self.options.seconds * 1_000;
@@ -251,16 +289,7 @@ impl World {
         {
             self.tick()?;
         }
-        self.mend()?;
-        self.converge()?;
-        self.context.is_over.store(true, Ordering::Relaxed);
-        self.wait_for(clients, STAGE_TIMEOUT_MS, "the clients' last requests")?;
-        for visit in std::mem::take(&mut self.lingering) {
-            self.wait_for(visit, STAGE_TIMEOUT_MS, "the last visits")?;
-        }
-        self.last_writes(&stage)?;
-        self.last_reads(&stage)?;
-        self.evaluate_all()
+        self.mend()
     }
 
     fn add_host(&mut self, id: u64) -> StepResult {
@@ -382,7 +411,8 @@ impl World {
         {
             self.look_after_machines()?;
         }
-        if now.is_multiple_of(RECOUNT_EVERY_MS) {
+        // Scenarios are long, so they recount only at their end.
+        if now.is_multiple_of(RECOUNT_EVERY_MS) && self.options.scenario.is_none() {
             let hosts: Vec<u64> = self.hosts.keys().copied().collect();
             if let Some(id) = self.turns.pick(&hosts).copied() {
                 self.recount(id);

@@ -7,6 +7,7 @@ mod joining;
 mod likes;
 mod linger;
 mod names;
+mod probes;
 mod settings;
 pub(crate) mod stage;
 mod uploads;

@@ -125,7 +125,7 @@ impl ClientContext {
         Err("the feature level was not raised".to_owned())
     }
 
-    async fn register(&self, name: &str) -> Step<User> {
+    pub(super) async fn register(&self, name: &str) -> Step<User> {
         let uri = format!("/douyin/user/register/?username={name}&password=secret");
         for _ in 0..TRIES {
             let heard = self

@@ -57,6 +57,10 @@ impl SimLog {
             if !takes.is_zero() {
                 tokio::time::sleep(takes).await;
             }
+            let from_ms = crate::clock::now_ms();
+            while crate::clock::now_ms() - from_ms < this.disk_state.lock().sync_delay_ms {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
             this.is_syncing.store(false, Ordering::Relaxed);
             this.sync_now();
         });

@@ -263,6 +263,9 @@ impl World {
         if ok_operations < 20 {
             return Verdict::Unknown(format!("only {ok_operations} operations succeeded"));
         }
+        if self.options.scenario.is_some() {
+            return Verdict::Pass;
+        }
         if let Some(script) = self.options.script {
             return match (script.is_reached)(&self.watch.coverage()) {
                 true => Verdict::Pass,

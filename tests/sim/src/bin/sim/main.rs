@@ -17,6 +17,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use sim::panics;
 use sim::run_config::Profile;
+use sim::scenario::{SCENARIOS, Scenario};
 use sim::script::{SCRIPTS, Script};
 use sim::trace::Trace;
 use sim::world::{self, Options, Outcome, Verdict};
@@ -41,7 +42,7 @@ pub(crate) struct Flags {
     /// Write a trace of all events to this file.
     #[arg(long)]
     trace: Option<PathBuf>,
-    /// mixed, calm, crashes, partitions, clocks, copies or machines.
+    /// mixed, calm, crashes, partitions, clocks, copies, machines or availability.
     #[arg(long, default_value = "mixed", value_parser = profile)]
     profile: Profile,
     /// Start with three voters and this many learners. By default, the seed chooses 3 to 7 voters.
@@ -50,14 +51,18 @@ pub(crate) struct Flags {
     /// Inject the faults of this script instead of random ones.
     #[arg(long, value_parser = script, conflicts_with_all = ["profile", "learners"])]
     script: Option<&'static Script>,
+    /// Inject the one fault of this scenario, print the outages, and enforce their budgets.
+    #[arg(long, value_parser = scenario, conflicts_with_all = ["profile", "learners", "script"])]
+    scenario: Option<&'static Scenario>,
     /// Corrupt the recorded history before checking it. The checkers must detect that.
     #[arg(long)]
     canary: bool,
 }
 
 fn profile(name: &str) -> Result<Profile, String> {
-    Profile::of(name)
-        .ok_or_else(|| "mixed, calm, crashes, partitions, clocks, copies or machines".to_owned())
+    Profile::of(name).ok_or_else(|| {
+        "mixed, calm, crashes, partitions, clocks, copies, machines or availability".to_owned()
+    })
 }
 
 fn script(name: &str) -> Result<&'static Script, String> {
@@ -66,11 +71,18 @@ fn script(name: &str) -> Result<&'static Script, String> {
     found.ok_or_else(|| names.join(", "))
 }
 
+fn scenario(name: &str) -> Result<&'static Scenario, String> {
+    let names: Vec<_> = SCENARIOS.iter().map(|it| it.name).collect();
+    let found = SCENARIOS.iter().find(|it| it.name == name);
+    found.ok_or_else(|| names.join(", "))
+}
+
 /// Returns the argument that selects the faults.
 fn faults_argument(flags: &Flags) -> [&'static str; 2] {
-    match flags.script {
-        Some(script) => ["--script", script.name],
-        None => ["--profile", flags.profile.name()],
+    match (flags.script, flags.scenario) {
+        (Some(script), _) => ["--script", script.name],
+        (None, Some(scenario)) => ["--scenario", scenario.name],
+        (None, None) => ["--profile", flags.profile.name()],
     }
 }
 
@@ -128,6 +140,7 @@ fn one(flags: &Flags) -> Result<Outcome, String> {
         seconds: seconds(flags),
         profile: flags.profile,
         script: flags.script,
+        scenario: flags.scenario,
         trace: trace.clone(),
         is_canary: flags.canary,
         learners: flags.learners,
@@ -170,6 +183,9 @@ fn report(flags: &Flags, outcome: &Outcome) -> ExitCode {
         "seed {} {word}: {nodes} nodes, {ended_ms} ms, trace {lines} lines {hash:016x}, {coverage:?}",
         flags.seed
     );
+    for outage in &outcome.outages {
+        println!("  {outage}");
+    }
     match &outcome.verdict {
         Verdict::Pass => {}
         Verdict::Unknown(reason) => println!("  {reason}"),

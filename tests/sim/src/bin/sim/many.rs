@@ -42,6 +42,7 @@ pub(crate) fn run(flags: &Flags) -> ExitCode {
     };
     let mut tally = Tally {
         has_power_cuts: flags.script.is_none()
+            && flags.scenario.is_none()
             && matches!(flags.profile, Profile::Mixed | Profile::Crashes),
         ..Tally::default()
     };

@@ -1,0 +1,122 @@
+//! Runs with one fault and production timeouts, in which the availability budgets are enforced.
+//!
+//! Faults name roles instead of nodes, and probes have a fixed rate and size. The result therefore does not depend on
+//! the seed, which only chooses latencies and the requests of the other clients.
+use checkers::availability::budget::FaultKind::{self, Crash, Grey, GreyCrash, Partition};
+use raft::options::{LAN_ROUND_TRIP_MS, Limits, Timing, WAN_ROUND_TRIP_MS};
+
+use self::Effect::{Bursts, CutFromLeader, HungDisk, Isolate, Kill, Pause, SlowDisk, Throttle};
+use self::Role::{Follower, Followers, Leader, Successor};
+use super::network::Link;
+use super::run_config::RunConfig;
+
+/// Scenarios that exceed their budgets today. A test fails as soon as one of them passes: remove it from this list, and
+/// from `docs/reference/availability.md`.
+pub const KNOWN_FAILURES: &[&str] = &[
+    "slow-disks-kill-leader",
+    "throttle-leader",
+    "throttle-kill-leader",
+    "cut-from-leader",
+];
+
+#[rustfmt::skip]
+pub const SCENARIOS: &[Scenario] = &[
+    lan("kill-leader",            3, Crash,     &[(Kill, Leader)]),
+    wan("kill-leader-wan",        3, Crash,     &[(Kill, Leader)]),
+    lan("pause-majority",         3, FaultKind::Pause, &[(Pause, Leader), (Pause, Follower)]),
+    lan("isolate-leader",         3, Partition, &[(Isolate, Leader)]),
+    lan("cut-from-leader",        3, Partition, &[(CutFromLeader, Follower)]),
+    lan("slow-disks",             3, Grey,      &[(SlowDisk, Followers)]),
+    lan("hung-disk-leader",       3, Grey,      &[(HungDisk, Leader)]),
+    lan("throttle-leader",        3, Grey,      &[(Throttle, Leader)]),
+    lan("bursts-leader",          3, Grey,      &[(Bursts, Leader)]),
+    lan("slow-disks-kill-leader", 3, GreyCrash, &[(SlowDisk, Followers), (Kill, Leader)]),
+    lan("hung-disk-kill-leader",  5, GreyCrash, &[(HungDisk, Follower), (Kill, Leader)]),
+    lan("throttle-kill-leader",   5, GreyCrash, &[(Kill, Leader), (Throttle, Successor)]),
+    lan("bursts-kill-leader",     5, GreyCrash, &[(Kill, Leader), (Bursts, Successor)]),
+];
+
+/// A cluster, and effects that start and end together.
+#[derive(Debug)]
+pub struct Scenario {
+    pub name: &'static str,
+    voters: u64,
+    pub(crate) is_wan: bool,
+    pub(crate) kind: FaultKind,
+    pub(crate) effects: Effects,
+}
+
+type Effects = &'static [(Effect, Role)];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Kill,
+    Pause,
+    Isolate,
+    CutFromLeader,
+    /// Each sync of the log takes 350 ms.
+    SlowDisk,
+    HungDisk,
+    /// It can send 8 kB/s to each peer, about half of what the probes write.
+    Throttle,
+    /// It runs for 100 ms, and is paused for 700 ms.
+    Bursts,
+}
+
+/// The affected nodes, by their role when the fault starts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Role {
+    Leader,
+    Follower,
+    Followers,
+    /// The next leader, once it is elected. A fixed follower would win the election only with some seeds.
+    Successor,
+}
+
+impl Scenario {
+    /// Returns the scenario of a seed in the profile `availability`, which omits known failures.
+    pub(crate) fn of(seed: u64) -> &'static Self {
+        let passing = SCENARIOS
+            .iter()
+            .filter(|it| !KNOWN_FAILURES.contains(&it.name));
+        let passing: Vec<_> = passing.collect();
+        passing[usize::try_from(seed % passing.len() as u64).expect("an index")]
+    }
+
+    /// Sets production timeouts and limits, and removes the random faults of links and disks.
+    pub(crate) fn configure(&self, config: &mut RunConfig) {
+        let (round_trip_ms, delay_ms) = match self.is_wan {
+            true => (WAN_ROUND_TRIP_MS, 60),
+            false => (LAN_ROUND_TRIP_MS, 1),
+        };
+        (config.nodes, config.voters, config.older) = (self.voters, self.voters, 0);
+        (config.clients, config.think_ms) = (2, (300, 900));
+        config.timing = Timing::for_round_trip(round_trip_ms);
+        config.limits = Limits::for_round_trip(round_trip_ms);
+        config.write_timeout_ms = api::Options::default().write_timeout_ms;
+        config.read_timeout_ms = api::Options::default().read_timeout_ms;
+        config.usual = Link {
+            delay_ms,
+            jitter_ms: 2,
+            ..Link::default()
+        };
+        (config.disk_profile.sync_ms, config.disk_profile.stalls) = ((1, 4), 0);
+    }
+}
+
+const fn lan(name: &'static str, voters: u64, kind: FaultKind, effects: Effects) -> Scenario {
+    Scenario {
+        name,
+        voters,
+        is_wan: false,
+        kind,
+        effects,
+    }
+}
+
+const fn wan(name: &'static str, voters: u64, kind: FaultKind, effects: Effects) -> Scenario {
+    Scenario {
+        is_wan: true,
+        ..lan(name, voters, kind, effects)
+    }
+}

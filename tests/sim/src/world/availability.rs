@@ -1,0 +1,156 @@
+//! Runs a [`Scenario`] while probes measure every node.
+use checkers::availability::timeline::{Disruption, Span, Timeline};
+use checkers::availability::{self, Rating};
+use checkers::verdict::Verdict;
+
+use super::{STAGE_TIMEOUT_MS, StepResult, Stop, World};
+use crate::clients::stage::Setup;
+use crate::clock;
+use crate::network::{Cut, Link};
+use crate::scenario::{Effect, Role, Scenario};
+use crate::trace::note;
+
+/// The time before the fault, which the seed extends by up to as much.
+const QUIET_MS: u64 = 1_000;
+/// Longer than any gap budget plus a probe's timeout, so that failures after the gap count too.
+const FAULT_MS: u64 = 13_000;
+
+impl World {
+    /// Injects and heals the fault, and returns the measurements.
+    pub(super) fn play_scenario(
+        &mut self,
+        scenario: &Scenario,
+        stage: &Setup,
+    ) -> StepResult<Timeline> {
+        let (context, video) = (self.context.clone(), stage.videos[0]);
+        let preparing = self.outside.spawn(context.prober(video));
+        let prober = self.wait_for(preparing, STAGE_TIMEOUT_MS, "preparing the probes")?;
+        let from_ms = clock::now_ms() + QUIET_MS + self.faults.below(QUIET_MS);
+        let mut disruption = Disruption {
+            name: scenario.name.into(),
+            kind: scenario.kind,
+            span: Span::new(from_ms, from_ms + FAULT_MS),
+            ..Disruption::default()
+        };
+        let recovery_ms = scenario.kind.budget(scenario.is_wan).recovery_ms;
+        let end_ms = disruption.span.until_ms + recovery_ms + QUIET_MS;
+        let probing = self
+            .outside
+            .spawn(prober.map_err(Stop::Broken)?.run(end_ms));
+        while clock::now_ms() < from_ms {
+            self.tick()?;
+        }
+        let effects = self.start_effects(scenario, &mut disruption)?;
+        while clock::now_ms() < disruption.span.until_ms {
+            for (_, node) in effects.iter().filter(|(it, _)| *it == Effect::Bursts) {
+                let host = self.hosts.get_mut(node).expect("scenarios remove no host");
+                match clock::now_ms() % 800 {
+                    0..700 => host.pause(),
+                    _ => host.resume(),
+                }
+            }
+            self.tick()?;
+        }
+        self.mend()?;
+        Ok(Timeline {
+            probes: self.wait_for(probing, STAGE_TIMEOUT_MS, "the probes")?,
+            disruptions: vec![disruption],
+            voters: vec![(0, self.hosts.keys().map(|it| Some(name(*it))).collect())],
+            starved: Vec::new(),
+            is_wan: scenario.is_wan,
+        })
+    }
+
+    /// Enforces the budgets, and keeps the outages for the output.
+    pub(super) fn evaluate_availability(&mut self, timeline: &Timeline) -> StepResult {
+        let series = availability::measure(timeline);
+        let outages = series.iter().flat_map(|it| &it.outages);
+        let judged = outages.filter(|it| it.rating != Rating::Exempt);
+        self.outages = judged.map(ToString::to_string).collect();
+        match availability::verdict(&series) {
+            Verdict::Valid => Ok(()),
+            Verdict::Unknown { reason } => Err(Stop::Broken(reason)),
+            Verdict::Invalid { reason, .. } => {
+                self.watch
+                    .evaluate("outages are within their budgets", Err(reason));
+                Err(Stop::Violated)
+            }
+        }
+    }
+
+    /// Returns each effect with its node.
+    fn start_effects(
+        &mut self,
+        scenario: &Scenario,
+        disruption: &mut Disruption,
+    ) -> StepResult<Vec<(Effect, u64)>> {
+        let no_leader = || Stop::Broken("no node leads before the fault".into());
+        let leader = self.leader().ok_or_else(no_leader)?;
+        let mut followers = self.peers(leader);
+        self.faults.shuffle(&mut followers);
+        let mut started = Vec::new();
+        for &(effect, role) in scenario.effects {
+            let nodes = match role {
+                Role::Leader => &[leader],
+                Role::Successor => {
+                    while self.leader().is_none() && clock::now_ms() < disruption.span.until_ms {
+                        self.tick()?;
+                    }
+                    &[self.leader().unwrap_or(followers[0])]
+                }
+                Role::Follower => &followers[..1],
+                Role::Followers => &followers[..],
+            };
+            for &node in nodes {
+                self.start_effect(effect, node, leader)?;
+                started.push((effect, node));
+                match effect {
+                    Effect::SlowDisk => {}
+                    Effect::CutFromLeader => disruption.cut.push((name(node), name(leader))),
+                    _ => disruption.down.push(name(node)),
+                }
+            }
+        }
+        Ok(started)
+    }
+
+    fn start_effect(&mut self, effect: Effect, node: u64, leader: u64) -> StepResult {
+        note!(self.trace, "inject {effect:?} at n{node}, leader {leader}");
+        self.watch.count(|it| it.faults += 1);
+        let peers = self.peers(node).into_iter();
+        let host = self.hosts.get_mut(&node).expect("scenarios remove no host");
+        let cut = Link {
+            cut: Cut::Silent,
+            ..self.run_config.usual
+        };
+        match effect {
+            Effect::Kill => {
+                host.kill(false).map_err(Stop::Broken)?;
+                self.context.endpoints.look(host);
+            }
+            Effect::Pause | Effect::Bursts => host.pause(),
+            Effect::Isolate | Effect::CutFromLeader => {
+                for peer in peers.filter(|it| effect == Effect::Isolate || *it == leader) {
+                    self.net.set_link(node, peer, cut);
+                    self.net.set_link(peer, node, cut);
+                }
+            }
+            Effect::SlowDisk => host.disk.disk_state.delay_syncs(350),
+            Effect::HungDisk => host.disk.disk_state.delay_syncs(u64::MAX),
+            Effect::Throttle => peers.for_each(|peer| self.net.throttle(node, peer, 8)),
+        }
+        Ok(())
+    }
+
+    fn peers(&self, node: u64) -> Vec<u64> {
+        self.hosts
+            .keys()
+            .copied()
+            .filter(|it| *it != node)
+            .collect()
+    }
+}
+
+fn name(node: u64) -> String {
+    format!("n{node}")
+}
