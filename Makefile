@@ -27,7 +27,7 @@ CLIP := tests/fixtures/clip1.mp4
 # Bash also sets SECONDS, so only a value from make's command line is used.
 CHAOS_SECONDS = $(if $(HOURS),$$(( $(HOURS) * 3600 )),$(if $(filter command line,$(origin SECONDS)),$(SECONDS),600))
 CHAOS_FLAGS = --yin "$(or $(BINARY),$$CARGO_TARGET_DIR/debug/yin)" --clip $(CLIP) --out $(DATA)/jepsen \
-	$(if $(NODES),--nodes $(NODES)) $(if $(RATE),--rate $(RATE))
+	$(if $(NODES),--nodes $(NODES)) $(if $(RATE),--rate $(RATE)) $(FLAGS)
 
 # These run long enough to repay the optimisation of our own crates (Cargo.toml).
 sim model-runs explore mutants chaos chaos-profiles distance test-long $(if $(filter 1,$(ALL)),test): \
@@ -175,11 +175,11 @@ sim: build ## runs the deterministic cluster simulator (SEEDS=300, FROM=, PROFIL
 model-runs: build ## runs random histories against the state machine (SEEDS=10000, FROM=)
 	@$(ENV); exec "$$CARGO_TARGET_DIR/debug/model" --seeds $(or $(SEEDS),10000) --from $(or $(FROM),1)
 
-chaos: test-deps build ## injects faults into a real cluster for ten minutes; needs root (SECONDS=, HOURS=, SEED=, PROFILE=, NODES=, RATE=, BINARY=)
+chaos: test-deps build ## injects faults into a real cluster for ten minutes; needs root (SECONDS=, HOURS=, SEED=, PROFILE=, NODES=, RATE=, BINARY=, FLAGS=)
 	@$(ENV); exec $(JEPSEN) chaos $(CHAOS_FLAGS) --profile $(or $(PROFILE),all) --seconds $(CHAOS_SECONDS) \
 		$(if $(SEED),--seed $(SEED))
 
-chaos-profiles: test-deps build ## runs seven chaos profiles for one minute each; needs root (SHORT=1: three, as in CI; SEED=)
+chaos-profiles: test-deps build ## runs eight chaos profiles for one minute each; needs root (SHORT=1: three, as in CI; SEED=)
 	@$(ENV); $(if $(SEED),YIN_SEED=$(SEED)) tests/scripts/chaos-profiles.sh $(if $(filter 1,$(SHORT)),--short) $(JEPSEN) $(CHAOS_FLAGS)
 
 chaos-selftest: test-deps build ## checks that each fault takes effect and can be healed

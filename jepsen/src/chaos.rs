@@ -2,6 +2,7 @@
 //! everything back, and checks the histories.
 mod converge;
 mod evaluation;
+mod lifecycle;
 mod watch;
 
 use std::path::PathBuf;
@@ -9,16 +10,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use checkers::availability::timeline::Timeline;
 use harness::wait;
 use tokio::sync::watch as report;
 use tokio::task::JoinSet;
 
+use crate::distance::zones::{ZONES, zone_of};
 use crate::evidence::{Evidence, Phase, RunStart};
 use crate::nemesis::fault_claims::FaultClaims;
 use crate::nemesis::journal::{HarnessViolation, Journal};
 use crate::nemesis::runner::{RECOVER_TIMEOUT, Runner};
 use crate::nemesis::{self, FaultContext, Nemesis};
 use crate::schedule::{self, Kind, Planned};
+use crate::selection::Selection;
 use crate::target::Target;
 use crate::workload::{self, Load};
 use crate::world::config::{self, Election};
@@ -36,45 +40,29 @@ pub(crate) struct Chaos {
     /// The binary under test.
     #[arg(long)]
     pub(crate) yin: PathBuf,
-    /// Seed of the fault schedule. Default: a random seed, which is printed.
-    #[arg(long)]
-    pub(crate) seed: Option<u64>,
-    /// Duration of the fault phase in seconds, excluding startup and final checks.
-    #[arg(long, default_value_t = 60)]
-    pub(crate) seconds: u64,
-    /// Number of nodes.
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
-    pub(crate) nodes: u16,
-    /// Comma-separated fault classes: all, none, kill, partition, links, power, …
-    #[arg(long, default_value = "all", value_delimiter = ',')]
-    pub(crate) profile: Vec<String>,
-    /// Only these faults, by name (`jepsen doctor` lists them), instead of a profile.
-    #[arg(long, value_delimiter = ',')]
-    pub(crate) nemesis: Vec<String>,
-    /// Operations per second across all workloads; 0 means unlimited.
-    #[arg(long, default_value_t = 200.0)]
-    pub(crate) rate: f64,
-    /// Number of clients per workload.
+    #[command(flatten)]
+    selection: Selection,
+    /// Number of nodes. Default: the number of voters.
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=9))]
+    nodes: Option<u16>,
+    /// Number of voters: 3 or 5. The other nodes are learners.
     #[arg(long, default_value_t = 3)]
-    pub(crate) clients: usize,
-    /// Only these workloads.
-    #[arg(long, value_delimiter = ',')]
-    pub(crate) only: Vec<String>,
-    /// A small video to publish.
+    voters: u16,
+    /// Spread the nodes over three zones that are 40 to 180 ms apart.
     #[arg(long)]
-    pub(crate) clip: PathBuf,
-    /// Output directory. Each run writes its evidence and report to a new subdirectory.
-    #[arg(long, default_value = "data/jepsen")]
-    pub(crate) out: PathBuf,
+    zones: bool,
+    /// Start with this older binary, and upgrade one node after the other during the faults.
+    #[arg(long, value_name = "BINARY")]
+    upgrade_from: Option<PathBuf>,
+    /// Make backups during the faults. Afterwards, restore the latest moment, and check its data.
+    #[arg(long)]
+    backup: bool,
     /// Run plain processes on loopback, without namespaces or mounts.
     #[arg(long)]
     pub(crate) without_root: bool,
-    /// The election timeout.
-    #[arg(long, value_enum, default_value_t = Election::Normal)]
+    /// The election timeout. With --zones, the default is wan.
+    #[arg(long, value_enum, default_value_t = Election::Normal, default_value_if("zones", "true", "wan"))]
     pub(crate) election: Election,
-    /// Replay an earlier run's `schedule.json` instead of generating a schedule.
-    #[arg(long)]
-    pub(crate) replay_schedule: Option<PathBuf>,
 }
 
 /// The faults of this run, and those that are not possible here.
@@ -86,7 +74,6 @@ struct Faults {
 
 struct Running {
     chaos: Chaos,
-    seed: u64,
     dir: PathBuf,
     begun: RunStart,
     world: Arc<World>,
@@ -102,33 +89,37 @@ impl Chaos {
     /// # Errors
     /// If the harness fails. That is no verdict.
     pub(crate) fn run(mut self) -> Result<u8> {
-        let seed = self.seed.unwrap_or_else(crate::chosen_seed);
-        self.yin = std::fs::canonicalize(&self.yin)
-            .with_context(|| format!("binary not found: {}", self.yin.display()))?;
-        let environment = Environment::prepare(seed, self.nodes.into(), self.without_root)?;
-        println!("seed {seed}");
-        let faults = self.faults(seed, &environment)?;
+        for path in [&mut self.yin].into_iter().chain(&mut self.upgrade_from) {
+            *path = std::fs::canonicalize(&path)
+                .with_context(|| format!("binary not found: {}", path.display()))?;
+        }
+        if self.voters != 3 && (self.voters != 5 || self.nodes() < 5) {
+            bail!("--voters must be 3, or 5 with at least five nodes");
+        }
+        let environment =
+            Environment::prepare(self.selection.seed, self.nodes(), self.without_root)?;
+        if let (true, Err(reason)) = (self.zones, &environment.capabilities.network) {
+            bail!("--zones needs the simulated network: {reason}");
+        }
+        println!("seed {}", self.selection.seed);
+        let faults = self.faults(&environment)?;
         crate::runtime()?.block_on(async {
             tokio::select! {
-                ran = self.in_order(seed, environment, faults) => ran,
+                ran = self.in_order(environment, faults) => ran,
                 _ = tokio::signal::ctrl_c() => bail!("interrupted"),
             }
         })
     }
 
     /// Returns the requested faults that are possible here.
-    fn faults(&self, seed: u64, environment: &Environment) -> Result<Faults> {
+    fn faults(&self, environment: &Environment) -> Result<Faults> {
         let mut wanted: Vec<Arc<dyn Nemesis>> = Vec::new();
-        if self.nemesis.is_empty() {
-            for profile in &self.profile {
-                let kinds = nemesis::of_profile(profile).with_context(|| {
-                    let all = nemesis::PROFILES.join(", ");
-                    format!("unknown profile {profile}; choose from {all}")
-                })?;
-                wanted.extend(kinds);
+        if self.selection.nemesis.is_empty() {
+            for profile in &self.selection.profile {
+                wanted.extend(nemesis::of_profile(profile)?);
             }
         }
-        for name in &self.nemesis {
+        for name in &self.selection.nemesis {
             let kind = nemesis::named(name);
             wanted.push(kind.with_context(|| {
                 format!("unknown fault {name}; `jepsen doctor` lists the faults")
@@ -137,7 +128,7 @@ impl Chaos {
         let mut off = std::collections::BTreeMap::new();
         let mut kinds = Vec::new();
         for kind in wanted {
-            match kind.is_possible(&environment.capabilities, self.nodes.into()) {
+            match kind.is_possible(&environment.capabilities, self.nodes()) {
                 Ok(()) => kinds.push(kind),
                 Err(reason) => {
                     println!("off        {}: {reason}", kind.name());
@@ -145,15 +136,7 @@ impl Chaos {
                 }
             }
         }
-        let planned = match &self.replay_schedule {
-            None => schedule::plan(seed, self.seconds, &for_schedule(&kinds)),
-            Some(path) => {
-                let text =
-                    std::fs::read(path).with_context(|| format!("reading {}", path.display()))?;
-                serde_json::from_slice(&text)
-                    .with_context(|| format!("parsing {}", path.display()))?
-            }
-        };
+        let planned = self.selection.schedule(|| self.plan(&kinds))?;
         Ok(Faults {
             kinds,
             off,
@@ -161,31 +144,55 @@ impl Chaos {
         })
     }
 
-    async fn in_order(self, seed: u64, environment: Environment, faults: Faults) -> Result<u8> {
-        let dir = self.out.join(format!("{}-{seed}", self.profile_name()));
-        std::fs::create_dir_all(&dir).with_context(|| format!("creating {}", dir.display()))?;
-        let dir = std::fs::canonicalize(&dir).context("finding the output folder")?;
-        let clip = std::fs::read(&self.clip)
-            .with_context(|| format!("reading the clip {}", self.clip.display()))?;
+    fn plan(&self, kinds: &[Arc<dyn Nemesis>]) -> Vec<Planned> {
+        let Selection { seed, seconds, .. } = self.selection;
+        let mut planned = if kinds.iter().all(|it| it.class() == nemesis::Class::Grey) {
+            let faults: Vec<_> = kinds
+                .iter()
+                .map(|it| (it.name(), it.length_ms().1))
+                .collect();
+            schedule::one_by_one(seed, seconds, &faults)
+        } else {
+            schedule::plan(seed, seconds, &for_schedule(kinds))
+        };
+        if self.upgrade_from.is_some() {
+            let nodes = self.nodes() as u64;
+            // Faults continue after the last upgrade, while the feature level rises.
+            planned.extend((1..=nodes).map(|turn| Planned {
+                at_ms: seconds * 1_000 * turn / (nodes + 2),
+                fault: nemesis::UPGRADE.into(),
+                length_ms: 0,
+                roll: 0,
+            }));
+            planned.sort_by_key(|it| it.at_ms);
+        }
+        planned
+    }
+
+    async fn in_order(self, environment: Environment, faults: Faults) -> Result<u8> {
+        let dir = self.selection.create_dir("", &faults.planned)?;
+        let load = self.selection.load()?;
         let begun = RunStart::now();
         let journal = Journal::new(&dir, begun)?;
-        let plan = serde_json::to_vec_pretty(&faults.planned)?;
-        std::fs::write(dir.join("schedule.json"), plan).context("writing schedule.json")?;
+        let zones = (0..self.nodes())
+            .filter(|_| self.zones)
+            .map(|it| ZONES[zone_of(it)]);
         let has_clocks = faults.kinds.iter().any(|kind| {
             kind.class() == nemesis::Class::Clock || kind.name() == nemesis::CLOCK_LEAP
         });
         let options = world::Options {
             yin: self.yin.clone(),
-            nodes: self.nodes.into(),
+            old_yin: self.upgrade_from.clone(),
+            nodes: self.nodes(),
+            voters: self.nodes().min(self.voters.into()),
             out: dir.clone(),
             config: config::text(self.election),
-            zones: Vec::new(),
+            zones: zones.collect(),
             has_clocks,
         };
         let world = World::start(environment, options, begun).await?;
         let mut running = Running {
             chaos: self,
-            seed,
             dir,
             begun,
             world,
@@ -195,16 +202,15 @@ impl Chaos {
             probe: Probe::start(begun),
         };
         running.phase("setup");
-        let evidence = running.go(clip).await?;
-        running.leave_behind(evidence)
+        let evidence = running.go(load).await?;
+        running
+            .chaos
+            .selection
+            .conclude(&running.dir, evidence, &running.journal)
     }
 
-    fn profile_name(&self) -> String {
-        if self.nemesis.is_empty() {
-            self.profile.join("+")
-        } else {
-            self.nemesis.join("+")
-        }
+    fn nodes(&self) -> usize {
+        self.nodes.unwrap_or(self.voters).into()
     }
 }
 
@@ -218,31 +224,18 @@ fn for_schedule(kinds: &[Arc<dyn Nemesis>]) -> Vec<Kind> {
 }
 
 impl Running {
-    /// Ends the current phase, which gets this name.
     fn phase(&mut self, name: &str) {
-        let from_ns = self.phases.last().map_or(0, |last| last.until_ns);
-        let until_ns = self.begun.elapsed_ns();
-        let took = Duration::from_nanos(until_ns - from_ns);
-        println!("phase      {name} took {:.1} s", took.as_secs_f64());
-        self.phases.push(Phase {
-            name: name.to_owned(),
-            from_ns,
-            until_ns,
-        });
+        Phase::end(&mut self.phases, name, &self.journal);
     }
 
-    async fn go(&mut self, clip: Vec<u8>) -> Result<Evidence> {
+    async fn go(&mut self, mut options: workload::Options) -> Result<Evidence> {
+        if self.chaos.backup {
+            lifecycle::start_backups(&self.world).await?;
+        }
         let nodes = self.world.nodes();
         let targets = nodes.iter().map(|node| (node.name.clone(), node.url()));
         let target = Target::new(targets.collect())?;
-        let options = workload::Options {
-            seed: self.seed,
-            clients: self.chaos.clients,
-            rate: self.chaos.rate,
-            clip,
-            only: self.chaos.only.clone(),
-            world: Some(self.world.clone()),
-        };
+        options.world = Some(self.world.clone());
         let load = Arc::new(Load::start(target, options, self.begun).await?);
         let cx = FaultContext {
             world: self.world.clone(),
@@ -260,19 +253,40 @@ impl Running {
         self.break_it(&cx).await?;
         self.phase("main");
         self.heal(&load).await;
+        // The probes measure the last recovery too. The convergence check reports a node that never serves.
+        load.prober.all_serve(2 * RECOVER_TIMEOUT).await;
         self.phase("heal");
         load.stop().await;
         let stall_max_ms = self.stall_max_ms();
         let main_ns = self.phases.last().map_or(0, |phase| phase.from_ns);
         let stalled_ms = self.probe.worst_ms(main_ns, self.begun.elapsed_ns());
-        let found = converge::evaluate(&self.world, stalled_ms, stall_max_ms).await;
+        let mut found = converge::evaluate(&self.world, stalled_ms, stall_max_ms).await;
+        if self.chaos.upgrade_from.is_some() {
+            found.push(
+                self.check("upgrade", lifecycle::check_upgrade(&self.world))
+                    .await,
+            );
+        }
         self.phase("converge");
-        drop(cx);
-        let load = Arc::into_inner(load).context("a fault is still controlling the load")?;
-        let histories = load.finish(LAST_READS_MAX).await;
+        load.read_all(LAST_READS_MAX).await;
         self.phase("final");
-        let samples = watch.end();
-        self.evidence(histories, samples, found).await
+        let observed = watch.end();
+        if self.chaos.backup {
+            found.push(
+                self.check("restore", lifecycle::check_restore(&self.world, &load))
+                    .await,
+            );
+            self.phase("restore");
+        }
+        let timeline = Timeline {
+            probes: load.prober.results(),
+            disruptions: self.journal.disruptions(),
+            voters: observed.voters,
+            starved: self.probe.starved(),
+            is_wan: matches!(self.chaos.election, Election::Slow | Election::Wan),
+        };
+        self.evidence(load.take_histories(), observed.samples, timeline, found)
+            .await
     }
 
     /// Injects the planned faults, and returns when all have ended.
@@ -295,7 +309,7 @@ impl Running {
             let runner = runner.clone();
             faults.spawn(async move { runner.run(id, &*nemesis, &planned).await });
         }
-        tokio::time::sleep_until(start + Duration::from_secs(self.chaos.seconds)).await;
+        tokio::time::sleep_until(start + Duration::from_secs(self.chaos.selection.seconds)).await;
         end.send_replace(true);
         drop(runner);
         let all = async {
@@ -312,7 +326,11 @@ impl Running {
     /// Ends the remaining faults, and checks that writes succeed soon after.
     async fn heal(&self, load: &Load) {
         if let Some(network) = self.world.net.router() {
-            network.heal();
+            for from in network.members() {
+                for to in network.members().into_iter().filter(|to| *to != from) {
+                    self.world.set_link(from, to, router::Link::default());
+                }
+            }
         }
         for node in self.world.nodes() {
             if !node.is_running()
@@ -342,46 +360,6 @@ impl Running {
     fn stall_max_ms(&self) -> u64 {
         let (_, shortest, _) = self.chaos.election.timing_ms();
         shortest / 2
-    }
-
-    /// Returns the command that repeats this run.
-    fn command(&self) -> String {
-        let chaos = &self.chaos;
-        let mut words = vec![
-            "jepsen chaos".to_owned(),
-            format!("--yin {}", chaos.yin.display()),
-            format!("--seed {}", self.seed),
-            format!("--seconds {}", chaos.seconds),
-            format!("--nodes {}", chaos.nodes),
-        ];
-        if chaos.nemesis.is_empty() {
-            words.push(format!("--profile {}", chaos.profile.join(",")));
-        } else {
-            words.push(format!("--nemesis {}", chaos.nemesis.join(",")));
-        }
-        if !chaos.only.is_empty() {
-            words.push(format!("--only {}", chaos.only.join(",")));
-        }
-        words.push(format!("--rate {}", chaos.rate));
-        words.push(format!("--clients {}", chaos.clients));
-        words.push(format!("--clip {}", chaos.clip.display()));
-        if chaos.without_root {
-            words.push("--without-root".into());
-        }
-        words.join(" ")
-    }
-
-    /// Returns the exit code.
-    fn leave_behind(&self, evidence: Evidence) -> Result<u8> {
-        workload::write(&self.dir, &evidence.histories)?;
-        crate::report::save(&self.dir, &evidence)?;
-        crate::report::write(&self.dir, &evidence)?;
-        println!("\n{}", crate::report::summary(&evidence));
-        println!("report     {}", self.dir.join("report.html").display());
-        if !self.journal.failures().is_empty() {
-            bail!("the harness failed: {}", self.journal.failures().join("; "));
-        }
-        Ok(crate::exit_code(&evidence.evaluation.overall))
     }
 
     async fn version(&self) -> Result<String> {

@@ -101,7 +101,7 @@ fn by_class(kinds: &[Arc<dyn Nemesis>]) -> BTreeMap<Class, Vec<&'static str>> {
     classes
 }
 
-fn count(events: &[FaultEvent], names: &[&str], step: FaultStep) -> u64 {
+pub(crate) fn count(events: &[FaultEvent], names: &[&str], step: FaultStep) -> u64 {
     let hits = events
         .iter()
         .filter(|event| event.step == step && names.contains(&event.fault.as_str()));

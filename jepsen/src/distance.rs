@@ -11,7 +11,7 @@ mod place;
 mod region;
 mod session_latency;
 mod staleness;
-mod zones;
+pub(crate) mod zones;
 
 use std::path::PathBuf;
 use std::time::Duration;

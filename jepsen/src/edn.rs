@@ -1,19 +1,59 @@
-//! Writes histories in Jepsen's own format, for Knossos and Elle.
+//! Writes histories in Jepsen's own format. Chat is written as transactions, which Elle can check.
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use checkers::history::{Action, Event, Grant, Kind, Level, View};
 
 /// One map per line, as in Jepsen's `history.edn`.
 pub(crate) fn history(events: &[Event]) -> String {
+    lines(events.iter().map(|it| (it, it.kind, action(&it.action))))
+}
+
+/// Writes conversations as Elle's list-append transactions, with numbers for keys and texts.
+///
+/// That model has only reads of a whole list. Polls are therefore omitted, and a read with `shown_max` messages, which
+/// may be truncated, counts as failed.
+pub(crate) fn list_append(events: &[Event], shown_max: usize) -> String {
+    let mut numbers = BTreeMap::new();
+    let mut number = |text: &String| {
+        let next = numbers.len();
+        numbers.entry(text.clone()).or_insert(next).to_string()
+    };
+    lines(events.iter().filter_map(|event| {
+        let (kind, f, key, value) = match &event.action {
+            Action::Append { key, text, .. } => (event.kind, "append", key, number(text)),
+            Action::ReadLog {
+                key,
+                after: None,
+                from: None,
+                texts,
+            } => match texts {
+                None => (event.kind, "r", key, "nil".into()),
+                Some(texts) if texts.len() >= shown_max => (Kind::Fail, "r", key, "nil".into()),
+                Some(texts) => {
+                    let list: Vec<_> = texts.iter().map(&mut number).collect();
+                    (event.kind, "r", key, format!("[{}]", list.join(" ")))
+                }
+            },
+            _ => return None,
+        };
+        Some((
+            event,
+            kind,
+            ("txn", format!("[[:{f} {} {value}]]", number(key))),
+        ))
+    }))
+}
+
+fn lines<'a>(events: impl Iterator<Item = (&'a Event, Kind, (&'static str, String))>) -> String {
     let mut text = String::new();
-    for event in events {
-        let kind = match event.kind {
+    for (index, (event, kind, (f, value))) in events.enumerate() {
+        let kind = match kind {
             Kind::Invoke => "invoke",
             Kind::Ok => "ok",
             Kind::Fail => "fail",
             Kind::Info => "info",
         };
-        let (f, value) = action(&event.action);
         let error = event
             .error
             .as_ref()
@@ -21,8 +61,7 @@ pub(crate) fn history(events: &[Event]) -> String {
         // Writing into a string cannot fail.
         writeln!(
             text,
-            "{{:index {}, :time {}, :type :{kind}, :process {}, :f :{f}, :value {value}, :node {}{error}}}",
-            event.index,
+            "{{:index {index}, :time {}, :type :{kind}, :process {}, :f :{f}, :value {value}, :node {}{error}}}",
             event.time_ns,
             event.process,
             string(&event.node)
@@ -305,6 +344,43 @@ mod tests {
             history(&[event]),
             "{:index 0, :time 5, :type :invoke, :process 2, :f :add, \
              :value [\"s\" \"a \\\"b\\\"\"], :node \"n1\"}\n"
+        );
+    }
+
+    #[test]
+    fn only_appends_and_whole_reads_become_transactions() {
+        let read = |after: Option<&str>, texts: &[&str]| Action::ReadLog {
+            key: "k".into(),
+            after: after.map(Into::into),
+            from: None,
+            texts: Some(texts.iter().map(|it| (*it).into()).collect()),
+        };
+        let append = Action::Append {
+            key: "k".into(),
+            sender: "s".into(),
+            text: "a".into(),
+        };
+        let actions = [
+            append,
+            read(Some("a"), &[]),
+            read(None, &["a"]),
+            read(None, &["b", "c"]),
+        ];
+        let events = actions.map(|action| Event {
+            index: 9,
+            time_ns: 5,
+            process: 2,
+            kind: Kind::Ok,
+            action,
+            node: "n1".into(),
+            error: None,
+        });
+        assert_eq!(
+            list_append(&events, 2),
+            r#"{:index 0, :time 5, :type :ok, :process 2, :f :txn, :value [[:append 1 0]], :node "n1"}
+{:index 1, :time 5, :type :ok, :process 2, :f :txn, :value [[:r 1 [0]]], :node "n1"}
+{:index 2, :time 5, :type :fail, :process 2, :f :txn, :value [[:r 1 nil]], :node "n1"}
+"#
         );
     }
 

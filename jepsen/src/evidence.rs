@@ -5,9 +5,12 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use checkers::availability::timeline::Timeline;
 use checkers::history::Event;
 use checkers::verdict::Verdict;
 use serde::{Deserialize, Serialize};
+
+use crate::nemesis::journal::Journal;
 
 /// The moment from which all times of a run are counted.
 #[derive(Clone, Copy, Debug)]
@@ -22,6 +25,10 @@ impl RunStart {
     pub(crate) fn elapsed_ns(self) -> u64 {
         u64::try_from(self.0.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
+
+    pub(crate) fn elapsed_ms(self) -> u64 {
+        self.elapsed_ns() / 1_000_000
+    }
 }
 
 /// A whole run.
@@ -32,6 +39,9 @@ pub(crate) struct Evidence {
     pub(crate) faults: Vec<FaultEvent>,
     pub(crate) samples: Vec<Sample>,
     pub(crate) links: Vec<LinkCount>,
+    /// The input of the availability checker, in milliseconds.
+    #[serde(default)]
+    pub(crate) timeline: Timeline,
     /// By workload. Each is saved in a file of its own (`histories/NAME.jsonl`).
     #[serde(default, skip_serializing)]
     pub(crate) histories: BTreeMap<String, Vec<Event>>,
@@ -65,6 +75,21 @@ pub(crate) struct Phase {
     pub(crate) name: String,
     pub(crate) from_ns: u64,
     pub(crate) until_ns: u64,
+}
+
+impl Phase {
+    /// Ends the current phase, which gets this name.
+    pub(crate) fn end(phases: &mut Vec<Self>, name: &str, journal: &Journal) {
+        let from_ns = phases.last().map_or(0, |last| last.until_ns);
+        let until_ns = journal.now_ns();
+        let seconds = (until_ns - from_ns) as f64 / 1e9;
+        journal.print(&format!("phase      {name} took {seconds:.1} s"));
+        phases.push(Self {
+            name: name.to_owned(),
+            from_ns,
+            until_ns,
+        });
+    }
 }
 
 /// One step of a fault.
@@ -131,7 +156,7 @@ pub(crate) struct LinkCount {
 pub(crate) struct Evaluation {
     pub(crate) workloads: Vec<WorkloadResult>,
     /// The harness's own checks: `convergence`, `recount`, `blobs`, `liveness`, `exits`, `corruption`,
-    /// `stderr`, `panics`.
+    /// `stderr`, `panics`, and on request `availability`, `upgrade` and `restore`.
     pub(crate) cluster: Vec<CheckResult>,
     pub(crate) coverage: Vec<Gate>,
     pub(crate) overall: Verdict,

@@ -17,6 +17,7 @@ mod record;
 mod report;
 mod run;
 mod schedule;
+mod selection;
 mod self_test;
 mod target;
 mod workload;
@@ -26,6 +27,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
+use checkers::availability;
 use checkers::verdict::Verdict;
 use clap::{Parser, Subcommand};
 
@@ -41,8 +43,8 @@ struct Cli {
 enum Command {
     /// Starts a cluster, injects faults under load, heals it, and checks the histories.
     Chaos(Box<chaos::Chaos>),
-    /// Checks an existing cluster through its public API, without injecting faults.
-    Run(run::Run),
+    /// Tests an existing cluster through its public API, with your commands as faults.
+    Run(Box<run::Run>),
     /// Starts nodes in three distant zones, and measures latency and consistency.
     Distance(Box<distance::Distance>),
     /// Lists the faults that this machine supports, and why others are unavailable.
@@ -90,6 +92,11 @@ fn again(dir: &std::path::Path, is_evaluated: bool) -> Result<u8> {
     let mut evidence = report::load(dir)?;
     if is_evaluated {
         evidence.evaluation.workloads = workload::evaluate(&evidence.histories);
+        for check in &mut evidence.evaluation.cluster {
+            if check.check == selection::AVAILABILITY {
+                check.verdict = availability::verdict(&availability::measure(&evidence.timeline));
+            }
+        }
         // The overall verdict is computed again from its parts.
         evidence.evaluation.overall = Verdict::Valid;
         evidence.evaluation.overall = report::overall(&evidence);

@@ -1,92 +1,385 @@
-//! `jepsen run`: checks an existing cluster. It injects no faults, but you may kill, pause or disconnect
-//! nodes while it runs.
+//! `jepsen run`: tests a cluster that somebody else deployed, with the fault commands of a [`mod@file`].
+//!
+//! The cluster may have real users. Therefore only one fault is active at a time, the next one waits until every node
+//! serves again, and every way of ending heals the fault.
+mod commands;
+mod file;
+
+use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, ensure};
+use checkers::availability::timeline::{Span, Timeline};
+use checkers::history::Event;
+use checkers::rejections::REJECTED;
 use checkers::verdict::Verdict;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::evidence::{RunStart, WorkloadResult};
+use self::commands::Commands;
+use self::file::FaultFile;
+use crate::evidence::{self, Evaluation, Evidence, FaultEvent, FaultStep, Gate, Phase, RunStart};
+use crate::nemesis::Class;
+use crate::nemesis::journal::Journal;
+use crate::schedule::Planned;
+use crate::selection::Selection;
 use crate::target::Target;
-use crate::workload;
+use crate::workload::accounts::Accounts;
+use crate::workload::{self, Load};
+use crate::world::stall::Probe;
 
-/// How long the last reads are repeated at a node that does not respond.
-const LAST_READS_MAX: Duration = Duration::from_secs(30);
+/// The time limit of the first probes and of the final reads.
+const SERVE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long an `inject` command may continue after Ctrl-C. Killing it might not stop its remote part.
+const INTERRUPT_GRACE: Duration = Duration::from_secs(10);
+/// A probe that takes longer shows that a fault had an effect.
+const SLOW_MS: u64 = 500;
+/// Parts of the errors with which a site's own rules reject valid requests.
+const SITE_RULES: [&str; 4] = ["invitation", "quota", "sent to friends", "contains a word"];
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Run {
-    /// Base URL of a node; repeat it for each node of the cluster.
-    #[arg(long = "node", required = true)]
+    /// A TOML file with the nodes, and the commands that inject and heal faults. See jepsen/examples.
+    #[arg(long, value_name = "FILE", required_unless_present = "nodes")]
+    faults: Option<PathBuf>,
+    /// Base URL of a node, for a run without faults. Repeat it for each node.
+    #[arg(long = "node", value_name = "URL", conflicts_with = "faults")]
     nodes: Vec<String>,
-    /// How long the clients send requests, in seconds.
-    #[arg(long, default_value_t = 30)]
-    seconds: u64,
-    /// Number of clients per workload.
-    #[arg(long, default_value_t = 4)]
-    clients: usize,
-    /// Operations per second across all workloads; 0 means unlimited.
-    #[arg(long, default_value_t = 0.0)]
-    rate: f64,
-    /// Only these workloads. Default: all except moderation, outbox and renditions.
+    /// An invitation code, if the site requires one: `yin invite --uses 1000`.
+    #[arg(long, env = "JEPSEN_INVITE", hide_env_values = true)]
+    invite: Option<String>,
+    /// Apply the longer budgets of the network profile `wan`.
     #[arg(long)]
-    only: Vec<String>,
-    /// The same seed sends the same requests.
-    #[arg(long)]
-    seed: Option<u64>,
-    /// A small video to publish.
-    #[arg(long)]
-    clip: PathBuf,
-    /// Folder for the histories and the verdict.
-    #[arg(long, default_value = "data/jepsen")]
-    out: PathBuf,
+    wan: bool,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+struct Running {
+    run: Run,
+    file: FaultFile,
+    planned: Vec<Planned>,
+    target: Target,
+    dir: PathBuf,
+    log: PathBuf,
+    begun: RunStart,
+    journal: Journal,
+    is_interrupted: watch::Receiver<bool>,
 }
 
 impl Run {
     /// Returns the exit code.
     ///
     /// # Errors
-    /// If the harness fails. That is no verdict.
-    pub(crate) async fn run(&self) -> Result<u8> {
-        if self.clients == 0 || self.seconds == 0 {
-            bail!("need at least one client and one second");
-        }
-        let seed = self.seed.unwrap_or_else(crate::chosen_seed);
-        println!("seed {seed}");
-        std::fs::create_dir_all(&self.out)
-            .with_context(|| format!("creating {}", self.out.display()))?;
-        let clip = std::fs::read(&self.clip)
-            .with_context(|| format!("reading the clip {}", self.clip.display()))?;
-        let nodes = self.nodes.iter().map(|url| (url.clone(), url.clone()));
-        let target = Target::new(nodes.collect())?;
-        let options = workload::Options {
-            seed,
-            clients: self.clients,
-            rate: self.rate,
-            clip,
-            only: self.only.clone(),
-            world: None,
+    /// If the input is invalid, a command fails, or an account remains. That is no verdict.
+    pub(crate) async fn run(self) -> Result<u8> {
+        let file = match &self.faults {
+            Some(path) => FaultFile::read(path)?,
+            None => FaultFile::of_urls(&self.nodes)?,
         };
-        let load = workload::Load::start(target, options, RunStart::now()).await?;
-        tokio::time::sleep(Duration::from_secs(self.seconds)).await;
-        let histories = load.finish(LAST_READS_MAX).await;
-        workload::write(&self.out, &histories)?;
-        self.report(seed, &workload::evaluate(&histories))
+        let (planned, mut options) = (file.plan(&self.selection)?, self.selection.load()?);
+        let nodes = file
+            .nodes
+            .iter()
+            .map(|it| (it.name.clone(), it.url.clone()));
+        let dir = self.selection.create_dir("run-", &planned)?;
+        println!("seed {}", self.selection.seed);
+        let list = dir.join("accounts.txt");
+        let names = std::fs::File::options()
+            .create(true)
+            .append(true)
+            .open(&list);
+        let accounts = Arc::new(Accounts::new(
+            self.invite.clone(),
+            names.context("opening accounts.txt")?,
+        ));
+        options.accounts = accounts.clone();
+        let begun = RunStart::now();
+        let it = Arc::new(Running {
+            run: self,
+            target: Target::new(nodes.collect())?,
+            journal: Journal::new(&dir, begun)?,
+            log: dir.join("commands.log"),
+            is_interrupted: interruptions()?,
+            file,
+            planned,
+            dir,
+            begun,
+        });
+        // In a task, so that the accounts are deleted even after a panic.
+        let tested = tokio::spawn(it.clone().test(options)).await;
+        if let Err(error) = accounts.delete_all(&it.target).await {
+            let list = list.display();
+            it.journal.failure(format!(
+                "{error:#}; run `yin user delete` for each name in {list}"
+            ));
+        } else {
+            it.journal
+                .print("cleanup    no account or video of this run remains");
+        }
+        it.run.selection.conclude(&it.dir, tested??, &it.journal)
+    }
+}
+
+impl Running {
+    async fn test(self: Arc<Self>, options: workload::Options) -> Result<Evidence> {
+        self.preflight().await?;
+        let (stalls, mut phases) = (Probe::start(self.begun), Vec::new());
+        let load = Load::start(self.target.clone(), options, self.begun).await?;
+        Phase::end(&mut phases, "setup", &self.journal);
+        if let Err(error) = self.inject_all(&load).await {
+            self.journal.failure(format!("{error:#}"));
+        }
+        load.stop().await;
+        Phase::end(&mut phases, "main", &self.journal);
+        let is_read = self.unless_interrupted(load.read_all(SERVE_TIMEOUT)).await;
+        Phase::end(&mut phases, "final", &self.journal);
+        let mut histories = load.take_histories();
+        let mut doubts = self.journal.failures();
+        doubts.extend(excuse_site_rules(&mut histories));
+        match is_read {
+            Some(true) => {}
+            Some(false) => doubts.push("not every node responded to the final reads".into()),
+            None => doubts.push("the run was interrupted".into()),
+        }
+        let voters = self.file.nodes.iter().filter(|it| !it.learner);
+        let (selection, reason) = (&self.run.selection, doubts.join("; "));
+        Ok(Evidence {
+            run: evidence::Run {
+                seed: selection.seed,
+                profile: selection.profile_name(),
+                command: selection.command(&self.dir),
+                version: "an existing cluster".into(),
+                mutant: None,
+                nodes: self.file.nodes.iter().map(|it| it.name.clone()).collect(),
+                off: BTreeMap::new(),
+                seconds: selection.seconds,
+            },
+            timeline: Timeline {
+                probes: load.prober.results(),
+                disruptions: self.journal.disruptions(),
+                voters: vec![(0, voters.map(|it| Some(it.name.clone())).collect())],
+                starved: stalls.starved(),
+                is_wan: self.run.wan,
+            },
+            evaluation: Evaluation {
+                workloads: workload::evaluate(&histories),
+                cluster: Vec::new(),
+                coverage: self.gates(),
+                overall: if doubts.is_empty() {
+                    Verdict::Valid
+                } else {
+                    Verdict::Unknown { reason }
+                },
+            },
+            faults: self.journal.events(),
+            samples: Vec::new(),
+            links: Vec::new(),
+            logs: BTreeMap::new(),
+            phases,
+            histories,
+        })
     }
 
-    fn report(&self, seed: u64, evaluated: &[WorkloadResult]) -> Result<u8> {
-        let verdict =
-            serde_json::json!({ "seed": seed, "nodes": self.nodes, "workloads": evaluated });
-        let verdict = serde_json::to_vec_pretty(&verdict)?;
-        std::fs::write(self.out.join("verdict.json"), verdict).context("writing the verdict")?;
-        let mut overall = Verdict::Valid;
-        for one in evaluated {
-            println!(
-                "{:10} {:6} ok {:5} failed {:5} unknown  {:?}",
-                one.workload, one.ok, one.failed, one.unknown, one.verdict
+    /// Checks that the nodes respond, that accounts can be created, and that every fault can be healed.
+    async fn preflight(&self) -> Result<()> {
+        for (index, node) in self.file.nodes.iter().enumerate() {
+            let site = self
+                .target
+                .json(index, self.target.request(index, "GET", "/v1/site"))
+                .await;
+            let site =
+                site.with_context(|| format!("{} is not available at {}", node.name, node.url))?;
+            let mode = &site["registration"];
+            ensure!(
+                mode != "closed",
+                "registration is closed: run `yin config set registration invite`"
             );
-            overall = overall.and(one.verdict.clone());
+            ensure!(
+                mode != "invite" || self.run.invite.is_some(),
+                "this site requires an invitation: run `yin invite --uses 1000`, and pass the code with --invite"
+            );
         }
-        println!("histories and verdict: {}", self.out.display());
-        Ok(crate::exit_code(&overall))
+        let mut checked = std::collections::BTreeSet::new();
+        for planned in &self.planned {
+            let (node, commands) = self.commands(planned);
+            ensure!(
+                !*self.is_interrupted.borrow(),
+                "interrupted before any fault"
+            );
+            if checked.insert((node, &planned.fault)) {
+                let healed = commands.heal_once().await;
+                healed.context(
+                    "no fault was injected, because `heal` must also succeed on a healthy node",
+                )?;
+            }
+        }
+        Ok(())
     }
+
+    async fn inject_all(&self, load: &Load) -> Result<()> {
+        let serves = self
+            .unless_interrupted(load.prober.all_serve(SERVE_TIMEOUT))
+            .await;
+        ensure!(
+            serves != Some(false),
+            "no fault was injected, because not every node serves writes, reads and video"
+        );
+        let mut start = Instant::now();
+        let end = start + Duration::from_secs(self.run.selection.seconds);
+        for (id, planned) in self.planned.iter().enumerate() {
+            let at = start + Duration::from_millis(planned.at_ms);
+            if self.unless_interrupted(sleep_until(at)).await.is_none() {
+                break;
+            }
+            self.inject(id, planned, load).await?;
+            // Slow commands delay the rest of the schedule, instead of shortening its pauses.
+            start += at
+                .elapsed()
+                .saturating_sub(Duration::from_millis(planned.length_ms));
+        }
+        self.unless_interrupted(sleep_until(end)).await;
+        Ok(())
+    }
+
+    /// Injects and heals one fault, and waits for the recovery.
+    async fn inject(&self, id: usize, planned: &Planned, load: &Load) -> Result<()> {
+        let (node, commands) = self.commands(planned);
+        let (fault, targets) = (commands.fault, [commands.node.to_owned()]);
+        let note = |step, detail: &str| {
+            self.journal.note(FaultEvent {
+                time_ns: self.journal.now_ns(),
+                id,
+                fault: planned.fault.clone(),
+                step,
+                targets: targets.to_vec(),
+                detail: detail.into(),
+            });
+        };
+        let (watchdog, from_ms) = (commands.watchdog()?, self.begun.elapsed_ms());
+        note(FaultStep::Installed, &fault.inject);
+        let cancelled = async {
+            self.unless_interrupted(std::future::pending::<()>()).await;
+            sleep(INTERRUPT_GRACE).await;
+        };
+        let injected = commands.inject(&watchdog, cancelled).await;
+        if injected.is_ok() {
+            self.unless_interrupted(sleep(Duration::from_millis(planned.length_ms)))
+                .await;
+        }
+        let healed = commands.heal(watchdog).await;
+        let span = Span::new(from_ms, self.begun.elapsed_ms());
+        self.journal.disrupted(vec![fault.class.disruption(
+            id,
+            &planned.fault,
+            span,
+            &targets,
+        )]);
+        healed?;
+        note(FaultStep::Healed, &fault.heal);
+        injected?;
+        let timeout = Duration::from_secs(fault.timeout_seconds);
+        let serves = self
+            .unless_interrupted(load.prober.all_serve(timeout))
+            .await;
+        let probes = load.prober.since(node, from_ms);
+        let count = probes
+            .iter()
+            .filter(|it| !it.is_ok || it.span.length_ms() > SLOW_MS)
+            .count();
+        if count > 0 {
+            note(
+                FaultStep::Bit,
+                &format!("{count} probes failed or were slow"),
+            );
+        }
+        match serves {
+            Some(false) => Err(anyhow!(
+                "not every node serves {timeout:?} after `{}`: check {}",
+                fault.heal,
+                commands.node
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the affected node's index, and the commands.
+    fn commands(&self, planned: &Planned) -> (usize, Commands<'_>) {
+        let node = usize::try_from(planned.roll % self.file.nodes.len() as u64).expect("an index");
+        let commands = Commands {
+            fault: &self.file.faults[&planned.fault],
+            node: &self.file.nodes[node].name,
+            log: &self.log,
+        };
+        (node, commands)
+    }
+
+    /// A command that should stop a node proves nothing unless clients noticed it.
+    fn gates(&self) -> Vec<Gate> {
+        let events = self.journal.events();
+        let stopping = [Class::Kill, Class::Pause, Class::Partition, Class::Power];
+        let faults = self
+            .file
+            .faults
+            .iter()
+            .filter(|(_, it)| stopping.contains(&it.class));
+        let gates = faults.map(|(name, _)| {
+            let count = |step| crate::coverage::count(&events, &[name], step);
+            Gate {
+                name: format!("{name} with an observed effect"),
+                wanted: count(FaultStep::Installed),
+                seen: count(FaultStep::Bit),
+            }
+        });
+        gates.filter(|it| it.wanted > 0).collect()
+    }
+
+    async fn unless_interrupted<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        let mut is_interrupted = self.is_interrupted.clone();
+        tokio::select! {
+            biased;
+            _ = is_interrupted.wait_for(|it| *it) => None,
+            done = work => Some(done),
+        }
+    }
+}
+
+/// Returns a flag that Ctrl-C, `kill` or a closed terminal sets. From now on, these do not end the process.
+fn interruptions() -> Result<watch::Receiver<bool>> {
+    let (sender, receiver) = watch::channel(false);
+    for kind in [
+        SignalKind::interrupt(),
+        SignalKind::terminate(),
+        SignalKind::hangup(),
+    ] {
+        let (mut signals, sender) = (signal(kind)?, sender.clone());
+        tokio::spawn(async move {
+            while signals.recv().await.is_some() {
+                sender.send_replace(true);
+                eprintln!("interrupted: healing the cluster and deleting the accounts first");
+            }
+        });
+    }
+    Ok(receiver)
+}
+
+/// Turns rejections by [`SITE_RULES`] into ordinary failures, which are no violations. Describes one of them.
+fn excuse_site_rules(histories: &mut BTreeMap<String, Vec<Event>>) -> Option<String> {
+    let mut example = None;
+    for error in histories
+        .values_mut()
+        .flatten()
+        .filter_map(|it| it.error.as_mut())
+    {
+        if error.starts_with(REJECTED) && SITE_RULES.iter().any(|it| error.contains(it)) {
+            error.replace_range(..REJECTED.len(), "");
+            example = Some(format!(
+                "the site's rules rejected requests; relax them, or use --only: {error}"
+            ));
+        }
+    }
+    example
 }

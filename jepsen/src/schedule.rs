@@ -30,6 +30,8 @@ pub(crate) struct Planned {
 pub(crate) const QUIET_MS: u64 = 5_000;
 /// The shortest and the longest period.
 const PERIOD_MS: (u64, u64) = (5_000, 10_000);
+/// The pause between faults that do not overlap: the longest budget for a recovery.
+const REST_MS: u64 = 10_000;
 /// No fault begins in this time before the end.
 const LAST_MS: u64 = 3_000;
 
@@ -76,6 +78,28 @@ pub(crate) fn plan(seed: u64, seconds: u64, kinds: &[Kind]) -> Vec<Planned> {
         at_ms += period;
     }
     planned.sort_by_key(|one| one.at_ms);
+    planned
+}
+
+/// Returns faults that do not overlap, so that each is measured alone. `faults` has their names and lengths in
+/// milliseconds. Each fault gets consecutive rolls, which take `jepsen run` through all nodes.
+pub(crate) fn one_by_one(seed: u64, seconds: u64, faults: &[(&str, u64)]) -> Vec<Planned> {
+    let mut rng = Rng::named(seed, "schedule");
+    let mut faults: Vec<_> = faults.iter().map(|it| (*it, rng.below(1 << 32))).collect();
+    rng.shuffle(&mut faults);
+    let (mut planned, mut at_ms) = (Vec::new(), 0);
+    for &((name, length_ms), roll) in faults.iter().cycle() {
+        if at_ms > 0 && at_ms + length_ms > seconds * 1_000 {
+            break;
+        }
+        planned.push(Planned {
+            at_ms,
+            fault: name.into(),
+            length_ms,
+            roll: roll + (planned.len() / faults.len()) as u64,
+        });
+        at_ms += length_ms + REST_MS;
+    }
     planned
 }
 

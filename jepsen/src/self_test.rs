@@ -73,7 +73,9 @@ impl SelfTest {
         std::fs::create_dir_all(&self.out).context("creating the output folder")?;
         let options = world::Options {
             yin,
+            old_yin: None,
             nodes: 3,
+            voters: 3,
             out: std::fs::canonicalize(&self.out).context("finding the output folder")?,
             config: config::text(Election::Normal),
             zones: Vec::new(),
@@ -105,6 +107,7 @@ impl SelfTest {
             clip,
             only: Vec::new(),
             world: None,
+            accounts: Arc::default(),
         };
         let load = Load::start(Target::new(nodes.collect())?, options, begun).await?;
         Ok(FaultContext {

@@ -258,11 +258,33 @@ impl Target {
     /// Returns a linearizable request with a timeout.
     pub(crate) fn request(&self, node: usize, method: &str, path: &str) -> reqwest::RequestBuilder {
         let timeout = if method == "GET" { READ_MAX } else { WRITE_MAX };
-        let method = method.parse().expect("a standard method");
-        let sent = self
-            .http
-            .request(method, format!("{}{path}", self.url(node)));
+        let sent = self.plain_request(node, method, path);
         sent.timeout(timeout).header(CONSISTENCY, "linearizable")
+    }
+
+    /// Returns a request with the default consistency, and without a timeout.
+    pub(crate) fn plain_request(
+        &self,
+        node: usize,
+        method: &str,
+        path: &str,
+    ) -> reqwest::RequestBuilder {
+        let method = method.parse().expect("a standard method");
+        self.http
+            .request(method, format!("{}{path}", self.url(node)))
+    }
+
+    /// Sends a request to `/v1` that must succeed, and returns its body.
+    pub(crate) async fn json(
+        &self,
+        node: usize,
+        request: reqwest::RequestBuilder,
+    ) -> Result<Value> {
+        let Response { status, body, .. } = self.send(node, request).await?;
+        if status >= 300 {
+            bail!("{status}: {:.300}", String::from_utf8_lossy(&body));
+        }
+        serde_json::from_slice(&body).context("the response is not JSON")
     }
 
     async fn send(&self, node: usize, sent: reqwest::RequestBuilder) -> reqwest::Result<Response> {

@@ -2,6 +2,7 @@
 //!
 //! Read [`Workload`] first, then [`Load`], which runs all workloads at a given rate. Each workload, such as
 //! [`comments`], begins with the guarantee that it tests.
+pub(crate) mod accounts;
 mod blob;
 mod chat;
 mod client;
@@ -15,6 +16,7 @@ mod graph;
 mod marks;
 mod outbox;
 mod pace;
+mod probes;
 mod renditions;
 mod session;
 mod stage;
@@ -57,6 +59,7 @@ pub(crate) struct Options {
     pub(crate) only: Vec<String>,
     /// The cluster, if workloads may administer it. Without it, "all" excludes [`NEEDING_SETUP`].
     pub(crate) world: Option<Arc<World>>,
+    pub(crate) accounts: Arc<accounts::Accounts>,
 }
 
 /// A promise that is tested. All clients of the workload share it and its [`Recorder`].
@@ -114,6 +117,10 @@ const KINDS: &[Kind] = &[
 /// The workloads that need a moderator, a webhook or ffmpeg.
 const NEEDING_SETUP: [&str; 3] = ["moderation", "outbox", "renditions"];
 
+/// The workloads that are not read from a restored backup. Their final reads use positions, streams or deliveries of the
+/// original cluster.
+const NOT_RESTORED: [&str; 3] = ["events", "outbox", "session"];
+
 const fn kind(
     name: &'static str,
     weight: u32,
@@ -130,6 +137,7 @@ const fn kind(
 
 /// The running clients.
 pub(crate) struct Load {
+    pub(crate) prober: Arc<probes::Prober>,
     running: Vec<Running>,
     pace: Pace,
     progress: Progress,
@@ -158,9 +166,10 @@ impl Load {
             kinds.retain(|kind| !NEEDING_SETUP.contains(&kind.name));
         }
         let progress = Progress::default();
-        let stage = WorkloadContext::set(target.clone(), options.seed, options.clip, options.world)
+        let stage = WorkloadContext::set(target.clone(), &options)
             .await
             .context("preparing users and videos")?;
+        let prober = probes::Prober::new(&stage, begun).await?;
         let mut running = Vec::new();
         for kind in &kinds {
             let made = (kind.make)(&stage).await;
@@ -174,6 +183,7 @@ impl Load {
         let pace = Pace::new(weights, options.clients, options.rate);
         let mut clients = JoinSet::new();
         clients.spawn(pace.clone().run());
+        clients.spawn(prober.clone().run(pace.clone()));
         for (workload, one) in running.iter().enumerate() {
             for number in 0..options.clients {
                 let seed = options.seed ^ ((workload * 1_000 + number) as u64) << 32;
@@ -187,6 +197,7 @@ impl Load {
             }
         }
         Ok(Self {
+            prober,
             running,
             pace,
             progress,
@@ -229,21 +240,30 @@ impl Load {
         }
     }
 
-    /// Reads everything from every node, until each has responded or `timeout` has ended. Returns the
-    /// histories. Call it after healing.
-    pub(crate) async fn finish(self, timeout: Duration) -> BTreeMap<String, Vec<Event>> {
-        self.stop().await;
+    /// Reads everything from every node. Returns whether all responded in time. Call it after [`Load::stop`].
+    pub(crate) async fn read_all(&self, timeout: Duration) -> bool {
+        self.read_from(&self.target, &[], timeout).await
+    }
+
+    /// Like [`Load::read_all`], for a cluster that was restored from a backup of the final state.
+    pub(crate) async fn read_restored(&self, target: &Target, timeout: Duration) -> bool {
+        self.read_from(target, &NOT_RESTORED, timeout).await
+    }
+
+    async fn read_from(&self, target: &Target, except: &[&str], timeout: Duration) -> bool {
         let until = Instant::now() + timeout;
         let mut readers = JoinSet::new();
-        for one in &self.running {
-            for node in 0..self.target.node_count() {
-                let client = Client::at(self.target.clone(), one.recorder.clone(), node);
+        for one in self.running.iter().filter(|it| !except.contains(&it.name)) {
+            for node in 0..target.node_count() {
+                let client = Client::at(target.clone(), one.recorder.clone(), node);
                 readers.spawn(last_reads(Arc::clone(&one.workload), client, until));
             }
         }
-        while let Some(ended) = readers.join_next().await {
-            ended.expect("no reader panics");
-        }
+        !readers.join_all().await.contains(&false)
+    }
+
+    /// Returns the histories by workload.
+    pub(crate) fn take_histories(&self) -> BTreeMap<String, Vec<Event>> {
         let histories = self.running.iter();
         histories
             .map(|one| (one.name.to_owned(), one.recorder.take()))
@@ -258,13 +278,14 @@ async fn drive(workload: Arc<dyn Workload>, mut client: Client, pace: Pace, lane
     }
 }
 
-/// Repeats all reads until the node responds to every one.
-async fn last_reads(workload: Arc<dyn Workload>, mut client: Client, until: Instant) {
+/// Repeats all reads until the node responds to every one. Returns false if it has not by `until`.
+async fn last_reads(workload: Arc<dyn Workload>, mut client: Client, until: Instant) -> bool {
     loop {
         let left = until.saturating_duration_since(Instant::now());
         let read = tokio::time::timeout(left, workload.last_reads(&mut client));
         match read.await {
-            Ok(true) | Err(_) => return,
+            Ok(true) => return true,
+            Err(_) => return false,
             Ok(false) => tokio::time::sleep(RETRY_AFTER).await,
         }
     }
@@ -332,8 +353,11 @@ pub(crate) fn write(dir: &Path, histories: &BTreeMap<String, Vec<Event>>) -> Res
     for (name, events) in histories {
         record::write(&dir.join(format!("{name}.jsonl")), events)?;
         let path = dir.join(format!("{name}.edn"));
-        std::fs::write(&path, crate::edn::history(events))
-            .with_context(|| format!("writing {}", path.display()))?;
+        let edn = match name.as_str() {
+            "chat" => crate::edn::list_append(events, chat::SHOWN_MAX),
+            _ => crate::edn::history(events),
+        };
+        std::fs::write(&path, edn).with_context(|| format!("writing {}", path.display()))?;
     }
     Ok(())
 }

@@ -49,19 +49,13 @@ pub(super) async fn evaluate(
         },
         CheckResult {
             check: "blobs".into(),
-            verdict: blobs(world).await,
+            verdict: blobs(&world.node(0)).await,
         },
     ]
 }
 
-/// Looks up every video and cover that the first node's state names. All nodes have applied the
-/// same.
-async fn blobs(world: &World) -> Verdict {
-    let Some(node) = world.nodes().into_iter().next() else {
-        return Verdict::Unknown {
-            reason: "there is no node to query".into(),
-        };
-    };
+/// Looks up every video and cover that a node's state names.
+pub(super) async fn blobs(node: &Node) -> Verdict {
     let report = admin::get_json(&node.data, "verify/blobs", VERIFY).await;
     match report.map(|report| (report["missing_count"].as_u64(), report)) {
         Ok((Some(0), report)) => {
@@ -118,7 +112,7 @@ async fn converged(world: &World) -> Result<(), String> {
     }
 }
 
-async fn recount(node: &Node) -> Verdict {
+pub(super) async fn recount(node: &Node) -> Verdict {
     match differences(node).await {
         Ok((0, _)) => Verdict::Valid,
         Ok((count, reported)) => Verdict::Invalid {

@@ -2,6 +2,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
+use checkers::availability::timeline::Timeline;
 use checkers::history::Event;
 use checkers::verdict::Verdict;
 
@@ -20,6 +21,7 @@ impl Running {
         &self,
         histories: BTreeMap<String, Vec<Event>>,
         samples: Vec<Sample>,
+        timeline: Timeline,
         mut found: Vec<CheckResult>,
     ) -> Result<Evidence> {
         let mutant = std::env::var("YIN_MUTANT").ok();
@@ -40,7 +42,7 @@ impl Running {
         found.push(panics(&logs));
         let (events, links) = (self.journal.events(), self.links());
         let coverage = coverage::gates(&Seen {
-            seconds: self.chaos.seconds,
+            seconds: self.chaos.selection.seconds,
             kinds: &self.faults.kinds,
             planned: &self.faults.planned,
             events: &events,
@@ -49,11 +51,11 @@ impl Running {
             evaluated: &evaluated,
             snapshots_installed: logs.values().map(|log| log.snapshots_installed).sum(),
         });
-        let mut evidence = Evidence {
+        Ok(Evidence {
             run: Run {
-                seed: self.seed,
-                profile: self.chaos.profile_name(),
-                command: self.command(),
+                seed: self.chaos.selection.seed,
+                profile: self.chaos.selection.profile_name(),
+                command: self.chaos.selection.command(&self.dir),
                 version: self.version().await?,
                 mutant,
                 nodes: self
@@ -63,12 +65,13 @@ impl Running {
                     .map(|node| node.name.clone())
                     .collect(),
                 off: self.faults.off.clone(),
-                seconds: self.chaos.seconds,
+                seconds: self.chaos.selection.seconds,
             },
             phases: self.phases.clone(),
             faults: events,
             samples,
             links,
+            timeline,
             histories,
             logs: logs::for_report(&logs),
             evaluation: Evaluation {
@@ -77,9 +80,7 @@ impl Running {
                 coverage,
                 overall: self.harness_failures(),
             },
-        };
-        evidence.evaluation.overall = crate::report::overall(&evidence);
-        Ok(evidence)
+        })
     }
 
     /// A run proves nothing if the harness failed, or if some of its faults were not possible.
@@ -94,6 +95,30 @@ impl Running {
         }
         Verdict::Unknown {
             reason: failures.join("; "),
+        }
+    }
+
+    /// Runs a check. Its error is a violation, unless this machine stalled meanwhile.
+    pub(super) async fn check(
+        &self,
+        name: &str,
+        check: impl Future<Output = Result<Verdict>>,
+    ) -> CheckResult {
+        let from_ns = self.begun.elapsed_ns();
+        let verdict = check.await.unwrap_or_else(|error| {
+            let violation = HarnessViolation {
+                check: "liveness",
+                node: None,
+                reason: format!("{error:#}"),
+                from_ns,
+                until_ns: self.begun.elapsed_ns(),
+            };
+            let stalled_ms = self.probe.worst_ms(from_ns, violation.until_ns);
+            verdict_of(&violation, stalled_ms, self.stall_max_ms())
+        });
+        CheckResult {
+            check: name.into(),
+            verdict,
         }
     }
 

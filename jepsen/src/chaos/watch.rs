@@ -1,4 +1,5 @@
 //! Polls each node's status twice a second for the report, and detects unexpected process exits.
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,22 +19,32 @@ const KEPT_MAX: usize = 3_000_000;
 /// From the last log line of a node that gave up joining. Without a quorum that is correct.
 const EXPECTED_EXITS: [&str; 2] = ["no voter readmitted this node", "joining the cluster"];
 
+/// What the nodes have reported.
+#[derive(Default)]
+pub(super) struct Observed {
+    pub(super) samples: Vec<Sample>,
+    /// Each change of the voters, as the availability checker needs it.
+    pub(super) voters: Vec<(u64, Vec<Option<String>>)>,
+    /// The latest id of each node. It changes when the node loses its data.
+    ids: BTreeMap<String, u64>,
+}
+
 /// It ends with [`Monitor::end`], or when it is dropped.
 pub(super) struct Monitor {
-    samples: Arc<Mutex<Vec<Sample>>>,
+    observed: Arc<Mutex<Observed>>,
     task: JoinHandle<()>,
 }
 
 impl Monitor {
     pub(super) fn start(world: Arc<World>, fault_claims: FaultClaims, journal: Journal) -> Self {
-        let samples = Arc::<Mutex<Vec<Sample>>>::default();
-        let task = tokio::spawn(watch(world, fault_claims, journal, samples.clone()));
-        Self { samples, task }
+        let observed = Arc::<Mutex<Observed>>::default();
+        let task = tokio::spawn(watch(world, fault_claims, journal, observed.clone()));
+        Self { observed, task }
     }
 
-    pub(super) fn end(self) -> Vec<Sample> {
+    pub(super) fn end(self) -> Observed {
         self.task.abort();
-        std::mem::take(&mut *self.samples.lock())
+        std::mem::take(&mut *self.observed.lock())
     }
 }
 
@@ -47,28 +58,48 @@ async fn watch(
     world: Arc<World>,
     fault_claims: FaultClaims,
     journal: Journal,
-    samples: Arc<Mutex<Vec<Sample>>>,
+    observed: Arc<Mutex<Observed>>,
 ) {
     let mut ticks = tokio::time::interval(EVERY);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        look(&world, &samples).await;
+        look(&world, &observed).await;
         ended_by_themselves(&world, &fault_claims, &journal);
     }
 }
 
-async fn look(world: &World, samples: &Mutex<Vec<Sample>>) {
+async fn look(world: &World, observed: &Mutex<Observed>) {
     let time_ns = world.begun.elapsed_ns();
-    let statuses = world.statuses().await.into_iter();
-    let now = statuses.map(|(node, status)| Sample {
+    let statuses = world.statuses().await;
+    let now = statuses.iter().map(|(node, status)| Sample {
         time_ns,
         node: node.name.clone(),
         status: status.as_ref().map(NodeStatus::from),
     });
-    let mut samples = samples.lock();
-    if samples.len() < KEPT_MAX {
-        samples.extend(now);
+    let mut observed = observed.lock();
+    if observed.samples.len() < KEPT_MAX {
+        observed.samples.extend(now);
+    }
+    let statuses = statuses
+        .iter()
+        .filter_map(|(node, it)| Some((node, it.as_ref()?)));
+    observed.ids.extend(
+        statuses
+            .clone()
+            .map(|(node, it)| (node.name.clone(), it.node)),
+    );
+    let leaders = statuses.map(|(_, it)| it).filter(|it| it.role == "leader");
+    if let Some(leader) = leaders.max_by_key(|it| it.term) {
+        let name = |id| Some(observed.ids.iter().find(|(_, it)| *it == id)?.0.clone());
+        let voters: Vec<_> = leader.voters.iter().map(name).collect();
+        if observed
+            .voters
+            .last()
+            .is_none_or(|(_, last)| *last != voters)
+        {
+            observed.voters.push((world.begun.elapsed_ms(), voters));
+        }
     }
 }
 

@@ -56,7 +56,9 @@ impl Region {
     pub(crate) async fn start(environment: Environment, plan: Plan) -> Result<Self> {
         let options = world::Options {
             yin: plan.yin,
+            old_yin: None,
             nodes: plan.nodes,
+            voters: plan.nodes.min(3),
             out: plan.out,
             config: config::far_apart(),
             zones: (0..plan.nodes).map(|node| ZONES[zone_of(node)]).collect(),

@@ -161,7 +161,7 @@ async fn copy_and_go_on(cx: &FaultContext, node: &Node) -> Result<(), InjectionE
 
 /// There are enough voters, all run and have caught up, and `node` is a member that responds.
 /// Returns its id.
-async fn all_are_well(cx: &FaultContext, node: &Node) -> Result<u64, InjectionError> {
+pub(super) async fn all_are_well(cx: &FaultContext, node: &Node) -> Result<u64, InjectionError> {
     let skip =
         |reason: String| InjectionError::Skip(format!("{reason}: another fault could lose data"));
     let statuses = cx.world.statuses().await.into_iter();
@@ -172,7 +172,7 @@ async fn all_are_well(cx: &FaultContext, node: &Node) -> Result<u64, InjectionEr
         .iter()
         .max_by_key(|(_, status)| (status.role == "leader", status.term, status.committed_index));
     let (_, latest) = latest.ok_or_else(|| skip("no node responds".into()))?;
-    if latest.role != "leader" || latest.voters.len() < cx.world.options.nodes.min(3) {
+    if latest.role != "leader" || latest.voters.len() < cx.world.options.voters {
         return Err(skip(
             "there are too few voters, or there is no leader".into(),
         ));

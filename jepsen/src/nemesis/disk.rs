@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use async_trait::async_trait;
+use checkers::availability::budget::FaultKind;
+use checkers::availability::timeline::Disruption;
 use harness::rng::Rng;
 use harness::wait::{self, TIMEOUT};
 use tokio::process::Child;
@@ -115,8 +117,7 @@ struct Traced {
     kind: Kind,
     node: Arc<Node>,
     inject: String,
-    tracer: Child,
-    printed: PathBuf,
+    tracer: Tracer,
     _claim: Claim,
 }
 
@@ -148,6 +149,26 @@ impl Nemesis for Sync {
             Kind::Slow => format!("delay_enter={}", rng.between(20, 400) * 1_000),
             Kind::Error => format!("error=EIO:when={}+", rng.between(1, 20)),
         };
+        let tracer = Tracer::attach(cx, &node, &inject).await?;
+        Ok(Box::new(Traced {
+            kind: self.1,
+            node,
+            inject,
+            tracer,
+            _claim: claim,
+        }))
+    }
+}
+
+/// An `strace` that delays the syncs of a node, or makes them fail.
+pub(super) struct Tracer {
+    tracer: Child,
+    printed: PathBuf,
+}
+
+impl Tracer {
+    /// `inject` is the end of strace's option of that name.
+    pub(super) async fn attach(cx: &FaultContext, node: &Node, inject: &str) -> Result<Self> {
         let printed = cx.world.options.out.join("logs");
         let printed = printed.join(format!("{}.strace", node.name));
         let pid = node.pid().context("it runs")?.as_raw_nonzero().get();
@@ -168,14 +189,19 @@ impl Nemesis for Sync {
         });
         let reached = reached.await;
         reached.with_context(|| format!("strace cannot attach to {}", node.name))?;
-        Ok(Box::new(Traced {
-            kind: self.1,
-            node,
-            inject,
-            tracer,
-            printed,
-            _claim: claim,
-        }))
+        Ok(Self { tracer, printed })
+    }
+
+    /// Returns how often strace has printed `text`.
+    pub(super) fn count(&self, text: &str) -> usize {
+        let printed = std::fs::read_to_string(&self.printed).unwrap_or_default();
+        printed.matches(text).count()
+    }
+
+    pub(super) async fn detach(&mut self) -> Result<()> {
+        // After SIGKILL, the kernel lets all threads of the node continue. After SIGTERM, strace first
+        // waits for each of them. If the node is just ending, both would wait forever.
+        self.tracer.kill().await.context("stopping strace")
     }
 }
 
@@ -196,14 +222,15 @@ impl Fault for Traced {
         format!("fsync and fdatasync: {}", self.inject)
     }
 
+    fn disruptions(&self, mut whole: Disruption) -> Vec<Disruption> {
+        if matches!(self.kind, Kind::Slow) {
+            (whole.kind, whole.down) = (FaultKind::Grey, Vec::new());
+        }
+        vec![whole]
+    }
+
     async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
-        let injected = || {
-            let printed = std::fs::read_to_string(&self.printed).unwrap_or_default();
-            let lines = printed.lines();
-            lines
-                .filter(|line| line.contains("(INJECTED)") || line.contains("(DELAYED)"))
-                .count()
-        };
+        let injected = || self.tracer.count("(INJECTED)") + self.tracer.count("(DELAYED)");
         let count = match injected() {
             // Nothing was synced just now.
             0 => {
@@ -216,9 +243,7 @@ impl Fault for Traced {
     }
 
     async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        // After SIGKILL, the kernel lets all threads of the node continue. After SIGTERM, strace first
-        // waits for each of them. If the node is just ending, both would wait forever.
-        self.tracer.kill().await.context("stopping strace")?;
+        self.tracer.detach().await?;
         match self.kind {
             Kind::Slow => Ok("back to normal".into()),
             Kind::Error => self.start_again(cx).await,

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use checkers::availability::timeline::Disruption;
 use parking_lot::Mutex;
 
 use crate::evidence::{FaultEvent, FaultStep, RunStart};
@@ -18,6 +19,7 @@ pub(crate) struct Journal {
 
 struct Shared {
     events: Vec<FaultEvent>,
+    disruptions: Vec<Disruption>,
     file: File,
     violations: Vec<HarnessViolation>,
     failures: Vec<String>,
@@ -51,6 +53,7 @@ impl Journal {
             begun,
             shared: Arc::new(Mutex::new(Shared {
                 events: Vec::new(),
+                disruptions: Vec::new(),
                 file,
                 violations: Vec::new(),
                 failures: Vec::new(),
@@ -63,16 +66,29 @@ impl Journal {
         self.begun.elapsed_ns()
     }
 
+    /// Prints a line if possible. A closed terminal or pipe must not prevent healing.
+    pub(crate) fn print(&self, line: &str) {
+        drop(writeln!(std::io::stdout(), "{line}"));
+    }
+
+    pub(crate) fn disrupted(&self, disruptions: Vec<Disruption>) {
+        self.shared.lock().disruptions.extend(disruptions);
+    }
+
+    pub(crate) fn disruptions(&self) -> Vec<Disruption> {
+        self.shared.lock().disruptions.clone()
+    }
+
     pub(crate) fn note(&self, event: FaultEvent) {
         if event.step != FaultStep::Bit {
-            println!(
+            self.print(&format!(
                 "{:7.1} s  {:9} {} {} {}",
                 std::time::Duration::from_nanos(event.time_ns).as_secs_f64(),
                 step_name(event.step),
                 event.fault,
                 event.targets.join(","),
                 event.detail
-            );
+            ));
         }
         let mut shared = self.shared.lock();
         let line = serde_json::to_string(&event).expect("an event is JSON");
@@ -97,7 +113,7 @@ impl Journal {
 
     /// The harness failed, so the run proves nothing.
     pub(crate) fn failure(&self, what: String) {
-        println!("failed     {what}");
+        self.print(&format!("failed     {what}"));
         let mut shared = self.shared.lock();
         shared.failures.push(what);
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use async_trait::async_trait;
+use checkers::availability::timeline::{CLIENTS, Disruption};
 use harness::rng::Rng;
 use router::{Count, Link, Member};
 
@@ -58,7 +59,7 @@ impl Nemesis for Links {
         let network = network(cx)?;
         let before = counts(network, &ways);
         for (from, to) in &ways {
-            network.set(*from, *to, link);
+            cx.world.set_link(*from, *to, link);
         }
         Ok(Box::new(Slowed {
             kind: self.1,
@@ -156,6 +157,14 @@ impl Fault for Slowed {
         }
     }
 
+    /// Nodes must cope with these links, unless the bandwidth is too low for the load. The clients' TCP need not.
+    fn disruptions(&self, mut whole: Disruption) -> Vec<Disruption> {
+        if !matches!(self.kind, Kind::Slow) {
+            whole.cut.retain(|(from, _)| from == CLIENTS);
+        }
+        vec![whole]
+    }
+
     async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
         let now = counts(network(cx).ok()?, &self.ways);
         let pairs = now.iter().zip(&self.before);
@@ -167,9 +176,8 @@ impl Fault for Slowed {
     }
 
     async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        let network = network(cx)?;
         for (from, to) in &self.ways {
-            network.set(*from, *to, Link::default());
+            cx.world.set_link(*from, *to, Link::default());
         }
         Ok("links restored".into())
     }

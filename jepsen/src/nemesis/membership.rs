@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use async_trait::async_trait;
+use checkers::availability::budget::FaultKind;
+use checkers::availability::timeline::Disruption;
 use harness::rng::Rng;
 use harness::wait;
 
@@ -229,6 +231,11 @@ impl Fault for Transferred {
 
     fn detail(&self) -> String {
         format!("leadership transferred to node {}", self.to)
+    }
+
+    fn disruptions(&self, mut whole: Disruption) -> Vec<Disruption> {
+        (whole.kind, whole.down) = (FaultKind::Minor, Vec::new());
+        vec![whole]
     }
 
     async fn effect(&mut self, cx: &FaultContext) -> Option<String> {

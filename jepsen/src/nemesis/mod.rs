@@ -7,6 +7,7 @@ mod clock;
 mod corruption;
 mod disk;
 pub(crate) mod fault_claims;
+mod grey;
 pub(crate) mod journal;
 mod links;
 mod membership;
@@ -16,10 +17,13 @@ mod power;
 mod pressure;
 mod process;
 pub(crate) mod runner;
+mod snapshot;
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use checkers::availability::budget::FaultKind;
+use checkers::availability::timeline::{Disruption, Span};
 use harness::rng::Rng;
 
 use crate::workload::Load;
@@ -31,8 +35,12 @@ use journal::Journal;
 /// The fault of class [`Class::Operator`] that needs clocks.
 pub(crate) const CLOCK_LEAP: &str = "operator-clock";
 
+/// Restarts one node with the new binary. It belongs to no profile: `--upgrade-from` adds it to the schedule.
+pub(crate) const UPGRADE: &str = "restart-upgrade";
+
 /// Faults that are chosen and counted together.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub(crate) enum Class {
     Kill,
     Pause,
@@ -47,6 +55,7 @@ pub(crate) enum Class {
     Overload,
     Stderr,
     Operator,
+    Grey,
 }
 
 impl Class {
@@ -65,6 +74,40 @@ impl Class {
             Self::Overload => "overload",
             Self::Stderr => "stderr",
             Self::Operator => "operator",
+            Self::Grey => "grey",
+        }
+    }
+
+    /// Describes a typical fault of this class for the availability checker: its nodes (`n1`) are down, and its links
+    /// (`n1>n2`) are unusable.
+    pub(crate) fn disruption(
+        self,
+        id: usize,
+        name: &str,
+        span: Span,
+        targets: &[String],
+    ) -> Disruption {
+        let kind = match self {
+            Self::Kill | Self::Restart | Self::Power | Self::Disk => FaultKind::Crash,
+            Self::Membership | Self::Stderr | Self::Operator => FaultKind::Crash,
+            Self::Pause => FaultKind::Pause,
+            Self::Partition => FaultKind::Partition,
+            Self::Links => FaultKind::Lossy,
+            Self::Clock => FaultKind::Minor,
+            Self::S3 => FaultKind::Bucket,
+            Self::Overload => FaultKind::Overload,
+            Self::Grey => FaultKind::Grey,
+        };
+        let spares_targets = matches!(self, Self::Clock | Self::S3 | Self::Overload);
+        let targets = targets.iter().filter(|_| !spares_targets);
+        let links = targets.clone().filter_map(|it| it.split_once('>'));
+        Disruption {
+            id,
+            name: name.into(),
+            kind,
+            span,
+            down: targets.filter(|it| !it.contains('>')).cloned().collect(),
+            cut: links.map(|(from, to)| (from.into(), to.into())).collect(),
         }
     }
 }
@@ -126,6 +169,11 @@ pub(crate) trait Fault: Send {
     /// Describes the fault for the report.
     fn detail(&self) -> String;
 
+    /// Corrects what [`Class::disruption`] assumes about the fault. Called after healing.
+    fn disruptions(&self, whole: Disruption) -> Vec<Disruption> {
+        vec![whole]
+    }
+
     /// Describes the visible effect, if there is one.
     async fn effect(&mut self, cx: &FaultContext) -> Option<String>;
 
@@ -146,20 +194,24 @@ pub(crate) fn all() -> Vec<Arc<dyn Nemesis>> {
     all.extend(membership::all());
     all.extend(pressure::all());
     all.extend(operator::all());
+    all.extend(grey::all());
     all
 }
 
 pub(crate) fn named(name: &str) -> Option<Arc<dyn Nemesis>> {
-    all().into_iter().find(|nemesis| nemesis.name() == name)
+    all()
+        .into_iter()
+        .chain([process::upgrade()])
+        .find(|nemesis| nemesis.name() == name)
 }
 
-/// Returns the classes of a profile, or `None` if there is no such profile.
-fn classes(profile: &str) -> Option<Vec<Class>> {
+/// Returns the classes of a profile.
+pub(crate) fn classes(profile: &str) -> anyhow::Result<Vec<Class>> {
     use Class::{
         Clock, Disk, Kill, Links, Membership, Operator, Overload, Partition, Pause, Power, Restart,
         S3, Stderr,
     };
-    Some(match profile {
+    Ok(match profile {
         "none" => vec![],
         "all" => vec![
             Kill, Pause, Restart, Partition, Links, Power, Disk, Clock, S3, Membership, Overload,
@@ -175,11 +227,15 @@ fn classes(profile: &str) -> Option<Vec<Class>> {
         "membership" => vec![Membership],
         "overload" => vec![Overload, Stderr],
         "operator" => vec![Operator],
-        _ => return None,
+        "grey" => vec![Class::Grey],
+        _ => anyhow::bail!(
+            "unknown profile {profile}; choose from {}",
+            PROFILES.join(", ")
+        ),
     })
 }
 
-pub(crate) const PROFILES: [&str; 12] = [
+const PROFILES: [&str; 13] = [
     "all",
     "none",
     "kill",
@@ -192,13 +248,14 @@ pub(crate) const PROFILES: [&str; 12] = [
     "membership",
     "overload",
     "operator",
+    "grey",
 ];
 
 /// Includes those that are not possible here.
-pub(crate) fn of_profile(profile: &str) -> Option<Vec<Arc<dyn Nemesis>>> {
+pub(crate) fn of_profile(profile: &str) -> anyhow::Result<Vec<Arc<dyn Nemesis>>> {
     let classes = classes(profile)?;
     let all = all().into_iter();
-    Some(all.filter(|one| classes.contains(&one.class())).collect())
+    Ok(all.filter(|one| classes.contains(&one.class())).collect())
 }
 
 #[cfg(test)]
@@ -211,7 +268,7 @@ mod tests {
             let kinds = super::of_profile(profile).unwrap();
             assert_eq!(kinds.is_empty(), profile == "none", "{profile}");
         }
-        assert!(super::of_profile("nonsense").is_none());
+        assert!(super::of_profile("nonsense").is_err());
         let all = super::all();
         let names: BTreeSet<_> = all.iter().map(|one| one.name()).collect();
         assert_eq!(names.len(), all.len());

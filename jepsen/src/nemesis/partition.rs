@@ -83,7 +83,7 @@ impl Nemesis for Partition {
         let network = network(cx)?;
         let before = cut_count(network, &ways);
         for (from, to) in &ways {
-            network.set(*from, *to, cut());
+            cx.world.set_link(*from, *to, cut());
         }
         let is_flapping = matches!(self.1, Shape::Flapping);
         let flapping = is_flapping.then(|| tokio::spawn(flap(cx.world.clone(), ways.clone())));
@@ -119,10 +119,8 @@ async fn flap(world: Arc<World>, ways: Vec<DirectedLink>) {
         tokio::time::sleep(FLAP).await;
         is_cut = !is_cut;
         let link = || if is_cut { cut() } else { Link::default() };
-        if let Some(network) = world.net.router() {
-            for (from, to) in &ways {
-                network.set(*from, *to, link());
-            }
+        for (from, to) in &ways {
+            world.set_link(*from, *to, link());
         }
     }
 }
@@ -241,9 +239,8 @@ impl Fault for Partitioned {
             // Cancelled. Waiting ensures that it does not cut the links again.
             drop(flapping.await);
         }
-        let network = network(cx)?;
         for (from, to) in &self.ways {
-            network.set(*from, *to, Link::default());
+            cx.world.set_link(*from, *to, Link::default());
         }
         Ok("links restored".into())
     }

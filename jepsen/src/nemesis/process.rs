@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use async_trait::async_trait;
+use checkers::availability::timeline::{Disruption, Span};
 use harness::rng::Rng;
 use harness::wait;
 use rustix::process::Signal;
@@ -24,6 +25,8 @@ pub(super) enum Targets {
     Leader,
     Majority,
     All,
+    /// The first node that runs the old binary.
+    Old,
 }
 
 /// Chooses and claims nodes that run.
@@ -40,6 +43,10 @@ pub(super) async fn choose(
             vec![leader.ok_or_else(|| InjectionError::Skip("there is no leader".into()))?]
         }
         Targets::All => nodes,
+        Targets::Old => {
+            let old = nodes.into_iter().find(|it| it.is_old());
+            vec![old.ok_or_else(|| InjectionError::Skip("no node runs an old binary".into()))?]
+        }
         Targets::One | Targets::Majority => {
             nodes.truncate(voters);
             rng.shuffle(&mut nodes);
@@ -59,6 +66,33 @@ pub(super) async fn choose(
         ))),
         None => Ok((chosen, claim)),
     }
+}
+
+/// Returns the leader, and the other voters that respond: at least one, in random order.
+pub(super) async fn leader_and_followers(
+    cx: &FaultContext,
+    rng: &mut Rng,
+) -> Result<(Arc<Node>, Vec<Arc<Node>>), InjectionError> {
+    let skip = || InjectionError::Skip("there is no leader with a follower".into());
+    let leader = cx.world.leader().await.ok_or_else(skip)?;
+    let mut followers = Vec::new();
+    for (node, status) in cx.world.statuses().await {
+        if node.name != leader.name && status.is_some_and(|it| it.voters.contains(&it.node)) {
+            followers.push(node);
+        }
+    }
+    rng.shuffle(&mut followers);
+    (!followers.is_empty())
+        .then_some((leader, followers))
+        .ok_or_else(skip)
+}
+
+/// Returns whether a signal has stopped the node's process.
+pub(super) fn is_stopped(node: &Node) -> bool {
+    let path = node
+        .pid()
+        .map(|it| format!("/proc/{}/status", it.as_raw_nonzero()));
+    path.is_some_and(|it| std::fs::read_to_string(it).is_ok_and(|it| it.contains("State:\tT")))
 }
 
 pub(super) fn names(nodes: &[Arc<Node>]) -> Vec<String> {
@@ -186,15 +220,9 @@ impl Fault for Paused {
     }
 
     async fn effect(&mut self, _: &FaultContext) -> Option<String> {
-        let is_stopped = |node: &Arc<Node>| {
-            let pid = node.pid()?.as_raw_nonzero();
-            let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-            let state = status.lines().find(|line| line.starts_with("State:"))?;
-            state.contains('T').then_some(())
-        };
         let stopped = wait::within(Duration::from_secs(2), || async {
             let mut nodes = self.nodes.iter();
-            nodes.all(|node| is_stopped(node).is_some()).then_some(())
+            nodes.all(|node| is_stopped(node)).then_some(())
         });
         stopped.await?;
         for node in &self.nodes {
@@ -221,14 +249,17 @@ enum Round {
     Once,
     Rolling,
     Storm,
+    /// One node that still runs the old binary.
+    Upgrade,
 }
 
 /// The restarts run in a task; healing waits for it.
 struct Restarting {
     nodes: Vec<Arc<Node>>,
     detail: &'static str,
-    work: tokio::task::JoinHandle<Result<usize>>,
-    done: Option<usize>,
+    work: tokio::task::JoinHandle<Result<Vec<Span>>>,
+    /// The time of each restart.
+    done: Option<Vec<Span>>,
     _claim: Claim,
 }
 
@@ -254,11 +285,19 @@ impl Nemesis for Restart {
         let who = match self.1 {
             Round::Once | Round::Storm => [Targets::One, Targets::Leader][rng.index(2)],
             Round::Rolling => Targets::All,
+            Round::Upgrade => Targets::Old,
         };
         let (nodes, claim) = choose(cx, who, rng).await?;
         let (its, cx) = (nodes.clone(), cx.clone());
         let (detail, work) = match self.1 {
             Round::Once => ("SIGTERM and restart", tokio::spawn(restart(its, cx))),
+            Round::Upgrade => {
+                nodes[0].set_old(false);
+                (
+                    "SIGTERM and restart with the new binary",
+                    tokio::spawn(restart(its, cx)),
+                )
+            }
             Round::Rolling => (
                 "rolling restart with SIGTERM",
                 tokio::spawn(restart(its, cx)),
@@ -282,15 +321,18 @@ impl Nemesis for Restart {
 }
 
 /// Restarts one node after the other. Of several, each must be ready before the next one stops.
-async fn restart(nodes: Vec<Arc<Node>>, cx: FaultContext) -> Result<usize> {
+async fn restart(nodes: Vec<Arc<Node>>, cx: FaultContext) -> Result<Vec<Span>> {
+    let mut done = Vec::new();
     for node in &nodes {
+        let from_ms = cx.world.begun.elapsed_ms();
         node.terminate(STOP_TIMEOUT).await?;
         node.start(&cx.world)?;
+        done.push(Span::new(from_ms, cx.world.begun.elapsed_ms()));
         if nodes.len() > 1 {
             node.ready(READY_TIMEOUT).await?;
         }
     }
-    Ok(nodes.len())
+    Ok(done)
 }
 
 /// Kills each node while it starts.
@@ -299,13 +341,14 @@ async fn storm(
     cx: FaultContext,
     rounds: u64,
     mut rng: Rng,
-) -> Result<usize> {
-    let mut done = 0;
+) -> Result<Vec<Span>> {
+    let mut done = Vec::new();
     for _ in 0..rounds {
         for node in &nodes {
+            let from_ms = cx.world.begun.elapsed_ms();
             node.kill().await?;
             node.start(&cx.world)?;
-            done += 1;
+            done.push(Span::new(from_ms, cx.world.begun.elapsed_ms()));
         }
         tokio::time::sleep(Duration::from_millis(rng.between(20, 800))).await;
     }
@@ -322,10 +365,23 @@ impl Fault for Restarting {
         self.detail.into()
     }
 
+    /// Each node is down only during its own restarts.
+    fn disruptions(&self, whole: Disruption) -> Vec<Disruption> {
+        let Some(done) = &self.done else {
+            return vec![whole];
+        };
+        let each = done.iter().zip(self.nodes.iter().cycle());
+        let each = each.map(|(span, node)| Disruption {
+            span: *span,
+            down: vec![node.name.clone()],
+            ..whole.clone()
+        });
+        each.collect()
+    }
+
     async fn effect(&mut self, _: &FaultContext) -> Option<String> {
         let done = (&mut self.work).await.ok()?.ok()?;
-        self.done = Some(done);
-        Some(format!("{done} times"))
+        Some(format!("{} times", self.done.insert(done).len()))
     }
 
     async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
@@ -339,6 +395,10 @@ impl Fault for Restarting {
         }
         Ok("all running".into())
     }
+}
+
+pub(super) fn upgrade() -> Arc<dyn Nemesis> {
+    Arc::new(Restart(super::UPGRADE, Round::Upgrade))
 }
 
 pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {

@@ -2,6 +2,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use checkers::availability::timeline::Span;
 use harness::rng::Rng;
 use harness::wait;
 use tokio::sync::watch;
@@ -69,8 +70,8 @@ impl Runner {
             fault: nemesis.name(),
             targets: Vec::new(),
         };
-        let mut fault = match self.install(nemesis, planned).await {
-            Ok(fault) => fault,
+        let (mut fault, from_ms) = match self.install(nemesis, planned).await {
+            Ok(installed) => installed,
             Err(InjectionError::Skip(reason)) => {
                 return steps.note(journal.now_ns(), FaultStep::Skipped, reason);
             }
@@ -95,6 +96,11 @@ impl Runner {
                 steps.not_healed(nemesis.class(), &error)
             }
         };
+        let span = Span::new(from_ms, self.cx.world.begun.elapsed_ms());
+        let whole = nemesis
+            .class()
+            .disruption(id, steps.fault, span, &steps.targets);
+        journal.disrupted(fault.disruptions(whole));
         drop(fault);
         let detail = match self.recovered(healed_ns).await {
             Some(after) => format!("{detail}; first write {} ms later", after.as_millis()),
@@ -104,21 +110,23 @@ impl Runner {
     }
 
     /// Tries again for some seconds while the fault makes no sense, for example because another one
-    /// is at the same node.
+    /// is at the same node. An upgrade waits as long as necessary. Also returns when the last attempt began.
     async fn install(
         &mut self,
         nemesis: &dyn Nemesis,
         planned: &Planned,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
+    ) -> Result<(Box<dyn Fault>, u64), InjectionError> {
         let until = tokio::time::Instant::now() + INSTALL_TIMEOUT;
         loop {
             // The same numbers each time, so that the choices follow from the plan alone.
             let mut rng = Rng::new(planned.roll);
+            let from_ms = self.cx.world.begun.elapsed_ms();
             let rejection = match nemesis.install(&self.cx, &mut rng).await {
                 Err(InjectionError::Skip(reason)) => InjectionError::Skip(reason),
-                installed_or_failed => return installed_or_failed,
+                installed_or_failed => return Ok((installed_or_failed?, from_ms)),
             };
-            if tokio::time::Instant::now() >= until || *self.is_ending.borrow() {
+            let is_late = tokio::time::Instant::now() >= until && nemesis.name() != super::UPGRADE;
+            if is_late || *self.is_ending.borrow() {
                 return Err(rejection);
             }
             self.wait(TRY_AGAIN_AFTER).await;

@@ -1,11 +1,10 @@
 //! Combines the events of each fault: its start and end, whether it took effect, and its impact.
 use std::collections::BTreeMap;
 
-use super::outages::{Gap, Recovery, Writes};
-use crate::evidence::{FaultEvent, FaultStep};
+use checkers::availability::{Measure, Series};
 
-/// A gap that begins later after the end of a fault is not its effect.
-const AFTERMATH_NS: u64 = 10_000_000_000;
+use super::availability::NS_PER_MS;
+use crate::evidence::{FaultEvent, FaultStep};
 
 /// The part of the system that a fault acts on. It decides the colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,6 +63,7 @@ impl Family {
                     "dup",
                     "reorder",
                     "bandwidth",
+                    "throttle",
                     "slow",
                     "isolate",
                     "bridge",
@@ -128,9 +128,7 @@ pub(super) struct Fault<'a> {
     pub(super) effects: Vec<(u64, &'a str)>,
     /// How it ended.
     pub(super) end_detail: &'a str,
-    /// `None`: it did not end.
-    pub(super) recovery: Option<Recovery>,
-    /// The longest time without a successful write that it may have caused.
+    /// The longest gap that was charged to it, without exempt time.
     pub(super) longest_gap_ns: u64,
 }
 
@@ -150,7 +148,7 @@ impl Fault<'_> {
 }
 
 /// In order of time.
-pub(super) fn of<'a>(events: &'a [FaultEvent], writes: &Writes, gaps: &[Gap]) -> Vec<Fault<'a>> {
+pub(super) fn of<'a>(events: &'a [FaultEvent], series: &[Series<'_>]) -> Vec<Fault<'a>> {
     let mut by_id: BTreeMap<usize, Fault<'a>> = BTreeMap::new();
     for event in events {
         let fault = by_id.entry(event.id).or_insert_with(|| Fault {
@@ -164,7 +162,6 @@ pub(super) fn of<'a>(events: &'a [FaultEvent], writes: &Writes, gaps: &[Gap]) ->
             detail: "",
             effects: Vec::new(),
             end_detail: "",
-            recovery: None,
             longest_gap_ns: 0,
         });
         note(fault, event);
@@ -172,7 +169,7 @@ pub(super) fn of<'a>(events: &'a [FaultEvent], writes: &Writes, gaps: &[Gap]) ->
     let mut faults: Vec<Fault<'a>> = by_id.into_values().collect();
     faults.sort_by_key(|fault| (fault.from_ns, fault.id));
     for fault in &mut faults {
-        measure(fault, writes, gaps);
+        measure(fault, series);
     }
     faults
 }
@@ -196,20 +193,11 @@ fn note<'a>(fault: &mut Fault<'a>, event: &'a FaultEvent) {
     }
 }
 
-fn measure(fault: &mut Fault<'_>, writes: &Writes, gaps: &[Gap]) {
-    if !fault.is_installed {
-        return;
-    }
-    fault.recovery = fault.healed_ns.map(|healed| writes.recovery(healed));
-    let after = match fault.recovery {
-        Some(Recovery::After(after)) => after,
-        _ => AFTERMATH_NS,
-    };
-    let until = fault
-        .healed_ns
-        .map_or(u64::MAX, |healed| healed.saturating_add(after));
-    let caused = gaps.iter().map(|gap| gap.within_ns(fault.from_ns, until));
-    fault.longest_gap_ns = caused.max().unwrap_or(0);
+fn measure(fault: &mut Fault<'_>, series: &[Series<'_>]) {
+    let outages = series.iter().flat_map(|it| &it.outages);
+    let gaps = outages.filter(|it| matches!(it.measure, Measure::Gap { budget_ms: Some(_) }));
+    let caused = gaps.filter(|it| it.cause.is_some_and(|cause| cause.id == fault.id));
+    fault.longest_gap_ns = caused.map(|it| it.span.length_ms()).max().unwrap_or(0) * NS_PER_MS;
 }
 
 /// The totals of all faults of one name.
@@ -220,9 +208,6 @@ pub(super) struct Class<'a> {
     pub(super) installed: usize,
     pub(super) effective: usize,
     pub(super) skipped: usize,
-    /// Only if clients tried to write after the end.
-    pub(super) median: Option<Recovery>,
-    pub(super) worst: Option<Recovery>,
     pub(super) longest_gap_ns: u64,
 }
 
@@ -241,12 +226,6 @@ pub(super) fn classes<'a>(faults: &[Fault<'a>]) -> Vec<Class<'a>> {
 
 fn class<'a>(family: Family, name: &'a str, faults: &[&Fault<'a>]) -> Class<'a> {
     let installed = faults.iter().filter(|fault| fault.is_installed);
-    let mut recoveries: Vec<Recovery> = faults
-        .iter()
-        .filter_map(|fault| fault.recovery)
-        .filter(|recovery| *recovery != Recovery::Untried)
-        .collect();
-    recoveries.sort_unstable();
     let gaps = faults.iter().map(|fault| fault.longest_gap_ns);
     Class {
         name,
@@ -254,8 +233,6 @@ fn class<'a>(family: Family, name: &'a str, faults: &[&Fault<'a>]) -> Class<'a> 
         effective: installed.clone().filter(|fault| fault.has_bitten()).count(),
         skipped: faults.iter().filter(|fault| !fault.is_installed).count(),
         installed: installed.count(),
-        median: recoveries.get(recoveries.len() / 2).copied(),
-        worst: recoveries.last().copied(),
         longest_gap_ns: gaps.max().unwrap_or(0),
     }
 }
@@ -303,16 +280,13 @@ mod tests {
             event(20, FaultStep::Bit, "state T"),
             event(30, FaultStep::Healed, "continued"),
         ];
-        let faults = of(&events, &Writes::of(&[], 40), &[]);
+        let faults = of(&events, &[]);
         let [fault] = faults.as_slice() else {
             panic!("{faults:?}");
         };
         assert_eq!((fault.from_ns, fault.healed_ns), (10, Some(30)));
         assert_eq!(fault.effects, vec![(20, "state T")]);
-        // No client wrote.
-        assert_eq!(fault.recovery, Some(Recovery::Untried));
         let classes = classes(&faults);
         assert_eq!((classes[0].installed, classes[0].effective), (1, 1));
-        assert_eq!(classes[0].worst, None);
     }
 }

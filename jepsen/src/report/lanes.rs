@@ -12,14 +12,14 @@ const TITLES_MAX: usize = 2_000;
 const SAMPLE_VALID_NS: u64 = 5_000_000_000;
 
 /// Returns a chart that consists of lanes.
-fn chart(id: &str, title: &str, note: &str, legend: &str, lanes: &str) -> String {
+pub(super) fn chart(id: &str, title: &str, note: &str, legend: &str, lanes: &str) -> String {
     format!(
         "<figure class=\"chart lanes\" id=\"{id}\"><figcaption><b>{title}</b> <span class=\"note\">{note}</span>{legend}</figcaption>\n\
          {lanes}</figure>\n"
     )
 }
 
-fn lane(name: &str, class: &str, bars: &str) -> String {
+pub(super) fn lane(name: &str, class: &str, bars: &str) -> String {
     let name = escape(name);
     format!(
         "<div class=\"row lane {class}\"><div class=\"gutter\" title=\"{name}\">{name}</div><div class=\"field\">{bars}</div></div>\n"
@@ -155,10 +155,7 @@ fn node_keys(view: &View<'_>) -> Vec<(String, String)> {
         ("silent", "does not respond"),
     ];
     let keys = keys.into_iter().filter(|(class, _)| is_seen(class));
-    let always = [
-        ("election-key", "leader change"),
-        ("gap-key", "no write succeeded for more than 1 s"),
-    ];
+    let always = [("election-key", "leader change")];
     keys.chain(always)
         .map(|(class, name)| (class.to_owned(), name.to_owned()))
         .collect()

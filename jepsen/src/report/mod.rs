@@ -1,13 +1,14 @@
 //! Writes the report of a run: `report.html` for a reader and `verdict.json` for a program.
 //!
 //! The only input is an [`Evidence`], so reports of old runs can be regenerated. `view` computes the data
-//! once, using `operations`, `outages` and `faults`; charts and tables only render it. All untrusted text
+//! once, using `operations`, `leaders` and `faults`; charts and tables only render it. All untrusted text
 //! goes through `text::escape`.
+mod availability;
 mod curves;
 mod faults;
 mod lanes;
+mod leaders;
 mod operations;
-mod outages;
 mod page;
 mod plot;
 mod rates;

@@ -5,7 +5,7 @@ use super::operations::Operation;
 use super::scale::ms;
 use super::text::{clip, count, duration, escape, minutes, number, targets};
 use super::view::View;
-use super::{curves, lanes, plot, rates, scatter, tables, verdict, violation};
+use super::{availability, curves, lanes, plot, rates, scatter, tables, verdict, violation};
 
 const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = include_str!("page.js");
@@ -21,6 +21,7 @@ pub(super) fn draw(view: &View<'_>) -> String {
         head(view),
         evaluation(view),
         offences(view),
+        availability::section(view),
         charts(view),
         consequences(view),
         tables::errors(view),
@@ -70,13 +71,16 @@ fn head(view: &View<'_>) -> String {
             escape(mutant)
         )
     });
+    let (rating, outages) = availability::headline(view);
     format!(
         "<header class=\"{word}\"><h1><span class=\"sign\">{sign}</span>{headline}</h1>\n\
-         <p class=\"ground\">{machine}</p>\n{mutant}{reasons}{numbers}\
+         <p class=\"ground\">{machine}</p>\n{mutant}{reasons}\
+         <p><a class=\"badge {rating}\" href=\"#availability\">Availability</a> {outages}</p>\n{numbers}\
          <p class=\"repeat\">Reproduce: <code id=\"command\">{command}</code> <button type=\"button\" id=\"copy\" hidden>copy</button></p>\n</header>\n<main>\n",
         word = verdict::word(&evaluated),
         headline = verdict::headline(&evaluated),
         machine = escape(&verdict::environment(view)),
+        outages = escape(&outages),
         numbers = numbers(view),
         command = escape(&run.command),
     )
@@ -87,8 +91,7 @@ fn numbers(view: &View<'_>) -> String {
     let tally = view.tally;
     let share = tally.ok as f64 * 100.0 / tally.all().max(1) as f64;
     let effective = view.installed().filter(|fault| fault.has_bitten()).count();
-    let longest = view.gaps.iter().map(|gap| gap.length_ns()).max();
-    let worst = view.installed().filter_map(|fault| fault.recovery).max();
+    let longest_ms = view.availability.iter().map(|it| it.longest_gap_ms).max();
     let timed = timed(view);
     let mut ok: Vec<u64> = scatter::pieces(&timed, view.end_ns).1.concat();
     ok.sort_unstable();
@@ -121,16 +124,14 @@ fn numbers(view: &View<'_>) -> String {
             format!("median latency of successes, p99 {}", quantile(99)),
         ),
         (
-            longest.map_or_else(|| "none".into(), duration),
-            format!("longest gap without a write, {} over 1 s", view.gaps.len()),
-        ),
-        (
-            verdict::recovery(worst),
-            "slowest recovery after a fault".into(),
+            longest_ms.map_or("–".into(), |ms| duration(ms * availability::NS_PER_MS)),
+            "longest gap at a node that was not exempt".into(),
         ),
     ];
     let numbers: String = numbers
         .iter()
+        // `jepsen run` cannot see which node leads.
+        .filter(|(_, what)| what != "leader changes" || !view.evidence.samples.is_empty())
         .map(|(number, what)| {
             format!(
                 "<div><b>{}</b><span>{}</span></div>",
@@ -184,29 +185,25 @@ fn charts(view: &View<'_>) -> String {
     format!(
         "<section id=\"charts\" style=\"--from:0;--span:{}\"><h2>Faults and their effects</h2>\n\
          <p class=\"quiet hint\" hidden>Drag across a chart to zoom in; double-click, or “whole run”, to zoom out. Times are m:ss since the run began.</p>\n\
-         {}{}{}{}{plots}<div id=\"readout\" hidden></div></section>\n",
+         {}{}{}{}{}{plots}<div id=\"readout\" hidden></div></section>\n",
         ms(view.end_ns),
         plot::shared(view),
         plot::axis(view),
         lanes::faults(view),
+        availability::lanes(view),
         lanes::nodes(view),
     )
 }
 
 fn consequences(view: &View<'_>) -> String {
     if view.faults.is_empty() {
-        return format!(
-            "<section id=\"gaps\"><h2>Availability</h2>\n{}</section>\n",
-            tables::gaps(view)
-        );
+        return String::new();
     }
     format!(
         "<section id=\"classes\"><h2>Impact by kind of fault</h2>\n\
-         <p class=\"quiet\">Recovery time runs from the end of a fault until a write succeeded anywhere; another fault may have been active. A gap is a period of more than 1 s in which clients tried to write and none succeeded.</p>\n{}</section>\n\
-         <section id=\"gaps\"><h2>Availability gaps</h2>\n{}</section>\n\
+         <p class=\"quiet\">The longest gap is that of any node and service, excluding exempt time.</p>\n{}</section>\n\
          <section id=\"faults\"><h2>All faults</h2>\n{}</section>\n",
         tables::classes_table(view),
-        tables::gaps(view),
         tables::faults(view)
     )
 }

@@ -74,7 +74,7 @@ pub(super) fn place(from_ns: u64, until_ns: u64) -> String {
     format!("--t:{from};--d:{length}")
 }
 
-/// What all charts share, defined once: bands of faults, phases, leader changes and gaps.
+/// What all charts share, defined once: bands of faults, phases and leader changes.
 pub(super) fn shared(view: &View<'_>) -> String {
     let bands: String = view
         .installed()
@@ -106,18 +106,10 @@ pub(super) fn shared(view: &View<'_>) -> String {
             format!("<path class=\"election\" d=\"M{x} 0V999\"><title>{node} leads, term {term}</title></path>")
         })
         .collect();
-    let gaps: String = view
-        .gaps
-        .iter()
-        .map(|gap| {
-            let (x, width) = (ms(gap.from_ns), ms(gap.length_ns()));
-            format!("<rect class=\"gap\" x=\"{x}\" y=\"0\" width=\"{width}\" height=\"5\"/>")
-        })
-        .collect();
     format!(
         "<svg class=\"shared\" width=\"0\" height=\"0\" aria-hidden=\"true\"><defs>\
          <g id=\"bands\">{bands}</g><g id=\"ticks\">{ticks}</g>\
-         <g id=\"events\">{phases}{leader_changes}{gaps}</g></defs></svg>\n"
+         <g id=\"events\">{phases}{leader_changes}</g></defs></svg>\n"
     )
 }
 

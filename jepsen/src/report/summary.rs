@@ -1,12 +1,16 @@
 //! Prints a short summary of the run to the terminal.
+use checkers::availability::Rating;
+
+use super::availability;
 use super::faults::classes;
 use super::tables::gap_length;
-use super::text::{clip, count, duration, number};
+use super::text::{clip, count, number};
 use super::verdict;
 use super::view::View;
 
 /// How many reasons are printed. The page has all of them.
 const REASONS_MAX: usize = 8;
+const OUTAGES_MAX: usize = 24;
 const WIDTH: usize = 150;
 
 pub(super) fn draw(view: &View<'_>) -> String {
@@ -32,6 +36,7 @@ pub(super) fn draw(view: &View<'_>) -> String {
     text.push_str(&workloads(view));
     text.push_str(&faults(view));
     text.push_str(&cluster(view));
+    text.push_str(&outages(view));
     if let Some(mutant) = &evidence.run.mutant {
         text.push_str(&format!("mutant: {}\n", line(mutant)));
     }
@@ -81,20 +86,35 @@ fn faults(view: &View<'_>) -> String {
         return "\nno fault was injected\n".into();
     }
     let mut text = format!(
-        "\n{:26} {:>5} {:>5} {:>7}  {:>9} {:>9}  {:>11}\n",
-        "fault", "done", "seen", "skipped", "recovered", "worst", "longest gap"
+        "\n{:26} {:>5} {:>5} {:>7}  {:>11}\n",
+        "fault", "done", "seen", "skipped", "longest gap"
     );
     for class in classes(&view.faults) {
         text.push_str(&format!(
-            "{:26} {:>5} {:>5} {:>7}  {:>9} {:>9}  {:>11}\n",
+            "{:26} {:>5} {:>5} {:>7}  {:>11}\n",
             line(class.name),
             class.installed,
             class.effective,
             class.skipped,
-            verdict::recovery(class.median),
-            verdict::recovery(class.worst),
             gap_length(class.longest_gap_ns),
         ));
+    }
+    text
+}
+
+fn outages(view: &View<'_>) -> String {
+    let mut text = format!(
+        "\navailability: {}\n",
+        line(&availability::headline(view).1)
+    );
+    let mut outages = availability::outages(view);
+    outages.retain(|it| it.rating != Rating::Exempt);
+    for it in outages.iter().take(OUTAGES_MAX) {
+        let rating = availability::style(it.rating).1;
+        text.push_str(&format!("  {rating:13}  {}\n", line(&it.to_string())));
+    }
+    if outages.len() > OUTAGES_MAX {
+        text.push_str("  and more in the report\n");
     }
     text
 }
@@ -107,14 +127,14 @@ fn cluster(view: &View<'_>) -> String {
         text.push_str(&format!("{check:26} {word}\n"));
     }
     let green = evaluation.coverage.iter().filter(|gate| gate.is_green());
-    let longest = view.gaps.iter().map(|gap| gap.length_ns()).max();
     text.push_str(&format!(
-        "coverage gates {} of {} green · {} · {} without a write for more than 1 s{}\n",
+        "coverage gates {} of {} green · {}\n",
         green.count(),
         evaluation.coverage.len(),
-        count(view.leader_changes() as u64, "leader change"),
-        count(view.gaps.len() as u64, "time"),
-        longest.map_or_else(String::new, |ns| format!(", the longest {}", duration(ns))),
+        match view.evidence.samples.is_empty() {
+            true => "leader not observed".into(),
+            false => count(view.leader_changes() as u64, "leader change"),
+        },
     ));
     text
 }

@@ -76,6 +76,7 @@ impl Plan {
             samples: self.samples(&nodes, &outages),
             links: links(&mut rng, &nodes),
             logs: logs(&nodes),
+            timeline: Default::default(),
             faults,
             histories,
             evaluation,

@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 use checkers::verdict::Verdict;
 
 use super::faults::{Fault, classes};
-use super::outages::{Gap, Recovery, phase_at};
 use super::text::{clip, duration, escape, message, moment, number, targets};
 use super::verdict;
 use super::view::View;
 use crate::evidence::{Gate, LinkCount};
 
-/// Rows of faults and of gaps. `nemesis.jsonl` has all faults.
+/// Rows of faults. `nemesis.jsonl` has all faults.
 const ROWS_MAX: usize = 1_000;
 /// Characters of a foreign text.
 const WORDS_MAX: usize = 600;
@@ -19,7 +18,7 @@ const ERRORS_MAX: usize = 15;
 const LOG_LINES_MAX: usize = 300;
 const LOG_LINE_MAX: usize = 1_000;
 
-fn table(class: &str, heads: &[&str], rows: &str) -> String {
+pub(super) fn table(class: &str, heads: &[&str], rows: &str) -> String {
     let heads: String = heads
         .iter()
         .map(|head| format!("<th scope=\"col\">{}</th>", escape(head)))
@@ -111,15 +110,12 @@ pub(super) fn classes_table(view: &View<'_>) -> String {
         .map(|class| {
             let toothless = if class.effective < class.installed { " class=\"n warn\"" } else { " class=\"n\"" };
             format!(
-                "<tr><th scope=\"row\"><i class=\"key {}\"></i>{}</th><td class=\"n\">{}</td><td{toothless}>{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td><td class=\"n{}\">{}</td><td class=\"n\">{}</td></tr>\n",
+                "<tr><th scope=\"row\"><i class=\"key {}\"></i>{}</th><td class=\"n\">{}</td><td{toothless}>{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td></tr>\n",
                 class.family.class(),
                 escape(class.name),
                 class.installed,
                 class.effective,
                 class.skipped,
-                verdict::recovery(class.median),
-                if class.worst == Some(Recovery::Never) { " warn" } else { "" },
-                verdict::recovery(class.worst),
                 gap_length(class.longest_gap_ns),
             )
         })
@@ -129,8 +125,6 @@ pub(super) fn classes_table(view: &View<'_>) -> String {
         "done",
         "effect observed",
         "skipped",
-        "median recovery time",
-        "worst",
         "longest gap",
     ];
     table("classes", &heads, &rows)
@@ -155,7 +149,6 @@ pub(super) fn faults(view: &View<'_>) -> String {
         "targets",
         "action",
         "observed effect",
-        "recovery time",
         "longest gap",
     ];
     let left_out = view.faults.len().saturating_sub(ROWS_MAX);
@@ -177,13 +170,10 @@ fn fault_row(fault: &Fault<'_>, view: &View<'_>) -> String {
         (true, true) => "<span class=\"warn\">no effect observed</span>".to_owned(),
         (true, false) => escape(&clip(&effects.join("; "), WORDS_MAX)),
     };
-    let (length, recovery) = if !fault.is_installed {
-        ("–".to_owned(), "–".to_owned())
-    } else if fault.healed_ns.is_none() {
-        ("to the end".to_owned(), "–".to_owned())
-    } else {
-        let length = fault.until_ns(view.end_ns) - fault.from_ns;
-        (duration(length), verdict::recovery(fault.recovery))
+    let length = match fault.healed_ns {
+        _ if !fault.is_installed => "–".to_owned(),
+        None => "to the end".to_owned(),
+        Some(_) => duration(fault.until_ns(view.end_ns) - fault.from_ns),
     };
     let done = [fault.detail, fault.end_detail].map(|words| clip(words, WORDS_MAX));
     let done: Vec<String> = done
@@ -194,7 +184,7 @@ fn fault_row(fault: &Fault<'_>, view: &View<'_>) -> String {
     format!(
         "<tr id=\"fault-{id}\" data-from=\"{from}\" data-until=\"{until}\"><td class=\"n\"><a href=\"#charts\" class=\"go\">{at}</a></td>\
          <td class=\"n\">{length}</td><th scope=\"row\"><i class=\"key {family}\"></i>{name}</th><td>{targets}</td>\
-         <td>{done}</td><td>{effect}</td><td class=\"n\">{recovery}</td><td class=\"n\">{gap}</td></tr>\n",
+         <td>{done}</td><td>{effect}</td><td class=\"n\">{gap}</td></tr>\n",
         id = fault.id,
         from = super::scale::ms(fault.from_ns),
         until = super::scale::ms(fault.until_ns(view.end_ns)),
@@ -204,49 +194,6 @@ fn fault_row(fault: &Fault<'_>, view: &View<'_>) -> String {
         targets = escape(&targets(fault.targets)),
         done = done.join(" → "),
         gap = gap_length(fault.longest_gap_ns),
-    )
-}
-
-/// The longest first, with the faults in effect at that time.
-pub(super) fn gaps(view: &View<'_>) -> String {
-    if view.gaps.is_empty() {
-        return "<p class=\"quiet\">Writes never paused for more than a second while clients tried.</p>\n".into();
-    }
-    let mut gaps = view.gaps.clone();
-    gaps.sort_by_key(|gap| std::cmp::Reverse(gap.length_ns()));
-    let rows: String = gaps
-        .iter()
-        .take(ROWS_MAX)
-        .map(|gap| gap_row(*gap, view))
-        .collect();
-    table(
-        "gaps",
-        &["from", "until", "length", "phase", "faults in effect"],
-        &rows,
-    )
-}
-
-fn gap_row(gap: Gap, view: &View<'_>) -> String {
-    let active = view
-        .installed()
-        .filter(|fault| fault.from_ns < gap.until_ns && fault.until_ns(view.end_ns) > gap.from_ns);
-    let names: Vec<String> = active
-        .map(|fault| format!("{} {}", escape(fault.name), escape(&targets(fault.targets))))
-        .collect();
-    let names = if names.is_empty() {
-        "<span class=\"warn\">none</span>".to_owned()
-    } else {
-        names.join(" · ")
-    };
-    let phase = phase_at(&view.evidence.phases, gap.from_ns);
-    format!(
-        "<tr data-from=\"{}\" data-until=\"{}\"><td class=\"n\"><a href=\"#charts\" class=\"go\">{}</a></td><td class=\"n\">{}</td><td class=\"n\">{}</td><td>{}</td><td>{names}</td></tr>\n",
-        super::scale::ms(gap.from_ns),
-        super::scale::ms(gap.until_ns),
-        moment(gap.from_ns),
-        moment(gap.until_ns),
-        duration(gap.length_ns()),
-        escape(phase.map_or("", |phase| &phase.name)),
     )
 }
 

@@ -1,4 +1,5 @@
 //! The page is complete for every kind of run, and untrusted text is escaped.
+use checkers::availability::timeline::{Disruption, Probe, Service, Span};
 use checkers::history::Kind;
 use checkers::verdict::Verdict;
 
@@ -103,18 +104,13 @@ fn a_clean_run_claims_no_more_than_it_may() {
         "id=\"nodes-lanes\"",
         "id=\"faults-lanes\"",
         "class=\"election\"",
-        "class=\"gap\"",
+        "id=\"outage-lanes\"",
         "no effect observed",
         "from clients",
     ] {
         assert!(page.contains(wanted), "{wanted} is missing");
     }
     assert!(!page.contains("id=\"offences\""));
-    assert!(
-        verdict["gaps"]
-            .as_array()
-            .is_some_and(|gaps| !gaps.is_empty())
-    );
     for fault in evidence
         .faults
         .iter()
@@ -238,7 +234,19 @@ fn nobody_writes_into_the_page() {
             (*key, *element) = (text(), text());
         }
     }
+    let probes = [0, 9_000].map(|ms| Probe {
+        service: Service::Write,
+        span: Span::new(ms, ms),
+        is_ok: false,
+    });
+    evidence.timeline.probes.insert(text(), probes.into());
+    evidence.timeline.voters.push((0, vec![Some(text())]));
+    evidence.timeline.disruptions.push(Disruption {
+        name: text(),
+        ..Disruption::default()
+    });
     let (page, _) = draw("hostile", &evidence);
+    assert!(page.contains("<td>gap of 9.0 s</td><td>2.0 s</td>"));
     assert!(!page.contains("<script>alert"));
     assert!(!page.contains('\u{1b}') && !page.contains('\u{0}'));
     assert!(!summary(&evidence).contains('\u{1b}'));

@@ -5,8 +5,7 @@ use serde_json::{Value, json};
 
 use super::faults::{Class, classes};
 use super::operations::Tally;
-use super::outages::Recovery;
-use super::text::{count, duration};
+use super::text::count;
 use super::view::View;
 use crate::evidence::Evidence;
 
@@ -117,10 +116,6 @@ pub(super) fn machine(view: &View<'_>) -> Value {
     let gates = evaluation.coverage.iter().map(|gate| {
         json!({ "name": gate.name, "wanted": gate.wanted, "seen": gate.seen, "is_green": gate.is_green() })
     });
-    let gaps = view
-        .gaps
-        .iter()
-        .map(|gap| json!({ "from_ns": gap.from_ns, "until_ns": gap.until_ns }));
     let Tally {
         ok,
         failed,
@@ -144,7 +139,10 @@ pub(super) fn machine(view: &View<'_>) -> Value {
         "cluster": evaluation.cluster,
         "coverage": gates.collect::<Vec<_>>(),
         "leader_changes": view.leader_changes(),
-        "gaps": gaps.collect::<Vec<_>>(),
+        "availability": {
+            "result": checkers::availability::verdict(&view.availability),
+            "series": view.availability,
+        },
         "faults": classes(&view.faults).iter().map(class).collect::<Vec<_>>(),
     })
 }
@@ -163,25 +161,6 @@ fn class(class: &Class<'_>) -> Value {
         "installed": class.installed,
         "bitten": class.effective,
         "skipped": class.skipped,
-        "recovery_median_ns": recovery_ns(class.median),
-        "recovery_worst_ns": recovery_ns(class.worst),
-        "recovered_always": class.worst.map(|worst| worst != Recovery::Never),
         "longest_gap_ns": class.longest_gap_ns,
     })
-}
-
-fn recovery_ns(recovery: Option<Recovery>) -> Option<u64> {
-    match recovery? {
-        Recovery::After(ns) => Some(ns),
-        Recovery::Never | Recovery::Untried => None,
-    }
-}
-
-pub(super) fn recovery(recovery: Option<Recovery>) -> String {
-    match recovery {
-        None => "–".into(),
-        Some(Recovery::Untried) => "not tried".into(),
-        Some(Recovery::Never) => "never".into(),
-        Some(Recovery::After(ns)) => duration(ns),
-    }
 }

@@ -1,14 +1,16 @@
 //! The derived data that the HTML report and the summary display, computed once.
+use checkers::availability::{self, Series};
+
 use super::faults::{self, Fault};
+use super::leaders::{self, LeaderChange};
 use super::operations::{self, Operation, Tally};
-use super::outages::{self, Gap, LeaderChange, Writes};
 use crate::evidence::Evidence;
 
 pub(super) struct View<'a> {
     pub(super) evidence: &'a Evidence,
     pub(super) operations: Vec<Operation<'a>>,
     pub(super) tally: Tally,
-    pub(super) gaps: Vec<Gap>,
+    pub(super) availability: Vec<Series<'a>>,
     pub(super) faults: Vec<Fault<'a>>,
     pub(super) leader_changes: Vec<LeaderChange>,
     /// The last known moment; never zero.
@@ -19,14 +21,13 @@ impl<'a> View<'a> {
     pub(super) fn of(evidence: &'a Evidence) -> Self {
         let operations = operations::of(evidence);
         let end_ns = end_ns(evidence, &operations);
-        let writes = Writes::of(&operations, end_ns);
-        let gaps = writes.gaps();
+        let availability = availability::measure(&evidence.timeline);
         Self {
             evidence,
             tally: Tally::of(&operations),
-            faults: faults::of(&evidence.faults, &writes, &gaps),
-            leader_changes: outages::leader_changes(&evidence.samples),
-            gaps,
+            faults: faults::of(&evidence.faults, &availability),
+            leader_changes: leaders::leader_changes(&evidence.samples),
+            availability,
             operations,
             end_ns,
         }

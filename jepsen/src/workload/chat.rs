@@ -23,7 +23,7 @@ use crate::workload::stage::{Rotation, User, WorkloadContext};
 const MESSAGES_MAX: u64 = 200;
 
 /// The maximum number of messages in one response (`chat_messages_max` of the API).
-const SHOWN_MAX: usize = 1_000;
+pub(super) const SHOWN_MAX: usize = 1_000;
 
 /// A time before all messages.
 const START: &str = "1";
@@ -276,7 +276,7 @@ impl Chat {
     ) -> (Option<Instant>, Instant, ApiResponse) {
         let mut sender = client.fork();
         let number = client.next_number();
-        let unique = format!("last-{}-{number}", client.node);
+        let unique = format!("last-{}-{number}", client.target.name(client.node));
         let sending = async {
             tokio::time::sleep(WAITS_AFTER).await;
             let sent = self.send_in(&mut sender, conversation, 1, &unique).await;

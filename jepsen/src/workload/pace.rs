@@ -49,6 +49,10 @@ impl Pace {
         self.0.is_stopped.send_replace(true);
     }
 
+    pub(crate) fn is_stopped(&self) -> bool {
+        *self.0.is_stopped.borrow()
+    }
+
     /// Waits for a turn. `false`: there are no more.
     pub(crate) async fn turn(&self, lane: usize) -> bool {
         let mut stopped = self.0.is_stopped.subscribe();

@@ -3,13 +3,14 @@
 //! Passwords are slow to hash deliberately, and videos are large. So most workloads share a pool of
 //! users. A key (a video or user) is replaced after a number of operations.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use anyhow::{Context, Result, bail};
 use harness::rng::Rng;
 use parking_lot::Mutex;
 
 use crate::target::{ApiResponse, Body, Request, Target};
+use crate::workload::accounts::{Accounts, NAME_TAKEN, random_text};
 use crate::workload::client::{id, items};
 use crate::world::World;
 
@@ -26,31 +27,29 @@ pub(crate) struct WorkloadContext {
     pub(crate) clip: Vec<u8>,
     /// They like, comment, follow and chat.
     pub(crate) pool: Vec<User>,
-    /// Part of all names and texts of this run.
+    /// Part of all names and texts of this run. It differs for the same seed, because names can never be reused.
     pub(crate) run: String,
+    pub(crate) accounts: Arc<Accounts>,
     world: Option<Arc<World>>,
 }
 
 const POOL: usize = 8;
-pub(crate) const PASSWORD: &str = "jepsen-1";
+/// Random, because the site may be public.
+pub(crate) static PASSWORD: LazyLock<String> = LazyLock::new(random_text);
 
 /// How often an operation is tried that must work on a healthy cluster.
 pub(crate) const TRIES: usize = 5;
 
 impl WorkloadContext {
     /// Registers the pool.
-    pub(crate) async fn set(
-        target: Target,
-        seed: u64,
-        clip: Vec<u8>,
-        world: Option<Arc<World>>,
-    ) -> Result<Self> {
+    pub(crate) async fn set(target: Target, options: &super::Options) -> Result<Self> {
         let mut stage = Self {
             target,
-            clip,
-            world,
+            clip: options.clip.clone(),
+            world: options.world.clone(),
+            accounts: options.accounts.clone(),
             pool: Vec::new(),
-            run: format!("{:x}", seed & 0xffff_ffff),
+            run: random_text()[..8].into(),
         };
         for n in 0..POOL {
             let user = stage.user(&format!("p{n}")).await?;
@@ -90,20 +89,23 @@ impl WorkloadContext {
     /// Registers a user, or logs in if it already exists.
     pub(crate) async fn user(&self, name: &str) -> Result<User> {
         let name = self.account_name(name);
-        let request = |path| {
-            Request::new(path)
-                .with("username", &name)
-                .with("password", PASSWORD)
-        };
+        let login = Request::new("/douyin/user/login/")
+            .with("username", &name)
+            .with("password", &*PASSWORD);
         let mut reported = String::new();
         for node in (0..self.target.node_count()).cycle().take(TRIES) {
-            let register = request("/douyin/user/register/");
-            let mut response = self.target.post(node, &register).await;
-            if !matches!(response, ApiResponse::Done(_)) {
-                // It exists, because the seed was used before or the first response was lost.
-                let login = request("/douyin/user/login/");
-                response = self.target.post(node, &login).await;
-            }
+            let response = match self
+                .accounts
+                .register(&self.target, node, &name, &PASSWORD)
+                .await
+            {
+                // An earlier attempt may have succeeded, although its response was lost.
+                ApiResponse::Rejected(NAME_TAKEN, _) | ApiResponse::Unknown(_) => {
+                    self.target.post(node, &login).await
+                }
+                ApiResponse::Rejected(_, reason) => bail!("registering {name}: {reason}"),
+                response => response,
+            };
             match response {
                 ApiResponse::Done(body) => return Ok(user_of(&body)),
                 other => reported = format!("{other:?}"),

@@ -1,8 +1,8 @@
 //! Several clients register the same name concurrently on different nodes. Exactly one wins, even with
 //! timeouts and retries, and only the winner's password works.
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use anyhow::Result;
 use async_trait::async_trait;
@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 
 use crate::target::{ApiResponse, Request};
 use crate::workload::Workload;
+use crate::workload::accounts::{Accounts, NAME_TAKEN, random_text};
 use crate::workload::client::{Boxed, Client, id, rejected};
 use crate::workload::stage::WorkloadContext;
 
@@ -26,12 +27,12 @@ const REPEATS: usize = 2;
 /// purpose.
 const LAST_NAMES: u64 = 8;
 
-/// Status codes of the API: the name is taken; name and password do not match.
-const NAME_TAKEN: i64 = 2004;
+/// The API's code for a name and a password that do not match.
 const CREDENTIALS_WRONG: i64 = 2003;
 
 struct Unique {
     run: String,
+    accounts: Arc<Accounts>,
     names: AtomicU64,
     /// The names that were checked at the end, and at which node.
     requested: Mutex<BTreeSet<(u64, usize)>>,
@@ -41,6 +42,7 @@ pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload
     Box::pin(async move {
         let made: Arc<dyn Workload> = Arc::new(Unique {
             run: stage.run.clone(),
+            accounts: stage.accounts.clone(),
             names: AtomicU64::new(0),
             requested: Mutex::default(),
         });
@@ -54,8 +56,8 @@ pub(super) fn check(calls: &[Call]) -> Verdict {
 
 /// The request for a name.
 #[derive(Clone, Copy)]
-enum Endpoint {
-    Register,
+enum Endpoint<'a> {
+    Register(&'a Accounts),
     Login,
 }
 
@@ -106,7 +108,8 @@ impl Unique {
     /// Claims a name, and repeats the claim at another node while its outcome is unknown.
     async fn claim(&self, client: &mut Client, name: &str, password: &str) {
         for _ in 0..=REPEATS {
-            if knock(client, Endpoint::Register, name, password).await != Kind::Info {
+            if knock(client, Endpoint::Register(&self.accounts), name, password).await != Kind::Info
+            {
                 return;
             }
             client.roam();
@@ -115,19 +118,17 @@ impl Unique {
 }
 
 fn password(racer: usize) -> String {
-    format!("password-{racer}")
+    // Not the password of the other accounts, because the history contains it.
+    static PREFIX: LazyLock<String> = LazyLock::new(random_text);
+    format!("{:.20}-{racer}", *PREFIX)
 }
 
 /// Sends a registration or a login. A rejection counts as a normal response.
-async fn knock(client: &mut Client, endpoint: Endpoint, name: &str, password: &str) -> Kind {
-    let (path, no) = match endpoint {
-        Endpoint::Register => ("/douyin/user/register/", NAME_TAKEN),
-        Endpoint::Login => ("/douyin/user/login/", CREDENTIALS_WRONG),
-    };
+async fn knock(client: &mut Client, endpoint: Endpoint<'_>, name: &str, password: &str) -> Kind {
     let action = |granted| {
         let (name, password) = (name.to_owned(), password.to_owned());
         match endpoint {
-            Endpoint::Register => Action::Register {
+            Endpoint::Register(_) => Action::Register {
                 name,
                 password,
                 granted,
@@ -139,18 +140,26 @@ async fn knock(client: &mut Client, endpoint: Endpoint, name: &str, password: &s
             },
         }
     };
-    let request = Request::new(path)
+    let request = Request::new("/douyin/user/login/")
         .with("username", name)
         .with("password", password);
     client.invoke(action(None));
-    let (kind, granted, error) = match client.target.post(client.node, &request).await {
+    let (target, node) = (&client.target, client.node);
+    let (response, no) = match endpoint {
+        Endpoint::Register(accounts) => (
+            accounts.register(target, node, name, password).await,
+            NAME_TAKEN,
+        ),
+        Endpoint::Login => (target.post(node, &request).await, CREDENTIALS_WRONG),
+    };
+    let (kind, granted, error) = match response {
         ApiResponse::Done(body) => (Kind::Ok, Some(Grant::To(id(&body.json["user_id"]))), None),
         ApiResponse::Rejected(code, _) if code == no => (Kind::Ok, Some(Grant::Rejected), None),
         ApiResponse::Rejected(code, reason) => (Kind::Fail, None, Some(rejected(code, &reason))),
         ApiResponse::NotDone(reason) => (Kind::Fail, None, Some(reason)),
         // A login without a response has changed nothing.
         ApiResponse::Unknown(reason) => match endpoint {
-            Endpoint::Register => (Kind::Info, None, Some(reason)),
+            Endpoint::Register(_) => (Kind::Info, None, Some(reason)),
             Endpoint::Login => (Kind::Fail, None, Some(reason)),
         },
     };

@@ -131,7 +131,7 @@ impl SubjectFactory {
         let subject = Subject {
             video: id(&video["id"]),
             author: account(author),
-            password: PASSWORD,
+            password: &PASSWORD,
             viewer: account(self.viewer.clone()),
             media: ["play_url", "cover_url"]
                 .map(|url| video[url].as_str().unwrap_or_default().into()),

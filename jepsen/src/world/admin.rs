@@ -24,6 +24,14 @@ pub(crate) struct Status {
     pub(crate) voters: Vec<u64>,
     pub(crate) learners: Vec<u64>,
     pub(crate) is_disk_low: bool,
+    pub(crate) level: u32,
+    pub(crate) restorable: Option<Restorable>,
+}
+
+/// The end of the archived log.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct Restorable {
+    pub(crate) index: u64,
 }
 
 /// Sends a request to the admin socket in `data`.

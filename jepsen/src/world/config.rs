@@ -9,6 +9,8 @@ pub(crate) enum Election {
     Fast,
     /// Three times that, for a busy machine.
     Slow,
+    /// The network profile `wan`: 1 to 2.5 s.
+    Wan,
 }
 
 impl Election {
@@ -18,6 +20,7 @@ impl Election {
             Self::Fast => (50, 200, 400),
             Self::Normal => (100, 400, 800),
             Self::Slow => (200, 1_200, 2_400),
+            Self::Wan => (250, 1_000, 2_500),
         }
     }
 }
@@ -25,11 +28,14 @@ impl Election {
 /// Returns the settings for a run with faults.
 pub(crate) fn text(election: Election) -> String {
     let (heartbeat, shortest, longest) = election.timing_ms();
+    let timing = match election {
+        Election::Wan => "[cluster]\nprofile = \"wan\"\n[raft]".into(),
+        _ => format!(
+            "[raft]\nheartbeat_ms = {heartbeat}\nelection_min_ms = {shortest}\nelection_max_ms = {longest}"
+        ),
+    };
     format!(
-        "[raft]
-heartbeat_ms = {heartbeat}
-election_min_ms = {shortest}
-election_max_ms = {longest}
+        "{timing}
 snapshot_entries = 400
 keep_entries = 100
 {SMALL}"

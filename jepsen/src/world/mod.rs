@@ -27,8 +27,9 @@ use anyhow::{Context, Result, bail};
 use harness::clock::{self, Clock};
 use harness::wait::{self, TIMEOUT};
 use parking_lot::RwLock;
-use router::{Member, Network};
+use router::{Link, Member, Network};
 
+use crate::distance::zones::{round_trip, zone_of};
 use crate::evidence::{NodeStatus, RunStart};
 use capabilities::Capabilities;
 use disk::Disk;
@@ -44,12 +45,15 @@ const KNOCK: Duration = Duration::from_millis(500);
 pub(crate) struct Options {
     /// The binary under test.
     pub(crate) yin: PathBuf,
+    /// The binary with which the first nodes start, until they are upgraded.
+    pub(crate) old_yin: Option<PathBuf>,
     pub(crate) nodes: usize,
+    pub(crate) voters: usize,
     /// For the logs.
     pub(crate) out: PathBuf,
     /// The settings of all nodes, see [`config`].
     pub(crate) config: String,
-    /// The zone label of each node; nodes without one get none.
+    /// The zone label of each node; nodes without one get none. With any, links have the latencies of the zones.
     pub(crate) zones: Vec<&'static str>,
     /// Every node gets a clock that can be set.
     pub(crate) has_clocks: bool,
@@ -132,16 +136,23 @@ impl World {
             scratch,
         };
         for n in 0..world.options.nodes {
-            world.make_node(n, Member::Node(n)).await?;
+            let node = world.make_node(n, Member::Node(n)).await?;
+            node.set_old(world.options.old_yin.is_some());
         }
         let first = world.node(0);
-        world.token = admin::init(&world.options.yin, &first.data).await?;
+        world.token = admin::init(world.binary(&first), &first.data).await?;
         let world = Arc::new(world);
         for node in world.nodes() {
             node.start(&world)?;
             node.ready(TIMEOUT).await?;
         }
-        world.voters(world.options.nodes.min(3)).await?;
+        let voters = world.options.voters;
+        if voters > 3 {
+            world
+                .administer(&["config", "set", "cluster.voters", &voters.to_string()])
+                .await?;
+        }
+        world.voters(voters).await?;
         Ok(world)
     }
 
@@ -154,11 +165,28 @@ impl World {
         self.nodes.read()[n].clone()
     }
 
+    fn binary(&self, node: &Node) -> &Path {
+        let old = self.options.old_yin.as_ref().filter(|_| node.is_old());
+        old.unwrap_or(&self.options.yin)
+    }
+
+    /// Sets a link, and adds the latency between its zones. Does nothing without the simulated network.
+    pub(crate) fn set_link(&self, from: Member, to: Member, mut link: Link) {
+        if let (Member::Node(a), Member::Node(b)) = (from, to)
+            && !self.options.zones.is_empty()
+        {
+            link.delay += round_trip(zone_of(a), zone_of(b)) / 2;
+        }
+        if let Some(network) = self.net.router() {
+            network.set(from, to, link);
+        }
+    }
+
     /// Runs a command of `yin` on the first node.
     pub(crate) async fn administer(&self, arguments: &[&str]) -> Result<()> {
         let node = self.node(0);
         let arguments = [arguments, &["--data", text(&node.data)]].concat();
-        admin::command(&self.options.yin, &arguments)
+        admin::command(self.binary(&node), &arguments)
             .await
             .map(drop)
     }
@@ -200,12 +228,16 @@ impl World {
         let node = Node::new(name, member, addresses, at, disk, clock, log);
         let node = Arc::new(node);
         let mut nodes = self.nodes.write();
+        for other in nodes.iter() {
+            self.set_link(member, other.member, Link::default());
+            self.set_link(other.member, member, Link::default());
+        }
         nodes.push(node.clone());
         Ok(node)
     }
 
     /// Returns the flags that depend on the rest of the cluster.
-    fn serve_flags(&self, node: &Node, token: Option<&str>) -> Vec<String> {
+    fn serve_flags(&self, node: &Node, token: Option<&str>, is_standalone: bool) -> Vec<String> {
         let config = match node.member {
             Member::Node(0) => self.config.with_file_name(UNCACHED),
             _ => self.config.clone(),
@@ -217,7 +249,7 @@ impl World {
             flags.extend(["--zone".to_owned(), (*zone).to_owned()]);
         }
         let is_first = node.member == Member::Node(0);
-        if !is_first || token.is_some() {
+        if !is_standalone && (!is_first || token.is_some()) {
             let others = self.nodes();
             let others = others.iter().filter(|other| other.name != node.name);
             for other in others.take(self.options.nodes) {

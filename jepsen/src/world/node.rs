@@ -56,6 +56,8 @@ struct ProcessState {
     token: Option<String>,
     /// The address for other nodes, from the next start on.
     cluster: Option<SocketAddr>,
+    is_old: bool,
+    is_standalone: bool,
 }
 
 impl Node {
@@ -112,6 +114,20 @@ impl Node {
         self.life.lock().token = Some(token);
     }
 
+    /// Returns whether its next start uses the old binary.
+    pub(crate) fn is_old(&self) -> bool {
+        self.life.lock().is_old
+    }
+
+    pub(crate) fn set_old(&self, is_old: bool) {
+        self.life.lock().is_old = is_old;
+    }
+
+    /// Makes it a cluster of its own, which does not contact the other nodes.
+    pub(crate) fn make_standalone(&self) {
+        self.life.lock().is_standalone = true;
+    }
+
     /// Starts the process, without waiting until it is ready.
     pub(crate) fn start(&self, world: &World) -> Result<()> {
         self.start_with(world, None, USUAL)
@@ -156,7 +172,7 @@ impl Node {
         if self.is_running() {
             bail!("{} is already running", self.name);
         }
-        let cluster = self.cluster().to_string();
+        let (cluster, binary) = (self.cluster().to_string(), world.binary(self));
         let mut life = self.life.lock();
         life.unread = None;
         let mut command = ending_with_us();
@@ -167,9 +183,9 @@ impl Node {
             command.arg("env").args(variables);
         }
         command
-            .arg(&world.options.yin)
+            .arg(binary)
             .args(serve(&self.data, self.http, &cluster, world.s3.address))
-            .args(world.serve_flags(self, life.token.as_deref()))
+            .args(world.serve_flags(self, life.token.as_deref(), life.is_standalone))
             .envs(KEYS)
             .env("YIN_LOG", message)
             .env("RUST_BACKTRACE", "0");
