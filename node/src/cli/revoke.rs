@@ -74,6 +74,7 @@ fn describe(node: u64, done: &RevokeResponse) -> String {
     }));
     lines.push(format!(
         "- Check `yin members` for nodes that you do not know\n\
+         - Remove its own address from DNS, from proxies, and from the redirect URIs at your OpenID provider\n\
          - Replace the secrets in its configuration: the keys of the bucket and of the backups, the admin and pprof \
          tokens, an HTTPS key from a file, the mail password and the OpenID client secret\n{REMAINING_EXPOSURE}"
     ));

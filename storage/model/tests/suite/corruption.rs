@@ -98,8 +98,8 @@ fn world() -> World {
     world.run("", crate::acme::update(1));
     crate::admin::add_data(&mut world, users[1]);
     crate::login::add_data(&mut world, users[0]);
-    crate::secrets::add_data(&mut world);
     crate::provider::add_data(&mut world, users[0]);
+    crate::secrets::add_data(&mut world);
     crate::abuse::add_data(&mut world, users[1], videos[3]);
 
     world

@@ -63,7 +63,7 @@ pub(crate) fn records(out: &mut String) {
 }
 
 pub(crate) fn add_data(world: &mut World) {
-    enrol(world, "alice", 1);
+    enrol(world, "carol", 1);
     rotate(world, "alice");
 }
 
