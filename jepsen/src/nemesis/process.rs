@@ -25,7 +25,7 @@ pub(super) enum Targets {
     Leader,
     Majority,
     All,
-    /// The first node that runs the old binary.
+    /// The first node that runs the old binary, once the upgraded ones are back.
     Old,
 }
 
@@ -44,6 +44,10 @@ pub(super) async fn choose(
         }
         Targets::All => nodes,
         Targets::Old => {
+            for node in nodes.iter().filter(|it| !it.is_old()) {
+                let status = node.status().await;
+                status.map_err(|_| InjectionError::Skip(format!("{} is not back", node.name)))?;
+            }
             let old = nodes.into_iter().find(|it| it.is_old());
             vec![old.ok_or_else(|| InjectionError::Skip("no node runs an old binary".into()))?]
         }
@@ -57,7 +61,8 @@ pub(super) async fn choose(
             nodes
         }
     };
-    let names: Vec<&str> = chosen.iter().map(|node| node.name.as_str()).collect();
+    let mut names: Vec<&str> = chosen.iter().map(|node| node.name.as_str()).collect();
+    names.extend((who == Targets::Old).then_some(super::UPGRADE));
     let claim = cx.fault_claims.claim(&names)?;
     match chosen.iter().find(|node| !node.is_running()) {
         Some(down) => Err(InjectionError::Skip(format!(
