@@ -117,10 +117,9 @@ async fn remove(admin: &AdminContext, node: NodeId) -> Result<Option<RotationRes
     admin.propose(retiring).await?;
     tracing::warn!(target: "audit", peer = node.0, "a node was revoked");
     if !can_rotate {
-        return remove_member(admin, node)
-            .await
-            .map(|()| None)
-            .map_err(unavailable);
+        let removed = remove_member(admin, node).await;
+        rotation::defer(admin)?;
+        return removed.map(|()| None).map_err(unavailable);
     }
     let https_file = rotation::request(admin).await.map_err(|_| {
         unavailable(format!(

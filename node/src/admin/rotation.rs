@@ -2,11 +2,13 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail};
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
+use jobs::{Job, Spec};
 use model::cluster::secrets::{self, RequestRotation};
+use model::engine::command::Reply;
 use model::engine::level;
 use model::id::NodeId;
 use model::moderation::outbox::{self, Hook};
@@ -14,10 +16,12 @@ use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use crate::admin::context::{AdminContext, ReadyNode, failure, unavailable};
+use crate::admin::context::{self, AdminContext, ReadyNode, failure, unavailable};
 
 /// How long the command waits for the rotation, which continues without it.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// The file in the data directory that asks for a rotation after the upgrade.
+const DEFERRED: &str = "rotation-due";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The progress of a rotation, and the secrets that it cannot replace.
@@ -41,7 +45,7 @@ pub(crate) async fn rotate(
         let reason = "keys can be replaced only after all nodes are upgraded: `yin status` names the remaining ones";
         return Err(failure(StatusCode::CONFLICT, reason));
     }
-    let https_file = request(&admin).await?;
+    let https_file = request(&admin).await.map_err(unavailable)?;
     Ok(Json(wait(&admin, https_file).await.map_err(unavailable)?))
 }
 
@@ -51,7 +55,7 @@ pub(super) async fn is_supported(admin: &AdminContext) -> Result<bool, Response>
 }
 
 /// Commits the request, which any leader completes. Returns [`RotationResponse::https_file`].
-pub(super) async fn request(admin: &AdminContext) -> Result<Option<String>, Response> {
+pub(super) async fn request(admin: &AdminContext) -> Result<Option<String>> {
     // A full disk must not prevent the rotation.
     let https_file = copy_https_key(admin).unwrap_or_else(|error| {
         tracing::warn!(
@@ -60,9 +64,33 @@ pub(super) async fn request(admin: &AdminContext) -> Result<Option<String>, Resp
         );
         None
     });
-    admin.propose(RequestRotation {}.into()).await?;
+    if let Reply::Rejected(rejection) =
+        context::write(&admin.replica, RequestRotation {}.into()).await?
+    {
+        bail!(rejection);
+    }
     tracing::warn!(target: "audit", "a key rotation was requested");
     Ok(https_file)
+}
+
+/// Makes [`deferred_job`] request a rotation, once the cluster supports that.
+pub(super) fn defer(admin: &AdminContext) -> Result<(), Response> {
+    admin.directory.write(DEFERRED, b"").map_err(unavailable)
+}
+
+/// Returns the job that completes a revocation from the time of an upgrade.
+pub(crate) fn deferred_job(admin: AdminContext) -> Box<dyn Job> {
+    let spec = Spec::every_node("request-deferred-rotation").every(Duration::from_secs(60));
+    spec.from_level(level::V0_11).run(move || {
+        let admin = admin.clone();
+        async move {
+            if admin.directory.path().join(DEFERRED).try_exists()? {
+                request(&admin).await.context("requesting a key rotation")?;
+                admin.directory.remove(DEFERRED)?;
+            }
+            Ok(())
+        }
+    })
 }
 
 /// Waits until all live members have completed the rotation, or for [`TIMEOUT`].

@@ -13,7 +13,7 @@ use crate::backup::new_cluster::Replayed;
 use crate::backup::plan::{Plan, Selection};
 
 /// The advice of commands that may lose the last writes, and have no later state to compare with.
-pub(crate) const LOST_REVOCATIONS: &str = "Lost writes may include password changes, revocations and privacy settings: ask users to repeat their recent ones";
+pub(crate) const LOST_REVOCATIONS: &str = "Lost writes may include password changes, revocations and privacy settings: ask users to repeat their recent ones, and repeat any recent `yin revoke`, `yin rotate-keys` or `yin token withdraw`";
 /// The number of differing keys in one commit.
 const COMPARED_AT_ONCE: usize = 1_000;
 

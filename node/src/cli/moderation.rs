@@ -60,7 +60,8 @@ pub(crate) enum VideoAction {
     TakeDown {
         #[command(flatten)]
         video: VideoTarget,
-        /// Does not bar the file. Use it for a stolen copy, so that the original is unaffected.
+        /// Does not bar the file. Use it for a stolen copy, so that the original is unaffected. An
+        /// existing bar stays until `yin video lift-bar`.
         #[arg(long)]
         post_only: bool,
     },

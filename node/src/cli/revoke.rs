@@ -61,7 +61,7 @@ fn describe(node: u64, done: &RevokeResponse) -> String {
     lines.push(match &done.rotation {
         Some(rotation) => describe_rotation(rotation),
         None => "The keys on its disk are STILL VALID, because some nodes run an older version\n\nRemaining steps:\n\
-                 - Upgrade all nodes, and run `yin rotate-keys`".to_owned(),
+                 - Upgrade all nodes. This node then has the keys replaced".to_owned(),
     });
     lines.extend(done.successor.map(|successor| {
         format!(

@@ -11,8 +11,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use futures_util::future::join_all;
 use model::cluster::RetireNode;
-use model::cluster::backup;
 use model::cluster::timeline::{self, Cause, StartTimeline};
+use model::cluster::{backup, secrets};
 use model::engine::command::{Operation, RequestId};
 use model::engine::level;
 use model::id::NodeId;
@@ -154,6 +154,7 @@ impl Survivor<'_> {
         self.find_running_nodes(endpoint).await?;
         self.consult_running_nodes(endpoint).await?;
         let members = self.find_running_nodes(endpoint).await?;
+        self.check_seal_key(directory)?;
         let is_silent =
             |node: &&NodeId| **node != me && !self.running.contains_key(&PeerId(node.0));
         let silent = list(members.addresses.keys().filter(is_silent));
@@ -190,6 +191,35 @@ impl Survivor<'_> {
              It creates a backup when it starts, if backup.to is set. Otherwise run `yin backup`.\n\
              Never start a former voter ({}) with its old data: empty its data directory, and join as a new node.",
             list(former.iter())
+        );
+        Ok(())
+    }
+
+    /// Fails if this node has missed the latest key rotation in its log: it could never again sign a certificate.
+    fn check_seal_key(&self, directory: &DataDirectory) -> Result<()> {
+        let view = self.state.read()?.view;
+        let (mut identity, mut completed) = (
+            model::cluster::identity(&view)?,
+            secrets::rotation(&view)?.completed,
+        );
+        quorum_recovery::unapplied_operations(&*self.stores.log, &self.state, |operation| match (
+            operation,
+            &mut identity,
+        ) {
+            (Operation::Bootstrap(it), None) => identity = Some(it.identity),
+            (Operation::RotateKeys(it), Some(identity)) if it.rotation > completed => {
+                (completed, identity.sealed_ca_key) = (it.rotation, it.sealed_ca_key);
+            }
+            _ => {}
+        })?;
+        ensure!(
+            directory
+                .unseal_identity(&identity.context("this node has no data")?)?
+                .is_some(),
+            "node {} has missed a key rotation, so it lacks the key that admits new nodes. Copy seal.json from the \
+             data directory of another voter, or use `yin restore --from {}`, which creates new keys",
+            self.me,
+            self.options.data.display()
         );
         Ok(())
     }

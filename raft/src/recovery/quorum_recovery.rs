@@ -86,6 +86,23 @@ pub fn members(log: &dyn LogStore, state: &Arc<dyn StateStore>) -> io::Result<Me
     })
 }
 
+/// Passes the operations that are in the log but not in the state to `visit`, in order. The first ones may be applied.
+pub fn unapplied_operations(
+    log: &dyn LogStore,
+    state: &Arc<dyn StateStore>,
+    mut visit: impl FnMut(Operation),
+) -> io::Result<()> {
+    let durability = Durability::new(Arc::clone(state), Blocking::Threads);
+    for_each_unapplied(log, &durability, |entry| {
+        if let Payload::Normal(batch) = &entry.payload {
+            for command in codec::decode_batch(batch)? {
+                visit(command.operation);
+            }
+        }
+        Ok(())
+    })
+}
+
 /// Returns the membership in force. Entries that are not applied yet may have changed it.
 fn newest(log: &dyn LogStore, durability: &Durability) -> io::Result<Membership> {
     let stored = durability.membership().map_err(io::Error::other)?;

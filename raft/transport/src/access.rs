@@ -48,8 +48,9 @@ impl Access {
             .is_none_or(|it| credential.endorsers.contains(&it.public));
         if !is_endorsed && !self.keys.contains(&(peer, credential.key)) {
             return Some(format!(
-                "this certificate of node {peer} is rejected because the key that issued it was replaced. If the node \
-                 is yours and does not recover, empty its data directory and join as a new node"
+                "the certificate of node {peer} is rejected because the current issuer key has not endorsed it. If both \
+                 nodes are yours and this continues, the one that the rest of the cluster does not accept must join \
+                 again as a new node"
             ));
         }
         let newest = *self.renewals.get(&peer)?;

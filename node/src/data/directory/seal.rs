@@ -3,6 +3,7 @@
 //! The file holds every key that this node has received, concatenated. A key arrives before the rotation that uses it
 //! is committed, and that may never happen, so only the state determines which one is current.
 use anyhow::{Result, ensure};
+use model::cluster::Identity;
 use model::engine::view::View;
 use transport::identity::{Authority, SealKey};
 
@@ -24,9 +25,11 @@ impl DataDirectory {
 
     /// Returns the authority in `view` and its seal key; `None` if this node lacks that key.
     pub(crate) fn unseal(&self, view: &impl View) -> Result<Option<(Authority, SealKey)>> {
-        let Some(it) = model::cluster::identity(view)? else {
-            return Ok(None);
-        };
+        model::cluster::identity(view)?.map_or(Ok(None), |it| self.unseal_identity(&it))
+    }
+
+    /// Like [`Self::unseal`], for an identity that is not in the state yet.
+    pub(crate) fn unseal_identity(&self, it: &Identity) -> Result<Option<(Authority, SealKey)>> {
         Ok(self.seal_keys()?.into_iter().rev().find_map(|key| {
             let opened =
                 Authority::unseal(&it.cluster_id, &it.ca_certificate, &it.sealed_ca_key, &key);

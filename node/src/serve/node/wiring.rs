@@ -127,6 +127,7 @@ impl RunningNode {
         let (tasks, stop) = (&self.tasks.tracker, &self.tasks.stop);
         let mut jobs = self.jobs(config, http, http_api);
         if let Some(admin) = state.running().cloned() {
+            jobs.push(crate::admin::rotation::deferred_job(admin.clone()));
             let area = Arc::new(AdminArea {
                 state: state.clone(),
                 admin,

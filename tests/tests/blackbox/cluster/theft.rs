@@ -320,6 +320,25 @@ async fn slow_a_revocation_survives_the_leaders_death_and_an_offline_voter_retur
     );
 }
 
+#[tokio::test]
+async fn slow_recovery_needs_the_current_seal_key() {
+    let mut cluster = Cluster::start(1).await;
+    let data = cluster.nodes[0].data.clone();
+    let read = || std::fs::read(data.join("seal.json")).unwrap();
+    let old = read();
+    cluster.nodes[0].yin(&["rotate-keys"]).await;
+    cluster.kill(0);
+    for (keys, is_current) in [(old, false), (read(), true)] {
+        std::fs::write(data.join("seal.json"), keys).unwrap();
+        let (status, _, errors) = run(&words(&["recover", "--data", path(&data)]));
+        assert_eq!(
+            (status.success(), errors.contains("missed a key rotation")),
+            (is_current, !is_current),
+            "{errors}"
+        );
+    }
+}
+
 /// Returns the video's id, and the path and query of its signed URL.
 async fn publish_privately(node: &Node, author: &Login) -> (u64, String) {
     expect_response(
