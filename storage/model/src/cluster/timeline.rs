@@ -19,7 +19,7 @@ use crate::error::Fault;
 
 /// Ids of each kind that a new timeline skips. The abandoned history may have assigned them, and clients may
 /// remember them.
-const IDS_SKIPPED: u64 = 1_000_000_000;
+pub const IDS_SKIPPED: u64 = 1_000_000_000;
 /// Node ids that a new timeline of the same cluster skips. Their certificates may still be valid.
 const NODE_IDS_SKIPPED: u64 = 1_000;
 /// Ids are skipped once for each timeline number that is passed, up to this many times. There is space for
