@@ -161,6 +161,9 @@ pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), E
     for index in 0..tx.events.len() {
         match tx.events[index] {
             Event::VideoPublished { video, .. } => copies::compare(tx, video)?,
+            Event::Decided { target, .. } => {
+                crate::account::former_identity::release_if_due(tx, target.user)?
+            }
             Event::VideoAccessChanged { video, old, .. } if old.audience == Audience::Private => {
                 copies::compare(tx, video)?;
             }

@@ -1,7 +1,6 @@
 //! The identities that accounts once had, by their hashes, so that a suspension holds them whatever its user does.
 //!
-//! They are removed with the account. If that is suspended, they stay until the suspension expires or an operator
-//! releases them.
+//! They are removed with the account, or later: when it has no open case or suspension, or an operator releases them.
 use serde::{Deserialize, Serialize};
 
 use crate::account::methods::ExternalIdentity;
@@ -12,6 +11,7 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::UserId;
+use crate::moderation::{Subject, case};
 use crate::privacy::visibility::{self, UserState};
 
 /// Maximum number of former identities of one account. One more replaces one of them.
@@ -66,7 +66,17 @@ pub(super) fn remove(tx: &mut Transaction<'_, impl View>, hash: u64) -> Result<(
     Ok(())
 }
 
-pub(crate) fn remove_all(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+/// Removes the identities of `user` if the account is deleted, and has neither an open case nor a suspension.
+pub(crate) fn release_if_due(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+) -> Result<(), Fault> {
+    if tx.db.has(&key::AccountOf { user })?
+        || case::is_any_open(&tx.db, user)?
+        || tx.db.has(&Subject::User(user).in_force())?
+    {
+        return Ok(());
+    }
     hashes(&tx.db, user)?
         .into_iter()
         .try_for_each(|hash| remove(tx, hash))

@@ -303,7 +303,7 @@ pub(super) fn end_due_suspensions(tx: &mut Transaction<'_, impl View>) -> Result
             );
             record(tx, &action)?;
         } else if standing.state == UserState::Deleted {
-            crate::account::former_identity::remove_all(tx, user)?;
+            crate::account::former_identity::release_if_due(tx, user)?;
         }
     }
     Ok(())

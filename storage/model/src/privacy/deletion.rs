@@ -87,7 +87,7 @@ pub(crate) fn delete_account(
     tx.db.delete(&key::AccountOf { user });
     account::methods::remove_all(tx, user)?;
     if record.standing.state != UserState::Suspended {
-        account::former_identity::remove_all(tx, user)?;
+        account::former_identity::release_if_due(tx, user)?;
     }
     if tx.db.has(&key::AdmissionOf { user })? {
         tx.db.delete(&key::AdmissionOf { user });

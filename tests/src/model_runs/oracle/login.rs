@@ -6,6 +6,7 @@ use model::account::user::Login;
 use model::engine::command::{Command, Operation, Reply};
 use model::error::Rejection;
 use model::id::UserId;
+use model::moderation::Subject;
 use model::privacy::visibility::UserState;
 
 use super::{DAY_MS, Expected, MINUTE_MS, Oracle};
@@ -242,6 +243,18 @@ impl Oracle {
             for own in self.identities.values_mut().filter(|it| it.0 == user.id) {
                 own.1 = user.standing.state == UserState::Suspended;
             }
+        }
+        for user in self
+            .users
+            .iter()
+            .filter(|it| it.standing.state == UserState::Deleted)
+        {
+            let is_held = self.in_force(Subject::User(user.id)).is_some()
+                || self.moderation.reports.iter().any(|it| it.1 == user.id);
+            self.identities.retain(|_, own| {
+                own.1 |= own.0 == user.id;
+                own.0 != user.id || is_held
+            });
         }
     }
 

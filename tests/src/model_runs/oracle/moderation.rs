@@ -140,9 +140,6 @@ impl Oracle {
         let is_due = |it: &Action| it.restricts.is_some() && it.ends.is_some_and(|end| end <= now);
         for action in self.moderation.actions.clone().into_iter().filter(is_due) {
             self.lift(Subject::User(action.user), false);
-            self.identities
-                .values_mut()
-                .for_each(|it| it.1 &= it.0 != action.user);
             let is_suspended =
                 |it: &&mut User| it.id == action.user && it.standing.state == UserState::Suspended;
             if let Some(user) = self.users.iter_mut().find(is_suspended) {

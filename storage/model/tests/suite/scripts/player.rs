@@ -135,7 +135,7 @@ impl Player {
     /// Names the objects that a command created.
     fn meet(&mut self, word: &str, args: &Args, reply: &Reply) {
         match reply {
-            Reply::Registered { user } if word == "register" => {
+            Reply::Registered { user } if word.starts_with("register") => {
                 self.users.insert(args.word(0).to_owned(), *user);
                 self.name(format!("{user:?}"), args.word(0).to_owned());
             }
