@@ -16,7 +16,7 @@ export async function abuseStory({ browser, home, second, third, out, step }) {
   await operate("user", "role", "mira", "admin");
   await step("ann learns of a thief's recovery codes, and ends them", () => secure(browser, home.url, ann, out));
   await step("a re-encoded copy of a removed video is held", () => reupload(home.url, admin, out));
-  await step("mira lifts a bar, and removes a stolen copy without one", () => unbar(browser, home.url, admin, ann, out));
+  await step("mira lifts a bar, and removes a stolen copy without one", () => unbar(browser, home.url, admin, out));
   await step("thirty bots push twenty videos", () => attack(home.url, admin));
   await step("mira removes them on her phone", () => defend(browser, nodes, admin, out));
 }
@@ -57,12 +57,13 @@ async function reupload(node, admin, out) {
   await until(() => ben.call("GET", `videos/${copy.id}`), ({ status }) => status === "held");
 }
 
-async function unbar(browser, node, admin, ann, out) {
+async function unbar(browser, node, admin, out) {
+  const author = await register(node, "cleo");
   const file = `${out}/original.mp4`;
-  const refusal = await ann.publish("mine", file).then(() => assert.fail("the file is barred"), (it) => it.message);
+  const rejection = await author.publish("mine", file).then(() => assert.fail("the file is barred"), (it) => it.message);
   const mira = await Person.arrive(browser, `${node}/#/moderation/log`, PHONE, loggedIn(admin));
   await mira.sees("Held for review");
-  await mira.field("Find by video number").fill(refusal.match(/bar of video (\d+)/)[1]);
+  await mira.field("Find by video number").fill(rejection.match(/bar of video (\d+)/)[1]);
   await mira.page.getByText("Held for review").waitFor({ state: "detached" });
   await mira.sees("File blocked");
   await glanceAt(mira, "bar", out);
@@ -73,8 +74,8 @@ async function unbar(browser, node, admin, ann, out) {
 
   const thief = await register(node, "thief");
   const { id } = await thief.publish("Stolen", file);
-  await ann.call("POST", "reports", { video_id: id, category: "copyright" });
-  await ann.call("POST", "reports", { user_id: thief.id, category: "harassment" });
+  await author.call("POST", "reports", { video_id: id, category: "copyright" });
+  await author.call("POST", "reports", { user_id: thief.id, category: "harassment" });
   await thief.call("POST", "me/deletion", { password: PASSWORD });
   await mira.open("#/moderation");
   await mira.button("Remove post only").scrollIntoViewIfNeeded();
@@ -86,9 +87,12 @@ async function unbar(browser, node, admin, ann, out) {
   await mira.page.keyboard.press("Escape");
   await mira.button("Remove post only").click();
   await mira.seesNotice("Taken down");
-  await mira.button("Confirm violation").click();
-  await until(() => ann.call("GET", "me/reports"), ({ items }) => items.every(({ status }) => status === "actioned"));
-  await ann.publish("mine", file);
+  await mira.button("Remove post only").waitFor({ state: "detached" });
+  await mira.button("More actions").click();
+  await mira.field("Decision").selectOption("warn");
+  await mira.press("Confirm violation");
+  await until(() => author.call("GET", "me/reports"), ({ items }) => items.every(({ status }) => status === "actioned"));
+  await author.publish("mine", file);
   await mira.context.close();
 }
 

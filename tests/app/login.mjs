@@ -64,7 +64,7 @@ await step("after a key rotation she is asked to set up the app again", async ()
   yin("rotate-keys");
   await ada.open("/inbox");
   await ada.page.getByText("Set up your authenticator app again.").click();
-  await ada.sees("may have been stolen");
+  await ada.page.getByText("may have been stolen").waitFor();
   await look("totp-exposed");
   await ada.button("Set up the app again").click();
   await ada.submit({ Password: PASSWORD });
