@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
-use checkers::availability::timeline::{Span, Timeline};
+use checkers::availability::timeline::{Service, Span, Timeline};
 use checkers::history::Event;
 use checkers::rejections::REJECTED;
 use checkers::verdict::Verdict;
@@ -21,7 +21,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use self::commands::Commands;
 use self::file::FaultFile;
-use crate::evidence::{self, Evaluation, Evidence, FaultEvent, FaultStep, Gate, Phase, RunStart};
+use crate::evidence::{
+    self, CheckResult, Evaluation, Evidence, FaultEvent, FaultStep, Gate, Phase, RunStart,
+};
 use crate::nemesis::Class;
 use crate::nemesis::journal::Journal;
 use crate::schedule::Planned;
@@ -35,8 +37,6 @@ use crate::world::stall::Probe;
 const SERVE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long an `inject` command may continue after Ctrl-C. Killing it might not stop its remote part.
 const INTERRUPT_GRACE: Duration = Duration::from_secs(10);
-/// A probe that takes longer shows that a fault had an effect.
-const SLOW_MS: u64 = 500;
 /// Parts of the errors with which a site's own rules reject valid requests.
 const SITE_RULES: [&str; 4] = ["invitation", "quota", "sent to friends", "contains a word"];
 
@@ -167,13 +167,12 @@ impl Running {
             },
             evaluation: Evaluation {
                 workloads: workload::evaluate(&histories),
-                cluster: Vec::new(),
+                cluster: Vec::from_iter((!doubts.is_empty()).then(|| CheckResult {
+                    check: "completion".into(),
+                    verdict: Verdict::Unknown { reason },
+                })),
                 coverage: self.gates(),
-                overall: if doubts.is_empty() {
-                    Verdict::Valid
-                } else {
-                    Verdict::Unknown { reason }
-                },
+                overall: Verdict::Valid,
             },
             faults: self.journal.events(),
             samples: Vec::new(),
@@ -270,14 +269,17 @@ impl Running {
             self.unless_interrupted(sleep(Duration::from_millis(planned.length_ms)))
                 .await;
         }
-        let healed = commands.heal(watchdog).await;
+        // `heal` may block while the node starts, which must count as recovery.
         let span = Span::new(from_ms, self.begun.elapsed_ms());
-        self.journal.disrupted(vec![fault.class.disruption(
-            id,
-            &planned.fault,
-            span,
-            &targets,
-        )]);
+        let healed = commands.heal(watchdog).await;
+        let mut disruption = fault.class.disruption(id, &planned.fault, span, &targets);
+        if fault.must_serve {
+            disruption.down.clear();
+        }
+        if healed.is_err() {
+            disruption.span.until_ms = self.begun.elapsed_ms();
+        }
+        self.journal.disrupted(vec![disruption]);
         healed?;
         note(FaultStep::Healed, &fault.heal);
         injected?;
@@ -286,14 +288,16 @@ impl Running {
             .unless_interrupted(load.prober.all_serve(timeout))
             .await;
         let probes = load.prober.since(node, from_ms);
-        let count = probes
+        let writes = probes
             .iter()
-            .filter(|it| !it.is_ok || it.span.length_ms() > SLOW_MS)
-            .count();
-        if count > 0 {
+            .filter(|it| it.is_ok && it.service == Service::Write);
+        let gaps = span.split(writes.map(|it| it.span.until_ms));
+        let gap_ms = gaps.iter().map(|it| it.length_ms()).max().unwrap_or(0);
+        // A busy machine delays single probes even without a fault.
+        if 2 * gap_ms >= planned.length_ms {
             note(
                 FaultStep::Bit,
-                &format!("{count} probes failed or were slow"),
+                &format!("no write succeeded for {gap_ms} ms"),
             );
         }
         match serves {
@@ -325,7 +329,7 @@ impl Running {
             .file
             .faults
             .iter()
-            .filter(|(_, it)| stopping.contains(&it.class));
+            .filter(|(_, it)| stopping.contains(&it.class) && !it.must_serve);
         let gates = faults.map(|(name, _)| {
             let count = |step| crate::coverage::count(&events, &[name], step);
             Gate {

@@ -88,9 +88,15 @@ impl Selection {
 
     /// Creates the run's directory with its schedule, and returns its absolute path.
     pub(crate) fn create_dir(&self, prefix: &str, planned: &[Planned]) -> Result<PathBuf> {
-        let dir = self
-            .out
-            .join(format!("{prefix}{}-{}", self.profile_name(), self.seed));
+        let name = format!("{prefix}{}-{}", self.profile_name(), self.seed);
+        let mut dir = self.out.join(&name);
+        // A replay must not overwrite the evidence of the run that it repeats.
+        if self.replay_schedule.is_some() && dir.exists() {
+            let mut others = (2..10_000).map(|number| self.out.join(format!("{name}-{number}")));
+            dir = others
+                .find(|it| !it.exists())
+                .context("too many replays: choose another --out")?;
+        }
         std::fs::create_dir_all(&dir).with_context(|| format!("creating {}", dir.display()))?;
         std::fs::write(dir.join(SCHEDULE), serde_json::to_vec_pretty(planned)?)
             .context("writing the schedule")?;

@@ -137,6 +137,7 @@ async fn slow_a_run_always_heals_and_removes_its_data() {
         .await;
         if signal == Signal::INT {
             assert_ends(jepsen, 2, "the run was interrupted").await;
+            run(demo.shell("$JEPSEN recheck run-all-1 | grep interrupted")).unwrap();
             assert_eq!(demo.items("/v1/feeds/latest?limit=100").await, videos);
             assert!(read("accounts.txt").contains("\nu"));
             for name in read("accounts.txt").lines() {

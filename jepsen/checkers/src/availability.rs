@@ -212,7 +212,18 @@ impl<'a> Subject<'a> {
         for it in self.faults() {
             let (Span { from_ms, until_ms }, budget) = (it.span, self.timeline.budget(it.kind));
             periods.push((Span::new(from_ms, from_ms + budget.gap_ms), it));
-            periods.push((Span::new(until_ms, until_ms + budget.recovery_ms), it));
+            let last_ms = until_ms.saturating_sub(1);
+            let active = Vec::from_iter(self.faults().filter(|it| it.span.includes(last_ms)));
+            // Another node's slow start is no reason to stop serving.
+            let recovery_ms =
+                match self
+                    .timeline
+                    .is_exempt(self.node, self.service, last_ms, &active)
+                {
+                    true => budget.recovery_ms,
+                    false => budget.recovery_ms.min(budget.gap_ms),
+                };
+            periods.push((Span::new(until_ms, until_ms + recovery_ms), it));
         }
         periods.sort_by_key(|(span, _)| span.from_ms);
         periods

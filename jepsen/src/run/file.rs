@@ -35,6 +35,9 @@ pub(super) struct Fault {
     pub(super) class: Class,
     pub(super) inject: String,
     pub(super) heal: String,
+    /// The affected node is not exempt, for example because only one of its links is cut.
+    #[serde(default)]
+    pub(super) must_serve: bool,
     /// The time between the two commands.
     #[serde(default = "number::<10>")]
     seconds: u64,
@@ -91,6 +94,17 @@ impl FaultFile {
             !planned.is_empty() || is_all || classes.is_empty(),
             "no fault belongs to this profile; the fault file has {known:?}"
         );
+        for (name, _) in choices {
+            let (count, nodes) = (
+                planned.iter().filter(|it| it.fault == name).count(),
+                self.nodes.len(),
+            );
+            if count < nodes {
+                println!(
+                    "note: {name} affects only {count} of {nodes} nodes; raise --seconds to test each"
+                );
+            }
+        }
         Ok(planned)
     }
 

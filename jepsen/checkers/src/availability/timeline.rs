@@ -110,7 +110,7 @@ impl Span {
     }
 
     /// Divides it at those of the moments that it includes.
-    pub(super) fn split(self, moments: impl Iterator<Item = u64>) -> Vec<Self> {
+    pub fn split(self, moments: impl Iterator<Item = u64>) -> Vec<Self> {
         let mut moments: Vec<u64> = moments.filter(|it| self.includes(*it)).collect();
         moments.extend([self.from_ms, self.until_ms]);
         moments.sort_unstable();
