@@ -162,7 +162,7 @@ pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), E
         match tx.events[index] {
             Event::VideoPublished { video, .. } => copies::compare(tx, video)?,
             Event::Decided { target, .. } => {
-                crate::account::former_identity::release_if_due(tx, target.user)?
+                crate::account::former_identity::release_if_due(tx, target.user)?;
             }
             Event::VideoAccessChanged { video, old, .. } if old.audience == Audience::Private => {
                 copies::compare(tx, video)?;
