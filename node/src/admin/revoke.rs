@@ -118,7 +118,7 @@ async fn remove(admin: &AdminContext, node: NodeId) -> Result<Option<RotationRes
     tracing::warn!(target: "audit", peer = node.0, "a node was revoked");
     if !can_rotate {
         let removed = remove_member(admin, node).await;
-        rotation::defer(admin)?;
+        rotation::defer(admin).map_err(unavailable)?;
         return removed.map(|()| None).map_err(unavailable);
     }
     let https_file = rotation::request(admin).await.map_err(|_| {

@@ -74,8 +74,8 @@ pub(super) async fn request(admin: &AdminContext) -> Result<Option<String>> {
 }
 
 /// Makes [`deferred_job`] request a rotation, once the cluster supports that.
-pub(super) fn defer(admin: &AdminContext) -> Result<(), Response> {
-    admin.directory.write(DEFERRED, b"").map_err(unavailable)
+pub(super) fn defer(admin: &AdminContext) -> Result<()> {
+    admin.directory.write(DEFERRED, b"")
 }
 
 /// Returns the job that completes a revocation from the time of an upgrade.
