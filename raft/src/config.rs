@@ -21,8 +21,7 @@ pub(crate) fn config(options: &Options) -> Result<Config, String> {
     let timing = &options.timing;
     Config {
         cluster_name: "yin".to_owned(),
-        // Also the time limit of a heartbeat, so it is long: `heartbeat` sends one more often.
-        heartbeat_interval: (timing.election_min_ms * 7 / 8).max(1),
+        heartbeat_interval: timing.heartbeat_ms,
         election_timeout_min: timing.election_min_ms,
         election_timeout_max: timing.election_max_ms,
         // Without it, a node that comes back raises the term and deposes a good leader.
@@ -30,8 +29,7 @@ pub(crate) fn config(options: &Options) -> Result<Config, String> {
         // Otherwise a leader that has lost its quorum would continue sending heartbeats. A node that it still
         // reaches would then vote for no other, even if a new leader needs its vote.
         quorum_loss_probe_interval: Some(2 * timing.election_max_ms),
-        // A restarted leader has to be elected again. Its state may be rolled back, or be an older copy that
-        // would write other entries under the same ids.
+        // A restarted leader would skip the pre-vote, and could depose its successor.
         enable_leader_restore: Some(false),
         allow_log_reversion: None,
         snapshot_policy: SnapshotPolicy::Never,
@@ -44,7 +42,7 @@ pub(crate) fn config(options: &Options) -> Result<Config, String> {
         notification_channel_size: Some(CHANNEL),
         state_machine_channel_size: Some(MACHINE_CHANNEL),
         heartbeat_min_interval: Some(0),
-        backoff: format!("{}ms", 2 * timing.heartbeat_ms),
+        backoff: Some(format!("{}ms", 2 * timing.heartbeat_ms)),
         ..Config::default()
     }
     .validate()

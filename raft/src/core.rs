@@ -36,7 +36,7 @@ use crate::store::snapshot_transfer::{IncomingSnapshots, OutgoingSnapshots};
 use crate::store::state_machine::{AppliedState, StateMachine};
 use crate::time::clock::Clock;
 use crate::time::stamp::Stamps;
-use crate::types::Types;
+use crate::types::{Types, Vote};
 use crate::write::origins::WriteOrigins;
 
 pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
@@ -245,6 +245,12 @@ impl Core {
 
     pub(crate) fn leader(&self) -> Leadership {
         *self.leadership.borrow()
+    }
+
+    /// Returns this node's latest vote, which may not be synced yet.
+    pub(crate) fn vote(&self) -> Result<Vote, codec::Malformed> {
+        let stored = self.log.status().vote;
+        stored.map_or(Ok(Vote::new(0, self.me())), |it| codec::decode_vote(&it))
     }
 
     pub(crate) fn is_disk_low(&self) -> bool {

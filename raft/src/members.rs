@@ -1,6 +1,5 @@
 //! Cluster membership: membership changes, placement of voters and the leader, and health checks.
 pub(crate) mod health;
-pub(crate) mod heartbeat;
 pub mod leader_placement;
 pub(crate) mod learner_pacing;
 pub(crate) mod maintenance;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use model::account::token::TokenHash;
 use model::engine::command::{Operation, Reply, RequestId};
 use model::time::Timestamp;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
 use transport::network::{Service, TrafficClass};
 
@@ -67,16 +67,19 @@ impl From<VoteRequest<Types>> for WireVoteRequest {
         Self {
             vote: request.vote.into(),
             last: request.last_log_id.map(WireLogId::from),
-            is_transfer: request.leadership_transfer,
+            is_transfer: request.leadership_transfer_from.is_some(),
         }
     }
 }
 
-impl From<WireVoteRequest> for VoteRequest<Types> {
-    fn from(query: WireVoteRequest) -> Self {
-        let mut request = Self::new(query.vote.into(), query.last.map(LogId::from));
-        request.leadership_transfer = query.is_transfer;
-        request
+impl WireVoteRequest {
+    /// `current` is the receiver's vote: the wire format does not name the leader that began a transfer.
+    pub(crate) fn into_request(self, current: Vote) -> VoteRequest<Types> {
+        VoteRequest {
+            vote: self.vote.into(),
+            last_log_id: self.last.map(LogId::from),
+            leadership_transfer_from: self.is_transfer.then_some(current),
+        }
     }
 }
 
@@ -160,25 +163,34 @@ pub(crate) enum Appended {
     HigherVote(WireVote),
 }
 
-impl From<AppendEntriesResponse<Types>> for Appended {
-    fn from(response: AppendEntriesResponse<Types>) -> Self {
-        match response {
-            AppendEntriesResponse::Success => Self::All,
-            AppendEntriesResponse::PartialSuccess(id) => Self::UpTo(id.map(WireLogId::from)),
-            AppendEntriesResponse::Conflict => Self::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => Self::HigherVote(vote.into()),
+impl From<AppendResult<Types>> for Appended {
+    fn from(result: AppendResult<Types>) -> Self {
+        match result {
+            Ok(_) => Self::All,
+            // Nodes of 0.10.0 could not decode the hint.
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote.into()),
         }
     }
 }
 
-impl From<Appended> for AppendEntriesResponse<Types> {
-    fn from(appended: Appended) -> Self {
-        match appended {
-            Appended::All => Self::Success,
-            Appended::UpTo(id) => Self::PartialSuccess(id.map(LogId::from)),
-            Appended::Conflict => Self::Conflict,
-            Appended::HigherVote(vote) => Self::HigherVote(vote.into()),
-        }
+impl Appended {
+    /// Returns the result of appending the entries after `previous` up to `last`; `None` for a conflict before the
+    /// first entry, which is invalid.
+    pub(crate) fn into_result(
+        self,
+        previous: Option<LogId>,
+        last: Option<LogId>,
+    ) -> Option<AppendResult<Types>> {
+        Some(match self {
+            Self::All => Ok(last),
+            Self::UpTo(id) => Ok(id.map(LogId::from)),
+            Self::Conflict => Err(AppendError::Conflict {
+                log_id: previous?,
+                hint: None,
+            }),
+            Self::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
+        })
     }
 }
 

@@ -13,9 +13,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use serde::de::DeserializeOwned;
 use storage::state::SnapshotInfo;
@@ -188,11 +187,7 @@ impl Peer {
         ))
     }
 
-    async fn append(
-        self,
-        request: AppendEntriesRequest<Types>,
-        option: RPCOption,
-    ) -> RpcResult<StreamAppendResult<Types>> {
+    async fn append(self, request: AppendEntriesRequest<Types>) -> AppendResponse {
         if let Some(pause) = self.dropped_heartbeat() {
             // Meanwhile openraft merges the heartbeats of further reads, without waking this task.
             tokio::time::sleep(pause).await;
@@ -200,29 +195,23 @@ impl Peer {
                 "heartbeats to learners are paced",
             )));
         }
-        let previous = request.prev_log_id;
-        let last = request
-            .entries
-            .last()
-            .map_or(previous, |it| Some(it.log_id));
+        let (previous, last) = (request.prev_log_id, last_of(&request));
         let (_place, sending) = self.place(bytes_of(&request)).await;
         let (service, timeout) = if self.is_heartbeat {
-            (service::HEARTBEAT, option.soft_ttl())
+            (service::HEARTBEAT, self.append_timeout / 2)
         } else {
-            let syncing = self.append_timeout.max(option.soft_ttl());
-            (service::APPEND, sending + syncing)
+            (service::APPEND, sending + self.append_timeout)
         };
         let body = encode_append(&request);
         drop(request);
         let appended: Appended = self.call_service(service, body, timeout).await?;
-        if appended == Appended::Conflict && previous.is_none() {
+        appended.into_result(previous, last).ok_or_else(|| {
             let reason = format!(
                 "node {} reports a conflict before the first entry",
                 self.peer
             );
-            return Err(RPCError::Network(NetworkError::from_string(reason)));
-        }
-        Ok(AppendEntriesResponse::from(appended).into_stream_result(previous, last))
+            RPCError::Network(NetworkError::from_string(reason))
+        })
     }
 }
 
@@ -269,12 +258,9 @@ impl RaftNetworkV2<Types> for Peer {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<Types>,
-        option: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<Types>> {
-        let timeout = self.append_timeout.max(option.soft_ttl());
-        let body = encode_append(&rpc);
-        let appended: Appended = self.call_service(service::APPEND, body, timeout).await?;
-        Ok(appended.into())
+        _option: RPCOption,
+    ) -> AppendResponse {
+        self.clone().append(rpc).await
     }
 
     /// Sends appends without waiting for each response; the transport keeps their order. The stream ends at the
@@ -282,8 +268,8 @@ impl RaftNetworkV2<Types> for Peer {
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        option: RPCOption,
-    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<Types>>>>>
+        _option: RPCOption,
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, AppendResponse>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
@@ -292,7 +278,7 @@ impl RaftNetworkV2<Types> for Peer {
             .paced(input)
             .map(move |request| {
                 let sent = last_of(&request);
-                let append = peer.clone().append(request, option.clone());
+                let append = peer.clone().append(request);
                 async move { (sent, append.await) }
             })
             .buffered(self.appends_max);
@@ -415,13 +401,15 @@ struct Session<S> {
     acked: Option<Option<LogId>>,
 }
 
-type AppendResult = RpcResult<StreamAppendResult<Types>>;
+type AppendResponse = RpcResult<AppendResult<Types>>;
 
-impl<S: Stream<Item = (Option<LogId>, AppendResult)> + Unpin> Session<S> {
+impl<S: Stream<Item = (Option<LogId>, AppendResponse)> + Unpin> Session<S> {
     /// Returns the next response, and the session if more responses may follow.
-    async fn next(mut self) -> Option<(AppendResult, Option<Self>)> {
+    async fn next(mut self) -> Option<(AppendResponse, Option<Self>)> {
         let (sent, mut response) = self.responses.next().await?;
-        if let Ok(Err(StreamAppendError::Conflict(previous))) = &response
+        if let Ok(Err(AppendError::Conflict {
+            log_id: previous, ..
+        })) = &response
             && self.acked == Some(Some(*previous))
         {
             // The follower has acknowledged the entry that it now misses, so this append overtook the one

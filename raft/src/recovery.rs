@@ -1,5 +1,4 @@
 //! Failure handling: restarting openraft, detecting stale or lost data, and disaster recovery.
-pub(crate) mod cancel_safety;
 pub(crate) mod lost_entries;
 pub mod quorum_recovery;
 pub mod rebootstrap;

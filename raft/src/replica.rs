@@ -20,7 +20,6 @@ use crate::interface::{Consistency, Error, Proposal, Reading, Status, Written};
 use crate::leader_breaker;
 use crate::leader_breaker::RequestOrigin;
 use crate::members::health;
-use crate::members::heartbeat;
 use crate::members::member_survey::{self, Survey};
 use crate::members::membership;
 use crate::message::Admin;
@@ -107,7 +106,6 @@ impl Replica {
             tokio::spawn(session_lease::member::keep(Arc::clone(&core))),
             tokio::spawn(health::run(Arc::clone(&core))),
             tokio::spawn(member_survey::watch_learners(Arc::clone(&core))),
-            tokio::spawn(heartbeat::run(Arc::clone(&core))),
             tokio::spawn(snapshot_schedule::run(Arc::clone(&core))),
             tokio::spawn(stale_copy::notify_all(Arc::clone(&core))),
         ];

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use openraft::raft::{AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest};
+use openraft::raft::{AppendError, TransferLeaderError, TransferLeaderRequest};
 use storage::state::SnapshotInfo;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -15,7 +15,6 @@ use transport::network::{
 
 use crate::codec;
 use crate::core::{Core, Raft};
-use crate::members::heartbeat;
 use crate::members::membership;
 use crate::members::voter_check::{self, Voters};
 use crate::message::{
@@ -25,7 +24,6 @@ use crate::message::{
 };
 use crate::read::read_index;
 use crate::read::session_lease::{self, SessionKey};
-use crate::recovery::cancel_safety::uncancelled;
 use crate::recovery::lost_entries;
 use crate::recovery::stale_copy;
 use crate::status;
@@ -202,15 +200,11 @@ impl ServiceHandler {
         let raft = running(core)?;
         voter_check::check(core, &raft, from).await?;
         stale_copy::before_voting(core, from).await?;
-        let (requested, is_pre_vote) = (raft.clone(), self.service == service::PRE_VOTE);
-        let pending = async move {
-            if is_pre_vote {
-                requested.pre_vote(request.into()).await
-            } else {
-                requested.vote(request.into()).await
-            }
+        let request = request.into_request(core.vote()?);
+        let given = match self.service {
+            service::PRE_VOTE => raft.pre_vote(request).await,
+            _ => raft.vote(request).await,
         };
-        let given = uncancelled(&raft, pending).await;
         let given = given.map_err(|fatal| HandlerError(fatal.to_string()))?;
         Ok(codec::encode(&WireVoteResponse::from(given)))
     }
@@ -234,23 +228,10 @@ impl ServiceHandler {
         voter_check::check(core, &raft, from).await?;
         stale_copy::before_following(core, from).await?;
         let has_all = lost_entries::check_append(core, &append.request)?;
-        let vote = append.request.vote;
-        let is_heartbeat = self.service == service::HEARTBEAT && append.request.entries.is_empty();
-        let handle = raft.clone();
-        let pending = async move { handle.append_entries(append.request).await };
-        let pending = uncancelled(&raft, pending);
-        let appended = if is_heartbeat {
-            heartbeat::respond(&raft, vote, pending).await
-        } else {
-            pending.await.map(Some)
-        };
+        let appended = raft.append_entries(append.request).await;
         let appended = appended.map_err(|error| HandlerError(error.to_string()))?;
-        let Some(appended) = appended else {
-            core.leader_contact.note();
-            return Ok(codec::encode(&Appended::All));
-        };
         match &appended {
-            AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) => {
+            Ok(_) => {
                 if has_all {
                     core.verified_term.note(term);
                 }
@@ -259,12 +240,12 @@ impl ServiceHandler {
             // This node lacks an entry, as one that was away does. But if the leader knows that it had the
             // entry, the whole machine was set back without a new start. The leader's
             // response to the starts shows that.
-            AppendEntriesResponse::Conflict => {
+            Err(AppendError::Conflict { .. }) => {
                 stale_copy::announce(core, from)
                     .await
                     .map_err(HandlerError)?;
             }
-            AppendEntriesResponse::HigherVote(_) => {}
+            Err(AppendError::HigherVote(_)) => {}
         }
         Ok(codec::encode(&Appended::from(appended)))
     }
@@ -285,9 +266,8 @@ impl ServiceHandler {
         let raft = running(core)?;
         voter_check::check(core, &raft, from).await?;
         stale_copy::before_following(core, from).await?;
-        let handle = raft.clone();
-        let pending = async move { handle.handle_transfer_leader(request).await };
-        let transferred = uncancelled(&raft, pending)
+        let transferred = raft
+            .handle_transfer_leader(request)
             .await
             .map_err(|fatal| HandlerError(fatal.to_string()))?;
         Ok(codec::encode(&match transferred {
@@ -393,9 +373,8 @@ impl SnapshotHandler {
         let announced = (marker, announced.bytes);
         let info = store(&core, rest.id, rest.skipped, announced, chunks).await?;
         let snapshot = snapshot_of(&core.applied.durability, info)?;
-        let handle = raft.clone();
-        let pending = async move { handle.install_full_snapshot(vote, snapshot).await };
-        let taken = uncancelled(&raft, pending)
+        let taken = raft
+            .install_full_snapshot(vote, snapshot)
             .await
             .map_err(|fatal| HandlerError(fatal.to_string()))?;
         Ok(codec::encode(&SnapshotTaken {

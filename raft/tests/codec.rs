@@ -10,7 +10,7 @@ use model::id::UserId;
 use model::social::relation::Follow;
 use model::time::Timestamp;
 use openraft::entry::RaftEntry;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest, VoteResponse};
 
 use crate::codec::{self, Malformed, SequenceBuilder};
 use crate::message::{
@@ -113,7 +113,7 @@ fn a_batch_in_an_entry_is_not_copied() {
 #[test]
 fn votes_and_appends_keep_their_bytes() {
     let mut request = VoteRequest::<Types>::new(Vote::new(2, 3), Some(log_id(1, 9)));
-    request.leadership_transfer = true;
+    request.leadership_transfer_from = Some(Vote::new_committed(1, 1));
     let give = VoteResponse::<Types>::new(Vote::new(2, 3), Some(log_id(1, 9)), true);
     let append = AppendEntriesRequest::<Types> {
         vote: Vote::new_committed(2, 3),
@@ -334,14 +334,17 @@ fn appends_come_back() {
     assert_eq!(back.request.leader_commit, append.leader_commit);
     assert_eq!(back.request.entries, append.entries);
     for response in [
-        AppendEntriesResponse::Success,
-        AppendEntriesResponse::PartialSuccess(Some(log_id(1, 2))),
-        AppendEntriesResponse::Conflict,
-        AppendEntriesResponse::HigherVote(Vote::new(9, 1)),
+        Ok(Some(log_id(1, 5))),
+        Err(AppendError::Conflict {
+            log_id: log_id(1, 2),
+            hint: None,
+        }),
+        Err(AppendError::HigherVote(Vote::new(9, 1))),
     ] {
         let bytes = codec::encode(&Appended::from(response.clone()));
         let back: Appended = codec::decode("an answer", &bytes).unwrap();
-        assert_eq!(AppendEntriesResponse::from(back), response);
+        let back = back.into_result(Some(log_id(1, 2)), Some(log_id(1, 5)));
+        assert_eq!(back, Some(response));
     }
 }
 

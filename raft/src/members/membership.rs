@@ -19,7 +19,6 @@ use crate::members::maintenance;
 use crate::members::member_survey::{self, Members};
 use crate::message::{Admin, AdminOutcome, service};
 use crate::read::session_lease;
-use crate::recovery::cancel_safety::uncancelled;
 use crate::store::snapshot_schedule;
 use crate::time::stamp::ClockReading;
 use crate::types::{Member, Types, index_of};
@@ -287,9 +286,7 @@ pub(crate) async fn finish(core: &Core, raft: &Raft, seen: &mut Option<u64>) {
         return;
     };
     tracing::warn!(?voters, "completing an interrupted membership change");
-    let handle = raft.clone();
-    let finishing = async move { handle.change_membership(voters, true).await };
-    let finishing = uncancelled(raft, finishing);
+    let finishing = raft.change_membership(voters, true);
     match tokio::time::timeout(core.election() * 4, finishing).await {
         Ok(Ok(_)) => {}
         Ok(Err(error)) => tracing::warn!(%error, "the membership change is still incomplete"),

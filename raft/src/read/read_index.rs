@@ -34,7 +34,6 @@ use crate::interface::Error;
 use crate::message::{ReadIndex, service};
 use crate::queued::QueuedRead;
 use crate::read::pacer::Pacer;
-use crate::recovery::cancel_safety::uncancelled;
 
 /// Reads that may wait for the next round; more are rejected.
 pub(crate) const WAITING_MAX: usize = 16_384;
@@ -171,9 +170,7 @@ pub(crate) async fn confirm(
 ) -> Result<ConfirmedIndex, Option<ReadIndex>> {
     // No earlier acknowledgement counts: a follower that restarts forgets the lease it gave.
     let option = LinearizerOption::new(Some(Duration::ZERO), is_urgent);
-    let handle = raft.clone();
-    let pending = async move { handle.get_read_linearizer(option).await };
-    match uncancelled(raft, pending).await {
+    match raft.get_read_linearizer(option).await {
         Ok(linearizer) => {
             let id = linearizer.read_log_id();
             Ok(ConfirmedIndex {

@@ -289,7 +289,7 @@ fn sole(node: u64, old: &Membership) -> io::Result<Membership> {
             format!("according to its own data, node {node} is not a member of its cluster");
         return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
     };
-    let learners: BTreeSet<u64> = old.learner_ids().collect();
+    let learners: BTreeSet<u64> = old.non_write_voter_ids().collect();
     let staying = old.nodes().filter(|(other, _)| learners.contains(other));
     let mut nodes: BTreeMap<u64, Member> = staying.map(|(id, it)| (*id, it.clone())).collect();
     nodes.insert(node, own.clone());

@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use model::id::NodeId;
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::metrics::RaftServerMetrics;
 use tokio::time::Instant;
 use transport::network::PeerId;
 
@@ -24,6 +25,7 @@ use crate::store::log_store::Log;
 use crate::store::reconcile;
 use crate::store::snapshot;
 use crate::store::state_machine::StateMachine;
+use crate::types::Types;
 
 /// After this many deaths within [`RESTART_WINDOW`], the replica stays stopped.
 const RESTARTS_MAX: usize = 3;
@@ -159,12 +161,10 @@ async fn watch_openraft(core: &Core, raft: &Raft) -> End {
     let mut every = tokio::time::interval(REPORT_EVERY);
     every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        let leadership = {
-            let metrics = server.borrow_and_update();
-            Leadership {
-                term: metrics.vote.leader_id.term,
-                leader: metrics.current_leader,
-            }
+        let published = server.borrow_and_update().clone();
+        let leadership = Leadership {
+            term: published.vote.leader_id.term,
+            leader: published.current_leader,
         };
         core.leadership
             .send_if_modified(|known| std::mem::replace(known, leadership) != leadership);
@@ -180,6 +180,7 @@ async fn watch_openraft(core: &Core, raft: &Raft) -> End {
             tokio::select! {
                 _ = stopping.wait_for(|is_stopping| *is_stopping) => return End::Reported,
                 changed = server.changed() => match changed {
+                    Ok(()) if is_same_role(&published, &server.borrow_watched()) => {}
                     Ok(()) => break,
                     Err(_) => return End::Died,
                 },
@@ -192,6 +193,12 @@ async fn watch_openraft(core: &Core, raft: &Raft) -> End {
             }
         }
     }
+}
+
+/// Ignores the time of the leader's last message, which changes with every append.
+fn is_same_role(old: &RaftServerMetrics<Types>, new: &RaftServerMetrics<Types>) -> bool {
+    (old.vote, old.state, old.current_leader) == (new.vote, new.state, new.current_leader)
+        && old.membership_config.log_id() == new.membership_config.log_id()
 }
 
 /// Gives the network the members' addresses when the membership has new ones. In between, other

@@ -26,7 +26,6 @@ use crate::message::{Write, WriteOutcome};
 use crate::queued::{Missing, MissingReason, OutcomeReceiver, QueuedWrite, queued_write};
 use crate::read::session_lease::SessionKey;
 use crate::read::session_lease::leader::{begin_revocation, revoke_leases};
-use crate::recovery::cancel_safety::uncancelled;
 use crate::status;
 use crate::time::entry_times::EntryMoment;
 use crate::types::{CommandBatch, Types};
@@ -256,12 +255,10 @@ pub(crate) async fn command(
         operation,
     });
     let batch = CommandBatch(builder.finish());
-    let handle = raft.clone();
-    let writing = async move { handle.client_write(batch).await };
     let unknown = |reason: &str| WriteOutcome::Unknown {
         reason: reason.to_owned(),
     };
-    match tokio::time::timeout(core.election() * 4, uncancelled(&raft, writing)).await {
+    match tokio::time::timeout(core.election() * 4, raft.client_write(batch)).await {
         Ok(Ok(written)) => match written.data.0.into_iter().next() {
             Some(reply) => WriteOutcome::Done {
                 reply,
