@@ -3,6 +3,8 @@ use openraft::{Config, SnapshotPolicy};
 
 use crate::options::Options;
 
+/// openraft's own election timeout and leader lease, at least. [`crate::election`] acts long before it.
+const LAST_RESORT_MS: u64 = 60_000;
 /// Longer than any snapshot takes: `Limits::transfer_stall` ends a transfer that makes no progress.
 const SNAPSHOT_TIMEOUT_MS: u64 = 600_000;
 /// Entries in one append; the log store's reader limits the bytes.
@@ -19,16 +21,14 @@ const MACHINE_CHANNEL: u64 = 256;
 /// When the timing contradicts itself; written for the operator.
 pub(crate) fn config(options: &Options) -> Result<Config, String> {
     let timing = &options.timing;
+    let last_resort_ms = LAST_RESORT_MS.max(4 * timing.election_max_ms);
     Config {
         cluster_name: "yin".to_owned(),
         heartbeat_interval: timing.heartbeat_ms,
-        election_timeout_min: timing.election_min_ms,
-        election_timeout_max: timing.election_max_ms,
+        election_timeout_min: last_resort_ms + timing.election_min_ms,
+        election_timeout_max: last_resort_ms + timing.election_max_ms,
         // Without it, a node that comes back raises the term and deposes a good leader.
         enable_pre_vote: Some(true),
-        // Otherwise a leader that has lost its quorum would continue sending heartbeats. A node that it still
-        // reaches would then vote for no other, even if a new leader needs its vote.
-        quorum_loss_probe_interval: Some(2 * timing.election_max_ms),
         // A restarted leader would skip the pre-vote, and could depose its successor.
         enable_leader_restore: Some(false),
         allow_log_reversion: None,

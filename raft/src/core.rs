@@ -13,9 +13,10 @@ use storage::log::LogStore;
 use storage::state::SharedView;
 use tokio::sync::{Semaphore, broadcast, mpsc, watch};
 use tokio::time::Instant;
-use transport::network::Network;
+use transport::network::{Network, PeerId};
 
 use crate::codec;
+use crate::election::timer::ElectionTimer;
 use crate::interface::{Error, Reading, Status};
 use crate::leader_breaker::LeaderBreaker;
 use crate::members::learner_pacing::LearnerPacing;
@@ -31,6 +32,7 @@ use crate::read::session_lease::SessionLeases;
 use crate::read::session_lease::member::QueuedSession;
 use crate::recovery::lost_entries::VerifiedTerm;
 use crate::recovery::stale_copy::Starts;
+use crate::store::disk_monitor::DiskMonitor;
 use crate::store::snapshot::Durability;
 use crate::store::snapshot_transfer::{IncomingSnapshots, OutgoingSnapshots};
 use crate::store::state_machine::{AppliedState, StateMachine};
@@ -88,6 +90,11 @@ pub(crate) struct Core {
     pub(crate) is_recovered: watch::Sender<bool>,
     pub(crate) leader_contact: LeaderContact,
     pub(crate) leader_breaker: LeaderBreaker,
+    pub(crate) election_timer: Mutex<ElectionTimer>,
+    /// False while this node leaves elections to voters with more disk space.
+    pub(crate) is_eligible: AtomicBool,
+    /// The term whose leader this node finds slow, or 0.
+    pub(crate) slow_term: AtomicU64,
     pub(crate) is_disk_low: AtomicBool,
     /// At the leader: so many voters are low on disk space that no write could be committed.
     pub(crate) is_quorum_low: AtomicBool,
@@ -150,11 +157,15 @@ impl Core {
             space: parts.space,
             applied_bytes: AtomicU64::new(0),
             times: Arc::default(),
+            disk: DiskMonitor::default(),
         };
         let started = parts.clock.since_boot().as_nanos();
         let sessions = SessionLeases::new(options.limits.lease, Arc::clone(&parts.clock), sessions);
         Self {
             write_permits: Semaphore::new(options.limits.writes_max.min(Semaphore::MAX_PERMITS)),
+            election_timer: Mutex::new(ElectionTimer::new(options.timing.clone(), parts.start)),
+            is_eligible: AtomicBool::new(true),
+            slow_term: AtomicU64::new(0),
             options,
             network: parts.network,
             log: parts.log,
@@ -209,6 +220,29 @@ impl Core {
     /// Returns how long an election may take when all goes well.
     pub(crate) fn election(&self) -> Duration {
         Duration::from_millis(2 * self.options.timing.election_max_ms)
+    }
+
+    /// Returns the time to add to timeouts for `node`, if it is further away than the network profile assumes.
+    pub(crate) fn slack(&self, node: u64) -> Duration {
+        let round_trip = self.network.round_trip(PeerId(node)).unwrap_or_default();
+        round_trip.saturating_sub(self.heartbeat()) * 3
+    }
+
+    /// Returns the timeout of a small request to `node` that does not wait for its disk.
+    pub(crate) fn request_timeout(&self, node: u64) -> Duration {
+        Duration::from_millis(self.options.timing.election_min_ms) + self.slack(node)
+    }
+
+    /// Runs `task` until the replica stops.
+    pub(crate) fn until_stopped<F: Future>(&self, task: F) -> impl Future<Output = ()> + use<F> {
+        let mut stopping = self.stopping.subscribe();
+        async move {
+            tokio::select! {
+                biased;
+                _ = stopping.wait_for(|is_stopping| *is_stopping) => {}
+                _ = task => {}
+            }
+        }
     }
 
     pub(crate) fn raft(&self) -> Result<Raft, Error> {

@@ -23,6 +23,7 @@ pub(crate) fn update(core: &Core) {
     gauge!("yin_raft_committed_index").set(status.committed_index as f64);
     gauge!("yin_raft_applied_index").set(status.applied_index as f64);
     gauge!("yin_raft_voters").set(status.voters.len() as f64);
+    gauge!("yin_disk_oldest_operation_seconds").set(core.applied.disk.age());
     update_lags(&status);
     let proposals = &core.proposals;
     let waiting = proposals.max_capacity() - proposals.capacity();

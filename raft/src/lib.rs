@@ -6,6 +6,7 @@
 mod codec;
 mod config;
 mod core;
+mod election;
 mod gauges;
 pub mod interface;
 mod leader_breaker;
@@ -29,6 +30,7 @@ mod write;
 pub use members::{leader_placement, member_survey, plan, role_reason, round_trips};
 pub use read::position;
 pub use recovery::{quorum_recovery, rebootstrap};
+pub use store::disk_monitor;
 pub use time::{clock, entry_times, wrong_clock};
 
 #[cfg(test)]

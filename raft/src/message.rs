@@ -41,6 +41,10 @@ pub(crate) mod service {
         service(17, TrafficClass::Urgent, "raft-await-revocation");
     /// Like [`PEEK`], with the report of the learner that sends it. From level 11 on.
     pub(crate) const REPORT: Service = service(18, TrafficClass::Urgent, "raft-report");
+    /// Measures the leader as forwarded writes experience it. Nodes of 0.10.0 reject this and the next.
+    pub(crate) const PROBE: Service = service(19, TrafficClass::Forward, "raft-probe");
+    /// Like [`PROBE`], between followers and at the lowest priority, because it can be large.
+    pub(crate) const LINK_TEST: Service = service(20, TrafficClass::Bulk, "raft-link-test");
     pub(crate) const SNAPSHOT_KEPT: Service =
         service(24, TrafficClass::Urgent, "raft-snapshot-kept");
     pub(crate) const SNAPSHOT_REST: Service = service(25, TrafficClass::Bulk, "raft-snapshot-rest");
@@ -59,6 +63,7 @@ pub(crate) mod service {
 pub(crate) struct WireVoteRequest {
     pub(crate) vote: WireVote,
     last: Option<WireLogId>,
+    /// Only nodes of 0.10.0 read this.
     is_transfer: bool,
 }
 
@@ -73,12 +78,13 @@ impl From<VoteRequest<Types>> for WireVoteRequest {
 }
 
 impl WireVoteRequest {
-    /// `current` is the receiver's vote: the wire format does not name the leader that began a transfer.
+    /// `current` is the receiver's vote: every candidate may override its lease, because each has either won a
+    /// pre-vote or been chosen by the leader.
     pub(crate) fn into_request(self, current: Vote) -> VoteRequest<Types> {
         VoteRequest {
             vote: self.vote.into(),
             last_log_id: self.last.map(LogId::from),
-            leadership_transfer_from: self.is_transfer.then_some(current),
+            leadership_transfer_from: Some(current),
         }
     }
 }

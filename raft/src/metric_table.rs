@@ -6,6 +6,7 @@ use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogra
 pub fn describe() {
     describe_leadership();
     describe_writes();
+    describe_grey_failures();
     describe_counter!(
         "yin_raft_barrier_rounds_total",
         Unit::Count,
@@ -156,6 +157,20 @@ fn describe_writes() {
     );
 }
 
+fn describe_grey_failures() {
+    describe_counter!(
+        "yin_raft_slow_leaders_total",
+        Unit::Count,
+        "Elections that this node began because the leader was much slower than the other voters"
+    );
+    describe_gauge!(
+        "yin_disk_oldest_operation_seconds",
+        Unit::Seconds,
+        "Age of the oldest unfinished operation on the data disk. From 5 s on, the node is not \
+         ready, and rejects writes and uploads"
+    );
+}
+
 /// Prometheus does not see the first events of a counter that appears with them.
 fn begin() {
     for reason in ["disk", "concurrency", "queue"] {
@@ -168,6 +183,7 @@ fn begin() {
     counter!("yin_raft_proposals_failed_total").absolute(0);
     counter!("yin_raft_session_revocations_total").absolute(0);
     counter!("yin_raft_session_rounds_total").absolute(0);
+    counter!("yin_raft_slow_leaders_total").absolute(0);
     counter!("yin_raft_snapshot_failures_total").absolute(0);
     counter!("yin_raft_snapshots_built_total").absolute(0);
     counter!("yin_raft_snapshots_installed_total").absolute(0);

@@ -46,9 +46,8 @@ pub(crate) struct Peers {
     /// Weak, because `Core` owns openraft, and openraft owns this.
     core: Weak<Core>,
     network: Arc<dyn Network>,
-    /// How long an append with entries may take. That includes the follower's sync of up to 1 MiB, and of
-    /// earlier appends. openraft's own limit, 3/4 of a heartbeat, would take a busy disk for a dead node.
-    append_timeout: Duration,
+    /// The extra time for an append with entries: the follower syncs up to 1 MiB, and earlier appends.
+    sync_timeout: Duration,
     appends_max: usize,
     transfer_stall: Duration,
 }
@@ -58,7 +57,7 @@ impl Peers {
         Self {
             core: Arc::downgrade(core),
             network: Arc::clone(&core.network),
-            append_timeout: Duration::from_millis(core.options.timing.election_max_ms),
+            sync_timeout: Duration::from_millis(core.options.timing.election_min_ms),
             appends_max: core.options.limits.requests_in_flight_max.max(1),
             transfer_stall: core.options.limits.transfer_stall,
         }
@@ -77,7 +76,7 @@ impl Peers {
             peer,
             is_heartbeat,
             space: Arc::new(Semaphore::new(APPEND_BYTES_IN_FLIGHT)),
-            append_timeout: self.append_timeout,
+            sync_timeout: self.sync_timeout,
             appends_max: self.appends_max,
             transfer_stall: self.transfer_stall,
         }
@@ -107,7 +106,7 @@ pub(crate) struct Peer {
     is_heartbeat: bool,
     /// Has a permit for each byte of appends that may be in progress.
     space: Arc<Semaphore>,
-    append_timeout: Duration,
+    sync_timeout: Duration,
     /// Appends that are in progress at once. The second arrives while the first is being synced, and entries
     /// that come meanwhile share the third. With more, appends are smaller, and commits are sent on their own.
     appends_max: usize,
@@ -197,10 +196,12 @@ impl Peer {
         }
         let (previous, last) = (request.prev_log_id, last_of(&request));
         let (_place, sending) = self.place(bytes_of(&request)).await;
+        let core = self.core.upgrade();
+        let usual = core.map_or(Duration::ZERO, |core| core.request_timeout(self.peer.0));
         let (service, timeout) = if self.is_heartbeat {
-            (service::HEARTBEAT, self.append_timeout / 2)
+            (service::HEARTBEAT, usual)
         } else {
-            (service::APPEND, sending + self.append_timeout)
+            (service::APPEND, usual + sending + self.sync_timeout)
         };
         let body = encode_append(&request);
         drop(request);
@@ -366,16 +367,18 @@ impl RaftNetworkV2<Types> for Peer {
     async fn transfer_leader(
         &mut self,
         req: TransferLeaderRequest<Types>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> RpcResult<TransferLeaderResponse<Types>> {
         let body = codec::encode(&Transfer {
             from: (*req.from_leader()).into(),
             to: *req.to_node_id(),
             last: req.last_log_id().map(|id| (*id).into()),
         });
-        let transferred = self
-            .call_service(service::TRANSFER, body, option.soft_ttl())
-            .await?;
+        // The successor responds once it has synced the leader's log.
+        let timeout = self.core.upgrade().map_or(Duration::ZERO, |core| {
+            core.election() + core.slack(self.peer.0)
+        });
+        let transferred = self.call_service(service::TRANSFER, body, timeout).await?;
         Ok(match transferred {
             Transferred::Done => Ok(()),
             Transferred::VoteChanged { expected, actual } => {

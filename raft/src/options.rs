@@ -77,7 +77,7 @@ pub const WAN_ROUND_TRIP_MS: u64 = 250;
 pub struct Timing {
     /// How often the leader sends heartbeats. A follower that is further away gets one per round trip.
     pub heartbeat_ms: u64,
-    /// A failover takes `election_max_ms` plus a random time between the two.
+    /// A failover takes the sum of both, plus a random time of up to half their difference.
     pub election_min_ms: u64,
     pub election_max_ms: u64,
     /// A wall clock that is further than this from the majority's is reported as wrong.
@@ -92,15 +92,15 @@ impl Timing {
     ///
     /// | round trip | heartbeats | elections | failover |
     /// |---|---|---|---|
-    /// | up to 80 ms | 100 ms | 400 to 800 ms | 1.2 to 1.6 s |
-    /// | 250 ms | 250 ms | 1,000 to 2,500 ms | 4 to 6 s |
+    /// | up to 80 ms | 100 ms | 400 and 800 ms | 1.2 to 1.4 s |
+    /// | 250 ms | 250 ms | 750 and 1,250 ms | 2 to 2.3 s, plus four round trips |
     pub fn for_round_trip(longest_ms: u64) -> Self {
         Self {
             heartbeat_ms: longest_ms.max(100),
             // A vote takes two round trips, and one more after a lost packet.
-            election_min_ms: (4 * longest_ms).max(400),
-            // Two nodes that begin within half a round trip split the votes, so they draw from a wide range.
-            election_max_ms: (10 * longest_ms).max(800),
+            election_min_ms: (3 * longest_ms).max(400),
+            // Long enough for a heartbeat that is lost twice.
+            election_max_ms: (5 * longest_ms).max(800),
             clock_skew_ms_max: 5_000,
             watch_ms: 2_000,
         }
@@ -217,8 +217,8 @@ mod tests {
         for longest_ms in [1, LAN_ROUND_TRIP_MS, WAN_ROUND_TRIP_MS, 600] {
             let timing = Timing::for_round_trip(longest_ms);
             assert!(timing.heartbeat_ms >= longest_ms, "{timing:?}");
-            assert!(timing.election_min_ms >= 4 * longest_ms, "{timing:?}");
-            assert!(timing.election_max_ms >= 2 * timing.election_min_ms);
+            assert!(timing.election_min_ms >= 3 * longest_ms, "{timing:?}");
+            assert!(timing.election_max_ms >= 5 * longest_ms);
             // Leaders also wait for leases of nodes with another profile.
             assert_eq!(
                 Limits::for_round_trip(longest_ms).lease,

@@ -15,6 +15,7 @@ use tokio::task::JoinHandle;
 use transport::network::Handlers;
 
 use crate::core::{Core, Running};
+use crate::election::{self, leader_check};
 use crate::gauges;
 use crate::interface::{Consistency, Error, Proposal, Reading, Status, Written};
 use crate::leader_breaker;
@@ -33,6 +34,7 @@ use crate::recovery::stale_copy::Starts;
 use crate::recovery::supervisor;
 use crate::server;
 use crate::status;
+use crate::store::disk_monitor::{self, DiskMonitor};
 use crate::store::snapshot_schedule;
 use crate::subscriber::Subscriber;
 use crate::time::entry_times::EntryStep;
@@ -105,9 +107,12 @@ impl Replica {
             tokio::spawn(session_lease::member::run(Arc::clone(&core), requested)),
             tokio::spawn(session_lease::member::keep(Arc::clone(&core))),
             tokio::spawn(health::run(Arc::clone(&core))),
-            tokio::spawn(member_survey::watch_learners(Arc::clone(&core))),
+            tokio::spawn(core.until_stopped(member_survey::watch_learners(Arc::clone(&core)))),
             tokio::spawn(snapshot_schedule::run(Arc::clone(&core))),
-            tokio::spawn(stale_copy::notify_all(Arc::clone(&core))),
+            tokio::spawn(core.until_stopped(stale_copy::notify_all(Arc::clone(&core)))),
+            tokio::spawn(core.until_stopped(election::run(Arc::clone(&core)))),
+            tokio::spawn(core.until_stopped(leader_check::run(Arc::clone(&core)))),
+            tokio::spawn(core.until_stopped(disk_monitor::log_stalls(core.applied.disk.clone()))),
         ];
         let tasks = Mutex::new(tasks);
         let shared = Arc::new(SharedReplica { core, tasks });
@@ -250,6 +255,11 @@ impl Replica {
     /// Returns the current status of this replica.
     pub fn status(&self) -> Status {
         status::now(&self.shared.core)
+    }
+
+    /// Returns the monitor of the disk that holds the log and the state.
+    pub fn disk(&self) -> &DiskMonitor {
+        &self.shared.core.applied.disk
     }
 
     /// Updates this replica's gauges in the metrics.

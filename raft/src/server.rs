@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft::raft::{AppendError, TransferLeaderError, TransferLeaderRequest};
 use storage::state::SnapshotInfo;
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use transport::network::{
@@ -15,6 +16,7 @@ use transport::network::{
 
 use crate::codec;
 use crate::core::{Core, Raft};
+use crate::election::{self, leader_check};
 use crate::members::membership;
 use crate::members::voter_check::{self, Voters};
 use crate::message::{
@@ -63,6 +65,8 @@ pub(crate) fn handlers(core: &Arc<Core>) -> Handlers {
             service::YIELD,
             service::AWAIT_REVOCATION,
             service::REPORT,
+            service::PROBE,
+            service::LINK_TEST,
         ]
         .map(send)
         .into(),
@@ -105,7 +109,7 @@ impl ServiceHandler {
             }
             service::READ_INDEX => {
                 let raft = running(&core)?;
-                match read_index::respond_as_leader(&raft).await {
+                match read_index::respond_as_leader(&core, &raft).await {
                     Some(response) => {
                         if let ReadIndex::At(index) = response {
                             core.pacing.require(from.0, index);
@@ -121,25 +125,13 @@ impl ServiceHandler {
                 Ok(codec::encode(&outcome))
             }
             service::TRANSFER => self.transfer(&core, from, &body).await,
-            service::PEEK | service::REPORT => {
-                if self.service == service::REPORT {
-                    core.learner_reports
-                        .insert(from.0, Some(codec::decode(self.service.name, &body)?));
-                }
-                status::check_disk(&core);
-                let about = NodeInfo {
-                    now: core.clock.now(),
-                    is_disk_low: core.is_disk_low(),
-                    level: core.options.level,
-                };
-                Ok(codec::encode(&about))
-            }
-            service::START => {
-                let reported: StartAnnouncement = codec::decode(self.service.name, &body)?;
-                core.pacing.on_start(from.0);
-                // This syncs a small file, once per start of another node. Another thread would keep the
-                // stores open after this replica has stopped.
-                Ok(codec::encode(&stale_copy::hear(&core, from, &reported)))
+            service::PEEK | service::REPORT => self.report(&core, from, &body),
+            service::START => self.start(&core, from, &body, left).await,
+            service::PROBE | service::LINK_TEST => {
+                let raft = running(&core)?;
+                voter_check::check(&core, &raft, from).await?;
+                let probe = codec::decode(self.service.name, &body)?;
+                Ok(codec::encode(&leader_check::respond(&core, &raft, &probe)))
             }
             service::VOTERS => Ok(codec::encode(&Voters::known(&core, &running(&core)?))),
             service::SNAPSHOT_KEPT => {
@@ -148,6 +140,43 @@ impl ServiceHandler {
             }
             _ => self.session_lease(&core, from, &body, left).await,
         }
+    }
+
+    fn report(&self, core: &Core, from: PeerId, body: &[u8]) -> Result<Bytes, HandlerError> {
+        // A node without a report is neither promoted nor chosen as the next leader.
+        check_disk_responds(core)?;
+        if self.service == service::REPORT {
+            let report = codec::decode(self.service.name, body)?;
+            core.learner_reports.insert(from.0, Some(report));
+        }
+        status::check_disk(core);
+        Ok(codec::encode(&NodeInfo {
+            now: core.clock.now(),
+            is_disk_low: core.is_disk_low(),
+            level: core.options.level,
+        }))
+    }
+
+    async fn start(
+        &self,
+        core: &Core,
+        from: PeerId,
+        body: &[u8],
+        left: Duration,
+    ) -> Result<Bytes, HandlerError> {
+        let reported: StartAnnouncement = codec::decode(self.service.name, body)?;
+        if let Err(error) = check_disk_responds(core) {
+            // The sender repeats its announcement after a timeout, but not after a rejection.
+            tokio::time::sleep(left * 2).await;
+            return Err(error);
+        }
+        core.pacing.on_start(from.0);
+        // This syncs a small file. `spawn_blocking` would keep the stores open after this replica has stopped.
+        let hear = || stale_copy::hear(core, from, &reported);
+        Ok(codec::encode(&match Handle::current().runtime_flavor() {
+            RuntimeFlavor::MultiThread => tokio::task::block_in_place(hear),
+            _ => hear(),
+        }))
     }
 
     async fn session_lease(
@@ -202,7 +231,7 @@ impl ServiceHandler {
         stale_copy::before_voting(core, from).await?;
         let request = request.into_request(core.vote()?);
         let given = match self.service {
-            service::PRE_VOTE => raft.pre_vote(request).await,
+            service::PRE_VOTE => Ok(election::respond(core, &raft, &request)),
             _ => raft.vote(request).await,
         };
         let given = given.map_err(|fatal| HandlerError(fatal.to_string()))?;
@@ -218,6 +247,12 @@ impl ServiceHandler {
         let append = decode_append(body)?;
         check_sender(from, append.leader)?;
         let term = append.request.vote.leader_id.term;
+        if core.election_timer.lock().is_fenced(term) {
+            return Err(HandlerError("this leader is being replaced".to_owned()));
+        }
+        if !append.request.entries.is_empty() {
+            check_disk_responds(core)?;
+        }
         core.sessions.hear(term);
         if core.is_disk_low() && has_new_commands(core, &append.request.entries)? {
             // Entries that are not acknowledged do not count. Heartbeats, a new leader's first entry and
@@ -228,6 +263,8 @@ impl ServiceHandler {
         voter_check::check(core, &raft, from).await?;
         stale_copy::before_following(core, from).await?;
         let has_all = lost_entries::check_append(core, &append.request)?;
+        // Before openraft, which may be waiting for the disk.
+        core.election_timer.lock().on_leader(append.request.vote);
         let appended = raft.append_entries(append.request).await;
         let appended = appended.map_err(|error| HandlerError(error.to_string()))?;
         match &appended {
@@ -291,6 +328,13 @@ impl ServiceHandler {
 fn there(core: &Weak<Core>) -> Result<Arc<Core>, HandlerError> {
     core.upgrade()
         .ok_or_else(|| HandlerError("this replica has stopped".to_owned()))
+}
+
+fn check_disk_responds(core: &Core) -> Result<(), HandlerError> {
+    match core.applied.disk.stall() {
+        Some(_) => Err(HandlerError("the disk does not respond".to_owned())),
+        None => Ok(()),
+    }
 }
 
 fn running(core: &Core) -> Result<Raft, HandlerError> {

@@ -26,6 +26,15 @@ pub(crate) fn now(core: &Core) -> Status {
             }
         }
     };
+    if core.applied.disk.stall().is_some()
+        && let Some(vote) = core.election_timer.lock().leader()
+        && vote.leader_id.term > status.term
+    {
+        // openraft reports a new leader only after it has synced the vote.
+        status.leader = Some(NodeId(vote.leader_id.voted_for));
+        (status.term, status.role) = (vote.leader_id.term, at_rest(status.role));
+        (status.quorum_age_ms, status.replicated) = (None, BTreeMap::new());
+    }
     status.applied_index = core.applied.progress.applied();
     status.committed_index = status.committed_index.max(status.applied_index);
     status.stopped = core.stopped();
@@ -97,7 +106,7 @@ fn of(me: u64, metrics: &RaftMetrics<Types>) -> Status {
         purged_index: index_of(metrics.purged.as_ref()),
         voters: voters.into_iter().map(NodeId).collect(),
         is_changing: metrics.membership_config.get_joint_config().len() > 1,
-        learners: membership.learner_ids().map(NodeId).collect(),
+        learners: membership.non_write_voter_ids().map(NodeId).collect(),
         addresses: membership
             .nodes()
             .map(|(node, member)| (NodeId(*node), member.address))

@@ -1,4 +1,5 @@
 //! openraft's storage interfaces, implemented on the traits of `storage`: log, state machine and snapshots.
+pub mod disk_monitor;
 pub(crate) mod log_store;
 pub(crate) mod reconcile;
 pub(crate) mod snapshot;

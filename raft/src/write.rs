@@ -47,6 +47,10 @@ pub(crate) async fn write(
         metrics::counter!("yin_raft_writes_rejected_total", "reason" => "disk").increment(1);
         return Err(core.unavailable("the disk of this node is nearly full: free some space"));
     }
+    if core.applied.disk.stall().is_some() {
+        metrics::counter!("yin_raft_writes_rejected_total", "reason" => "disk").increment(1);
+        return Err(core.unavailable("the disk of this node does not respond: use another node"));
+    }
     let Ok(_permit) = core.write_permits.try_acquire() else {
         metrics::counter!("yin_raft_writes_rejected_total", "reason" => "concurrency").increment(1);
         return Err(core.unavailable("too many writes are in progress on this node"));

@@ -8,6 +8,7 @@ mod distance;
 mod durability;
 mod faults;
 mod full_disk;
+mod grey_failures;
 mod leadership;
 mod learners;
 mod lease_paths;

@@ -28,12 +28,20 @@ fn adapters(log: Arc<dyn LogStore>, state: Arc<dyn StateStore>) -> (Log, StateMa
         progress: Default::default(),
         events: broadcast::Sender::new(1),
         space: None,
+        disk: Default::default(),
         applied_bytes: Default::default(),
         times: Arc::default(),
     });
     let machine = StateMachine::open(applied, guard.clone()).unwrap();
     // The suite purges entries that no state has applied.
-    let log = Log::new(log, None, Arc::default(), 1 << 20, guard);
+    let log = Log::new(
+        log,
+        None,
+        Arc::default(),
+        Default::default(),
+        1 << 20,
+        guard,
+    );
     (log, machine)
 }
 

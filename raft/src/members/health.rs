@@ -60,7 +60,7 @@ async fn check(core: &Arc<Core>, last_check: &mut LastCheck) {
         return;
     };
     if !core.is_disk_low() {
-        raft.runtime_config().elect(true);
+        core.is_eligible.store(true, Ordering::Relaxed);
     }
     let leadership = core.leader();
     let is_leader = leadership.leader == Some(core.me());
@@ -87,7 +87,7 @@ async fn check(core: &Arc<Core>, last_check: &mut LastCheck) {
         // Reads need a leader too, so this node stands for election if the others cannot elect one.
         let has_majority =
             fit_voters(core, &members, &surveyed.survey).len() > members.voters.len() / 2;
-        raft.runtime_config().elect(!has_majority);
+        core.is_eligible.store(!has_majority, Ordering::Relaxed);
     }
     if !is_leader {
         return;

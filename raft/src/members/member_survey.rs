@@ -99,15 +99,10 @@ impl LearnerReports {
     }
 }
 
-/// Polls the learners whose reports are overdue, until the replica stops.
+/// Polls the learners whose reports are overdue. Never returns.
 pub(crate) async fn watch_learners(core: Arc<Core>) {
-    let mut stopping = core.stopping.subscribe();
     loop {
-        tokio::select! {
-            biased;
-            _ = stopping.wait_for(|is_stopping| *is_stopping) => return,
-            () = poll_overdue(&core) => {}
-        }
+        poll_overdue(&core).await;
     }
 }
 
@@ -240,7 +235,7 @@ pub(crate) async fn query_all(
 async fn fetch_report(core: &Core, node: u64, reading: ClockReading) -> Option<MemberReport> {
     let began = core.clock.since_boot();
     let sent_at = Instant::now();
-    let timeout = TIMEOUT.max(Duration::from_millis(core.options.timing.election_min_ms));
+    let timeout = TIMEOUT.max(core.request_timeout(node).min(core.election() * 2));
     let (service, body) = match own_report(core, node) {
         Some(report) => (service::REPORT, codec::encode(&report)),
         None => (service::PEEK, NodeInfo::request()),
@@ -276,7 +271,8 @@ fn own_report(core: &Core, node: u64) -> Option<MemberReport> {
     let survey = Arc::clone(&core.survey.lock());
     let is_wanted = survey.level >= model::engine::level::V0_10
         && survey.members.contains_key(&NodeId(node))
-        && is_learner(core, core.me());
+        && is_learner(core, core.me())
+        && core.applied.disk.stall().is_none();
     let last = survey
         .members
         .get(&core.options.node)

@@ -14,6 +14,7 @@ use transport::network::{Error as NetworkError, PeerId};
 
 use crate::codec;
 use crate::core::{Core, Raft};
+use crate::election;
 use crate::interface::Error;
 use crate::members::maintenance;
 use crate::members::member_survey::{self, Members};
@@ -234,6 +235,9 @@ fn not_now(core: &Core, raft: &Raft, admin: &Admin) -> Option<AdminOutcome> {
     if matches!(admin, Admin::TransferLeader { .. } | Admin::AcceptClocks) {
         return None;
     }
+    if !election::is_active(core, raft) {
+        return Some(AdminOutcome::NotLeader { leader: None });
+    }
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let config = &metrics.membership_config;
@@ -331,7 +335,7 @@ pub(crate) fn members_of(raft: &Raft) -> Members {
     let membership = metrics.membership_config.membership();
     Members {
         voters: membership.voter_ids().collect(),
-        learners: membership.learner_ids().collect(),
+        learners: membership.non_write_voter_ids().collect(),
     }
 }
 

@@ -30,6 +30,7 @@ use transport::network::PeerId;
 
 use crate::codec;
 use crate::core::{Core, Raft};
+use crate::election;
 use crate::interface::Error;
 use crate::message::{ReadIndex, service};
 use crate::queued::QueuedRead;
@@ -117,13 +118,13 @@ async fn round(core: &Core) -> Option<u64> {
     let leader = leadership.borrow_and_update().leader?;
     let pending = async {
         if leader == core.me() {
-            return respond_as_leader(&core.raft().ok()?).await;
+            return respond_as_leader(core, &core.raft().ok()?).await;
         }
         let request = core.network.request(
             PeerId(leader),
             service::READ_INDEX,
             codec::encode(&()),
-            core.election(),
+            core.election() + core.slack(leader),
         );
         match request.await {
             Ok(response) => codec::decode("a read index", &response).ok(),
@@ -152,8 +153,8 @@ pub(crate) struct ConfirmedIndex {
 }
 
 /// Responds at the leader, once a quorum has confirmed that it still leads.
-pub(crate) async fn respond_as_leader(raft: &Raft) -> Option<ReadIndex> {
-    match confirm(raft, true).await {
+pub(crate) async fn respond_as_leader(core: &Core, raft: &Raft) -> Option<ReadIndex> {
+    match confirm(core, raft, true).await {
         Ok(confirmed) => Some(ReadIndex::At(confirmed.index)),
         Err(no) => no,
     }
@@ -165,11 +166,13 @@ pub(crate) async fn respond_as_leader(raft: &Raft) -> Option<ReadIndex> {
 /// # Errors
 /// The response for nodes that asked; `None` when openraft has stopped.
 pub(crate) async fn confirm(
+    core: &Core,
     raft: &Raft,
     is_urgent: bool,
 ) -> Result<ConfirmedIndex, Option<ReadIndex>> {
     // No earlier acknowledgement counts: a follower that restarts forgets the lease it gave.
     let option = LinearizerOption::new(Some(Duration::ZERO), is_urgent);
+    let option = option.with_wait_timeout(core.election() / 2 + election::quorum_slack(core, raft));
     match raft.get_read_linearizer(option).await {
         Ok(linearizer) => {
             let id = linearizer.read_log_id();

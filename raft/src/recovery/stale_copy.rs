@@ -183,15 +183,7 @@ pub(crate) fn hear(core: &Core, from: PeerId, reported: &StartAnnouncement) -> S
 
 /// Tells every voter about this start; those that are away as soon as they are back.
 pub(crate) async fn notify_all(core: Arc<Core>) {
-    let mut stopping = core.stopping.subscribe();
-    tokio::select! {
-        biased;
-        _ = stopping.wait_for(|is_stopping| *is_stopping) => {}
-        () = keep_announcing(&core) => {}
-    }
-}
-
-async fn keep_announcing(core: &Core) {
+    let core = &*core;
     let deadline = Instant::now() + Duration::from_millis(core.options.timing.election_max_ms);
     let mut reported = BTreeSet::new();
     loop {
@@ -271,7 +263,7 @@ pub(crate) async fn before_voting(core: &Core, peer: PeerId) -> Result<(), Handl
 /// When it does not respond, or knows that this node is an older copy.
 pub(crate) async fn announce(core: &Core, peer: PeerId) -> Result<(), String> {
     let body = codec::encode(&core.starts.announcement());
-    let timeout = Duration::from_millis(core.options.timing.election_min_ms);
+    let timeout = core.request_timeout(peer.0);
     let response = core.network.request(peer, service::START, body, timeout);
     let heard = match response.await {
         Ok(response) => codec::decode(service::START.name, &response),

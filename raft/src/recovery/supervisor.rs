@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -60,6 +61,7 @@ pub(crate) async fn open(core: &Arc<Core>) -> Result<(Raft, Shutdown), String> {
         Arc::clone(&core.log),
         Some(Arc::clone(&core.applied.durability)),
         Arc::clone(&core.applied.times),
+        core.applied.disk.clone(),
         core.options.limits.append_bytes_max,
         guard,
     );
@@ -76,9 +78,8 @@ pub(crate) async fn open(core: &Arc<Core>) -> Result<(Raft, Shutdown), String> {
             raft.map_err(|fatal| fatal.to_string())?
         }
     };
-    if core.is_disk_low() {
-        raft.runtime_config().elect(false);
-    }
+    core.is_eligible
+        .store(!core.is_disk_low(), Ordering::Relaxed);
     Ok((raft, shutdown))
 }
 

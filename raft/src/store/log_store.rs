@@ -13,6 +13,7 @@ use storage::log::LogStore;
 
 use crate::codec;
 use crate::recovery::shutdown::ShutdownGuard;
+use crate::store::disk_monitor::DiskMonitor;
 use crate::store::snapshot::Durability;
 use crate::time::entry_times::{EntryMoment, EntryTimes};
 use crate::types::{Entry, LogId, Types, Vote};
@@ -27,6 +28,7 @@ pub(crate) struct Log {
     /// `None` in openraft's own test suite, which purges entries that no state has applied.
     durability: Option<Arc<Durability>>,
     times: Arc<EntryTimes>,
+    disk: DiskMonitor,
     append_bytes_max: usize,
     _guard: ShutdownGuard,
 }
@@ -36,6 +38,7 @@ impl Log {
         store: Arc<dyn LogStore>,
         durability: Option<Arc<Durability>>,
         times: Arc<EntryTimes>,
+        disk: DiskMonitor,
         append_bytes_max: usize,
         guard: ShutdownGuard,
     ) -> Self {
@@ -43,6 +46,7 @@ impl Log {
             store,
             durability,
             times,
+            disk,
             append_bytes_max,
             _guard: guard,
         }
@@ -185,6 +189,7 @@ impl RaftLogStorage<Types> for Log {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        let _operation = self.disk.begin_sync();
         self.store.save_vote(codec::encode_vote(*vote)).await
     }
 
@@ -216,9 +221,10 @@ impl RaftLogStorage<Types> for Log {
         if let Some(indexes) = &indexes {
             self.times.begin(indexes.clone());
         }
-        let times = Arc::clone(&self.times);
+        let (times, operation) = (Arc::clone(&self.times), self.disk.begin_sync());
         // Only the store knows when the entries are on disk, so only it completes the callback.
         let done = Box::new(move |result: io::Result<()>| {
+            drop(operation);
             if let (Ok(()), Some(indexes)) = (&result, indexes) {
                 times.note(indexes, EntryMoment::Synced);
             }

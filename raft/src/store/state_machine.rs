@@ -23,6 +23,7 @@ use crate::codec;
 use crate::options::{DiskProbe, DiskSpace};
 use crate::read::progress::Progress;
 use crate::recovery::shutdown::ShutdownGuard;
+use crate::store::disk_monitor::DiskMonitor;
 use crate::store::snapshot::{Builder, Durability, SnapshotData, SnapshotOf};
 use crate::subscriber::Applied;
 use crate::time::entry_times::{EntryMoment, EntryTimes};
@@ -47,6 +48,7 @@ pub(crate) struct AppliedState {
     /// Bytes of all commands that this node has applied since it started.
     pub(crate) applied_bytes: AtomicU64,
     pub(crate) times: Arc<EntryTimes>,
+    pub(crate) disk: DiskMonitor,
 }
 
 impl AppliedState {
@@ -91,6 +93,7 @@ impl StateMachine {
             .unwrap_or(self.meta.last_membership.clone());
         let work = Work {
             state: Arc::clone(&self.applied.state),
+            disk: self.applied.disk.clone(),
             batches: round.batches,
             marker: codec::encode_marker(Some(last), &membership),
         };
@@ -238,6 +241,7 @@ impl Round {
 
 /// The part of a round that may block.
 struct Work {
+    disk: DiskMonitor,
     state: Arc<dyn StateStore>,
     batches: Vec<Option<CommandBatch>>,
     marker: Bytes,
@@ -273,6 +277,7 @@ impl Work {
             });
         }
         let applied = apply_all(&self.state.read()?.view, commands)?;
+        let _operation = self.disk.begin_write();
         self.state.commit(applied.changes, self.marker)?;
         Ok(AppliedRound {
             replies: share_out(applied.replies, &counts)?,
@@ -297,6 +302,7 @@ pub(crate) fn replay(state: &Arc<dyn StateStore>, entries: Vec<Entry>) -> Result
     let membership = round.membership.unwrap_or(before.last_membership);
     let work = Work {
         state: Arc::clone(state),
+        disk: DiskMonitor::default(),
         batches: round.batches,
         marker: codec::encode_marker(Some(last), &membership),
     };

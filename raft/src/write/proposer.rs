@@ -21,6 +21,7 @@ use tokio::time::Instant;
 
 use crate::codec::SequenceBuilder;
 use crate::core::{Core, yield_to_others};
+use crate::election;
 use crate::interface::Error;
 use crate::message::{Write, WriteOutcome};
 use crate::queued::{Missing, MissingReason, OutcomeReceiver, QueuedWrite, queued_write};
@@ -369,9 +370,10 @@ fn as_f64(count: usize) -> f64 {
 impl NextEntry {
     async fn propose(self, core: &Core) {
         let raft = match core.raft() {
-            Ok(raft) => raft,
+            // Without a quorum, the write stays out of the log, so that its outcome is certain.
+            Ok(raft) if election::is_active(core, &raft) => raft,
             Err(Error::Stopped { reason }) => return self.respond_to_all(&core.rejected(&reason)),
-            Err(_) => return self.respond_to_all(&WriteOutcome::NotLeader { leader: None }),
+            _ => return self.respond_to_all(&WriteOutcome::NotLeader { leader: None }),
         };
         status::check_disk(core);
         // Each write was checked when it was queued, and some may be essential.

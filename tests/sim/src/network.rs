@@ -43,6 +43,7 @@ enum Load {
     },
     HttpResponse {
         call: u64,
+        class: TrafficClass,
         outcome: Outcome,
         /// The vote that was requested, if this is a vote request.
         vote: Option<wire::Vote>,
@@ -277,6 +278,7 @@ impl Net {
                 call,
                 outcome,
                 vote,
+                ..
             } => {
                 if let (Some(vote), Ok(Ok(body))) = (vote, &outcome)
                     && wire::is_granted(body) == Ok(true)
@@ -360,6 +362,7 @@ impl Net {
             let own = inner.socket_life(from).unwrap_or_default();
             let load_back = Load::HttpResponse {
                 call,
+                class: TrafficClass::Urgent,
                 outcome: Err("the connection was lost"),
                 vote: None,
             };

@@ -169,7 +169,7 @@ async fn grant(
     // A renewal can wait for the next heartbeat, unless the lease might expire meanwhile.
     let delay = core.heartbeat() + core.network.round_trip(PeerId(node)).unwrap_or_default();
     let is_urgent = !sessions.is_empty() || delay >= core.sessions.timing.pace();
-    let confirmed = read_index::confirm(&raft, is_urgent).await.ok()?;
+    let confirmed = read_index::confirm(core, &raft, is_urgent).await.ok()?;
     let moved = taken.revocations.nodes.values().flatten().copied();
     let mut taken_back = RevocationResults {
         applied: 0,

@@ -286,7 +286,7 @@ async fn query_leader(
     Leadership { leader, .. }: Leadership,
     sessions: &[SessionKey],
 ) -> Option<SessionResponse> {
-    let (leader, timeout) = (leader?, core.election());
+    let (leader, timeout) = (leader?, core.election() + core.slack(leader?));
     if leader == core.me() {
         return Some(leader::respond(core, leader, sessions, timeout).await);
     }

@@ -91,7 +91,7 @@ impl SimTransport {
             Ok(Some(response)) => Ok(response),
             Ok(None) | Err(_) => Err("it was late"),
         };
-        self.reply(from, call, outcome, vote);
+        self.reply(from, call, service, outcome, vote);
     }
 
     async fn handle(
@@ -141,12 +141,20 @@ impl SimTransport {
             Some(receiver) => receiver.receive(PeerId(from), head, chunks).await,
             None => Err(HandlerError("no such service".to_owned())),
         };
-        self.reply(from, call, Ok(response), None);
+        self.reply(from, call, service, Ok(response), None);
     }
 
-    fn reply(&self, to: u64, call: u64, outcome: Outcome, vote: Option<wire::Vote>) {
+    fn reply(
+        &self,
+        to: u64,
+        call: u64,
+        service: Service,
+        outcome: Outcome,
+        vote: Option<wire::Vote>,
+    ) {
         let load = Load::HttpResponse {
             call,
+            class: service.class,
             outcome,
             vote,
         };

@@ -12,24 +12,22 @@ const HEADER_BYTES: usize = 60;
 /// The send queue of one link. It is bounded by the senders' limits on requests in flight.
 pub(super) struct Throttle {
     bytes_per_ms: usize,
-    /// Packets with their unsent bytes. As in the real transport, urgent requests overtake the rest.
-    queues: [VecDeque<(usize, Packet)>; 2],
+    /// Packets with their unsent bytes. As in the real transport, each traffic class overtakes the later ones.
+    queues: [VecDeque<(usize, Packet)>; 4],
 }
 
 impl Throttle {
     pub(super) fn push(&mut self, packet: Packet) {
-        let (bytes, is_urgent) = match &packet.load {
-            Load::Request { service, body, .. } => {
-                (body.len(), service.class == TrafficClass::Urgent)
+        let (bytes, class) = match &packet.load {
+            Load::Request { service, body, .. } => (body.len(), service.class),
+            Load::HttpResponse { outcome, class, .. } => {
+                (outcome.iter().flatten().map(Bytes::len).sum(), *class)
             }
-            Load::HttpResponse { outcome, .. } => {
-                (outcome.iter().flatten().map(Bytes::len).sum(), true)
-            }
-            Load::Head { head, .. } => (head.len(), false),
-            Load::Chunk { chunk, .. } => (chunk.as_ref().map_or(0, Bytes::len), false),
-            Load::Abort { .. } => (0, false),
+            Load::Head { head, .. } => (head.len(), TrafficClass::Bulk),
+            Load::Chunk { chunk, .. } => (chunk.as_ref().map_or(0, Bytes::len), TrafficClass::Bulk),
+            Load::Abort { .. } => (0, TrafficClass::Bulk),
         };
-        self.queues[usize::from(!is_urgent)].push_back((HEADER_BYTES + bytes, packet));
+        self.queues[class as usize].push_back((HEADER_BYTES + bytes, packet));
     }
 
     /// Moves the packets that `bytes` complete to `sent`.

@@ -1,0 +1,259 @@
+//! Replaces a leader that is alive but slow, whether its link, its disk or its CPU is the cause.
+//!
+//! The followers decide, because such a leader may be unable to complete a transfer. Each voter probes the leader
+//! through the stream that carries its clients' writes. If the probes stay slow, it tests whether it could do much
+//! better: a quorum must also find the leader slow, have fast disks, and quickly receive twice what the leader
+//! delivers in a second. The test fails if all nodes are equally slow, or if the load would saturate any leader.
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+use transport::network::{Error, PeerId};
+
+use super::{is_active, may_stand, poll_quorum};
+use crate::codec::{self, Raw};
+use crate::core::{Core, Leadership, Raft};
+use crate::message::service;
+
+/// In heartbeat intervals: the pause between probes, the latency at which one is slow, and its timeout.
+const INTERVAL: u32 = 2;
+const SLOW: u32 = 3;
+const TIMEOUT: u32 = 10;
+/// A successor must be faster by this factor.
+const ADVANTAGE: u32 = 3;
+/// The size of a test of the links. A leader that would need a larger one is busy, not slow.
+const TEST_BYTES_MIN: u64 = 32 << 10;
+const TEST_BYTES_MAX: u64 = 4 << 20;
+/// The pause after a test doubles this often at most: to 3.4 minutes with the profile `lan`.
+const DOUBLINGS_MAX: u32 = 10;
+/// This many consecutive fast probes end that backoff.
+const HEALTHY_PROBES: u32 = 20;
+
+/// A request of [`service::PROBE`] or [`service::LINK_TEST`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Probe<'a> {
+    /// The bytes only load the link.
+    Measure(#[serde(borrow)] Raw<'a>),
+    /// A quorum has agreed to replace the leader of this term.
+    Replace(u64),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ProbeResponse {
+    /// What this node's disk adds to a write. A leader without a quorum reports the timeout of a probe.
+    pub(crate) delay: Duration,
+    /// This node finds the leader slow, or has none.
+    pub(crate) wants_leader: bool,
+}
+
+/// What one follower has measured.
+#[derive(Default)]
+struct LeaderCheck {
+    leadership: Leadership,
+    /// The time spent in slow probes, less that in fast ones.
+    slow_for: Duration,
+    /// When `slow_for` was last zero, and the bytes that this node had applied by then.
+    baseline: Option<(Instant, u64)>,
+    fast_probes: u32,
+    /// A test has succeeded, and no two consecutive probes were fast since.
+    is_faster: bool,
+    /// Tests and replacements since a leader was last healthy.
+    attempts: u32,
+    next_test: Option<Instant>,
+}
+
+/// Probes the leader while this node is one of at least three voters. Never returns.
+pub(crate) async fn run(core: Arc<Core>) {
+    let mut check = LeaderCheck::default();
+    loop {
+        sleep(core.heartbeat() * INTERVAL).await;
+        let leadership = core.leader();
+        if leadership != check.leadership {
+            check.follow(&core, leadership);
+        }
+        let can_replace = {
+            let voters = &core.status.borrow().voters;
+            voters.len() > 2 && voters.contains(&core.options.node)
+        };
+        let leader = leadership
+            .leader
+            .filter(|it| can_replace && *it != core.me());
+        if let Some(leader) = leader {
+            check.step(&core, leader).await;
+        }
+    }
+}
+
+pub(crate) fn respond(core: &Core, raft: &Raft, probe: &Probe<'_>) -> ProbeResponse {
+    let (disk, is_active) = (&core.applied.disk, is_active(core, raft));
+    let Leadership { term, leader } = core.leader();
+    if leader == Some(core.me()) {
+        let delay = if is_active {
+            disk.age()
+        } else {
+            core.heartbeat() * TIMEOUT
+        };
+        return ProbeResponse {
+            delay,
+            wants_leader: false,
+        };
+    }
+    let wants_leader = !is_active || core.slow_term.load(Ordering::Relaxed) == term;
+    if wants_leader && let Probe::Replace(term) = probe {
+        core.election_timer.lock().fence(*term, core.election());
+    }
+    ProbeResponse {
+        delay: disk.latency(),
+        wants_leader,
+    }
+}
+
+impl LeaderCheck {
+    fn follow(&mut self, core: &Core, leadership: Leadership) {
+        if self.is_faster {
+            // If the next leader is slow too, the cause is not the leader.
+            self.attempts += 2;
+            self.back_off(core);
+        }
+        *self = Self {
+            leadership,
+            attempts: self.attempts,
+            next_test: self.next_test,
+            ..Self::default()
+        };
+    }
+
+    async fn step(&mut self, core: &Core, leader: u64) {
+        let applied_bytes = || core.applied.applied_bytes.load(Ordering::Relaxed);
+        let (since, bytes) = *self
+            .baseline
+            .get_or_insert((Instant::now(), applied_bytes()));
+        let (round_trip, delay) = measure(core, leader).await;
+        let latency = round_trip + delay;
+        let is_slow = latency >= core.heartbeat() * SLOW;
+        let limit = core.election() * 5 / 4;
+        self.record(is_slow, round_trip + core.heartbeat() * INTERVAL, limit);
+        let slow_term = if self.slow_for >= limit / 4 {
+            self.leadership.term
+        } else {
+            0
+        };
+        core.slow_term.store(slow_term, Ordering::Relaxed);
+        let Ok(raft) = core.raft() else { return };
+        if !is_slow || core.leader() != self.leadership || !may_stand(core, &raft) {
+            return;
+        }
+        // A probe follows the test, because all nodes may have recovered just before it.
+        if self.is_faster && self.slow_for >= limit {
+            self.replace(core, &raft, leader, latency).await;
+        } else if !self.is_faster
+            && self.slow_for >= limit / 2
+            && self.next_test < Some(Instant::now())
+        {
+            let rate = (applied_bytes() - bytes) / since.elapsed().as_secs().max(1);
+            let bytes = if delay > round_trip {
+                0
+            } else {
+                (2 * rate).max(TEST_BYTES_MIN)
+            };
+            // The first test is free, and shows whether the second is needed.
+            if bytes <= TEST_BYTES_MAX && test(core, &raft, leader, 0, latency).await {
+                self.is_faster = test(core, &raft, leader, bytes, latency).await;
+                self.back_off(core);
+            }
+        }
+    }
+
+    fn record(&mut self, is_slow: bool, time: Duration, limit: Duration) {
+        if is_slow {
+            (self.slow_for, self.fast_probes) = ((self.slow_for + time).min(limit), 0);
+            return;
+        }
+        self.slow_for = self.slow_for.saturating_sub(time);
+        self.fast_probes = self.fast_probes.saturating_add(1);
+        self.is_faster &= self.fast_probes < 2;
+        if self.slow_for.is_zero() {
+            self.baseline = None;
+        }
+        if self.fast_probes >= HEALTHY_PROBES {
+            (self.attempts, self.next_test) = (0, None);
+        }
+    }
+
+    fn back_off(&mut self, core: &Core) {
+        let pause = core.heartbeat() * INTERVAL * (1 << self.attempts.min(DOUBLINGS_MAX));
+        self.next_test = Some(Instant::now() + pause);
+        self.attempts += 1;
+    }
+
+    async fn replace(&mut self, core: &Core, raft: &Raft, leader: u64, latency: Duration) {
+        let term = self.leadership.term;
+        let agrees = |node| async move {
+            let body = (node != leader).then(|| codec::encode(&Probe::Replace(term)))?;
+            let timeout = core.request_timeout(node);
+            let response = core
+                .network
+                .request(PeerId(node), service::PROBE, body, timeout);
+            Some(decode(&response.await.ok()?)?.wants_leader)
+        };
+        if poll_quorum(core, raft, agrees).await {
+            let mut timer = core.election_timer.lock();
+            timer.fence(term, core.election());
+            // Otherwise another follower has already begun the election.
+            if timer.is_fenced(term) {
+                timer.expire();
+                tracing::warn!(
+                    leader,
+                    ?latency,
+                    "replacing a slow leader: check its network, disk and CPU"
+                );
+                metrics::counter!("yin_raft_slow_leaders_total").increment(1);
+            }
+        }
+        self.follow(core, self.leadership);
+    }
+}
+
+/// Returns the round trip of a probe, and the delay that the leader reports.
+async fn measure(core: &Core, leader: u64) -> (Duration, Duration) {
+    let (began, timeout) = (Instant::now(), core.heartbeat() * TIMEOUT);
+    let body = codec::encode(&Probe::Measure(Raw(&[])));
+    let delay = match core
+        .network
+        .request(PeerId(leader), service::PROBE, body, timeout)
+        .await
+    {
+        Ok(response) => decode(&response).map_or(timeout, |it| it.delay),
+        Err(Error::Unreachable { .. }) => timeout,
+        // A leader of 0.10.0 rejects the probe, which takes as long as a response.
+        Err(Error::Rejected { .. } | Error::NoResponse { .. }) => Duration::ZERO,
+    };
+    (began.elapsed().min(timeout), delay.min(timeout))
+}
+
+/// Returns whether a quorum without `leader` wants another leader, and could store `bytes` from this node in a
+/// fraction of the leader's `latency`.
+async fn test(core: &Core, raft: &Raft, leader: u64, bytes: u64, latency: Duration) -> bool {
+    let padding = vec![0; usize::try_from(bytes).expect("a few megabytes")];
+    let body = &codec::encode(&Probe::Measure(Raw(&padding)));
+    let (began, limit) = (Instant::now(), latency / ADVANTAGE);
+    let is_fast = |node| async move {
+        let body = (node != leader).then(|| body.clone())?;
+        let response = core
+            .network
+            .request(PeerId(node), service::LINK_TEST, body, limit);
+        let response = decode(&response.await.ok()?)?;
+        let delay = response.delay.max(core.applied.disk.latency());
+        Some(response.wants_leader && began.elapsed().saturating_add(delay) <= limit)
+    };
+    poll_quorum(core, raft, is_fast).await
+}
+
+fn decode(response: &[u8]) -> Option<ProbeResponse> {
+    let decoded = codec::decode(service::PROBE.name, response);
+    decoded
+        .inspect_err(|error| tracing::warn!(%error, "could not decode a response"))
+        .ok()
+}
