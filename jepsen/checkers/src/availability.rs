@@ -55,7 +55,7 @@ pub struct Outage<'a> {
     pub rating: Rating,
 }
 
-/// The availability of one service of one node. The figures exclude exempt time.
+/// The availability of one service of one node. The measurements exclude exempt time.
 #[derive(Clone, Debug, Serialize)]
 pub struct Series<'a> {
     pub node: &'a str,
@@ -105,7 +105,7 @@ pub fn verdict(series: &[Series<'_>]) -> Verdict {
 
 impl Outage<'_> {
     /// Returns the measured value and the budget, with their units.
-    pub fn figures(&self) -> (String, String) {
+    pub fn value_and_budget(&self) -> (String, String) {
         match self.measure {
             Measure::Gap { budget_ms } => (
                 format!("gap of {}", seconds(self.span.length_ms())),
@@ -133,7 +133,7 @@ impl Outage<'_> {
 impl std::fmt::Display for Outage<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let (node, service, at) = (self.node, self.service.name(), seconds(self.span.from_ms));
-        let ((value, budget), cause) = (self.figures(), self.cause_name());
+        let ((value, budget), cause) = (self.value_and_budget(), self.cause_name());
         write!(
             f,
             "{node} {service} at {at}: {value}, budget {budget} ({cause})"

@@ -79,7 +79,7 @@ pub(super) fn lanes(view: &View<'_>) -> String {
                 style(it.rating).0,
                 it.span,
                 &it.to_string(),
-                it.figures().0.trim_start_matches("gap of "),
+                it.value_and_budget().0.trim_start_matches("gap of "),
             )
         });
         let name = format!("{} {}", series.node, series.service.name());
@@ -147,7 +147,7 @@ pub(super) fn section(view: &View<'_>) -> String {
 
 fn row(outage: &Outage<'_>) -> String {
     let Span { from_ms, until_ms } = outage.span;
-    let ((value, budget), (class, rating)) = (outage.figures(), style(outage.rating));
+    let ((value, budget), (class, rating)) = (outage.value_and_budget(), style(outage.rating));
     format!(
         "<tr data-from=\"{from_ms}\" data-until=\"{until_ms}\"><td class=\"n\"><a href=\"#charts\" class=\"go\">{}</a></td>\
          <th scope=\"row\">{}</th><td>{}</td><td>{value}</td><td>{budget}</td>\
