@@ -27,7 +27,7 @@ get_published() {
 # time, and the tools run for only a second.
 install_tool() {
     local name=$1 version=$2
-    if "$tools/bin/$name" --version 2>/dev/null | grep -qF " $version"; then
+    if "$tools/bin/$name" --version 2>/dev/null | grep -qwF "$version"; then
         return
     fi
     echo "check-deps: installing $name $version into $tools"
