@@ -119,6 +119,15 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="YinLogSyncSlow"}', value: 1 }]
+  - name: YinDiskHangs
+    interval: 1m
+    input_series:
+      - { series: 'yin_disk_oldest_operation_seconds{job="yin",instance="n1"}', values: '1x5 30+60x5' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 5m }
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 8m
+        exp_samples: [{ labels: '{alertname="YinDiskHangs"}', value: 1 }]
   - name: YinCommitSlow
     interval: 1m
     input_series:

@@ -108,6 +108,14 @@ groups:
           summary: "Syncs on {{ $labels.instance }} take {{ $value | humanizeDuration }}"
           description: "Each write waits for the disks of a majority. Find out what else uses this disk, or replace it."
 
+      - alert: YinDiskHangs
+        expr: yin_disk_oldest_operation_seconds >= 5
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has not responded for {{ $value | humanizeDuration }}"
+          description: "The node rejects writes and uploads. Check `sudo dmesg`, and replace the disk if it has failed."
+
       - alert: YinCommitSlow
         expr: histogram_quantile(0.99, rate(yin_raft_commit_seconds_bucket[5m])) > 0.25
         for: 10m

@@ -27,6 +27,8 @@ pub struct NodeReport {
     pub load: u32,
     /// Free bytes on the data disk.
     pub disk_free_bytes: u64,
+    /// Whether its disk has stopped responding.
+    pub is_disk_stalled: bool,
     /// This node is configured never to vote.
     pub is_voteless: bool,
     /// Smoothed round-trip times from this node to others, at most [`ROUND_TRIPS_MAX`].
@@ -59,7 +61,7 @@ pub(crate) fn slowdown(nodes: usize) -> u32 {
 /// because nodes of other releases read them, too.
 impl NodeReport {
     /// Returns the keys and values for gossip. Texts longer than [`TEXT_BYTES_MAX`] are cut.
-    pub(crate) fn keys(&self) -> [(&'static str, String); 11] {
+    pub(crate) fn keys(&self) -> [(&'static str, String); 12] {
         [
             ("http_url", cut(&self.http_url)),
             ("http_url_source", cut(&self.http_url_source)),
@@ -70,6 +72,7 @@ impl NodeReport {
             ("applied", self.applied.to_string()),
             ("load", self.load.to_string()),
             ("disk_free_bytes", self.disk_free_bytes.to_string()),
+            ("is_disk_stalled", self.is_disk_stalled.to_string()),
             ("is_voteless", self.is_voteless.to_string()),
             ("round_trips", write_round_trips(&self.round_trips)),
         ]
@@ -91,6 +94,7 @@ impl NodeReport {
             applied: number(get("applied")),
             load: number(get("load")),
             disk_free_bytes: number(get("disk_free_bytes")),
+            is_disk_stalled: get("is_disk_stalled") == Some("true"),
             is_voteless: get("is_voteless") == Some("true"),
             round_trips: get("round_trips").map(read_round_trips).unwrap_or_default(),
         }
@@ -161,6 +165,7 @@ mod tests {
             version: "0.1.0".into(),
             applied: u64::MAX,
             load: 7,
+            is_disk_stalled: true,
             disk_free_bytes: 1 << 40,
             is_voteless: true,
             round_trips: [

@@ -5,7 +5,7 @@ use axum::routing::{MethodFilter, MethodRouter, on};
 use http::Method;
 use model::account::api_token::Scope;
 
-use self::RouteClass::{Health, Login, Read, Upload, Write};
+use self::RouteClass::{Login, Read, Upload, Write};
 
 /// A method and a path that this node serves.
 #[derive(Clone, Debug)]
@@ -137,11 +137,6 @@ impl Route {
 
     pub(crate) fn is_write(&self) -> bool {
         matches!(self.class, Write | Login | Upload)
-    }
-
-    /// Returns whether the response must begin within `request_timeout_ms`.
-    pub(crate) fn has_timeout(&self) -> bool {
-        !matches!(self.class, Upload | Health)
     }
 
     /// Returns whether a request is about an existing resumable upload.

@@ -24,7 +24,7 @@ use crate::edge::hint;
 use crate::http::address::{ConnectionInfo, Origin, subnet};
 use crate::http::body::GuardedBody;
 use crate::http::error::{ApiError, Code};
-use crate::http::route::{Route, Tag, method_label};
+use crate::http::route::{Route, RouteClass, Tag, method_label};
 use crate::http::trace::{RequestTrace, TracedSteps, WriteStatus};
 use crate::limits::rate_limit::{Allowance, LimitKey};
 use crate::runtime;
@@ -44,6 +44,8 @@ pub(crate) const STALENESS_HEADER: HeaderName = HeaderName::from_static("x-yin-s
 const REQUEST_ID_CHARACTERS_MAX: usize = 64;
 /// A request that took longer than this is logged even if it succeeded.
 const SLOW: Duration = Duration::from_secs(1);
+const DISK_STALLED: &str =
+    "the disk of this node does not respond: retry later, or use another node";
 const NO_STORE: HeaderValue = HeaderValue::from_static("no-store");
 
 /// The outermost layer.
@@ -79,6 +81,7 @@ where
         let in_flight = (!is(Tag::Events)).then(|| app.parts.load.enter());
         let in_use = peer.map(|peer| peer.usage.enter(is(Tag::Media) || is(Tag::Events)));
         let early = cors::preflight(&info.method).or_else(|| info.redirect(&app, &request));
+        let early = early.or_else(|| info.reject_upload(&app));
         // The router's services begin their work only when the future is polled.
         let handled = match early {
             Some(early) => Err(early),
@@ -88,7 +91,7 @@ where
             let mut response = match handled {
                 Ok(handled) => {
                     let handled = pin!(handled.map(IntoResponse::into_response));
-                    let handled = response_or_error(handled, info.timeout(&app));
+                    let handled = response_or_error(handled, info.abort(&app));
                     info.trace.within(handled).await
                 }
                 Err(early) => early,
@@ -118,23 +121,15 @@ where
     }
 }
 
-/// Returns a handler's response, or an error if the handler panics or takes longer than `timeout`.
+/// Returns a handler's response, or an error if the handler panics or `abort` completes first.
 async fn response_or_error(
     handled: impl Future<Output = Response> + Unpin,
-    timeout: Option<Duration>,
+    abort: impl Future<Output = &'static str>,
 ) -> Response {
-    let handled = AssertUnwindSafe(handled).catch_unwind();
-    let ended = match timeout {
-        Some(timeout) => tokio::time::timeout(timeout, handled).await,
-        None => Ok(handled.await),
-    };
-    match ended {
-        Ok(Ok(response)) => response,
-        Ok(Err(panic)) => panic_response(&*panic),
-        Err(_) => {
-            let advice = "the request timed out: retry, or use another node";
-            ApiError::new(Code::Unavailable, advice).into_response()
-        }
+    tokio::select! {
+        biased;
+        ended = AssertUnwindSafe(handled).catch_unwind() => ended.unwrap_or_else(|panic| panic_response(&*panic)),
+        reason = abort => ApiError::new(Code::Unavailable, reason).into_response(),
     }
 }
 
@@ -176,10 +171,28 @@ impl RequestInfo {
         }
     }
 
-    /// Returns how long the handler may take to begin its response.
-    fn timeout(&self, app: &App) -> Option<Duration> {
-        let has_timeout = self.route.is_none_or(Route::has_timeout);
-        has_timeout.then(|| Duration::from_millis(app.options().request_timeout_ms))
+    /// Completes with the reason when the handler may take no longer to begin its response.
+    async fn abort(&self, app: &App) -> &'static str {
+        match self.route.map(|route| route.class) {
+            Some(RouteClass::Health) => std::future::pending().await,
+            Some(RouteClass::Upload) => {
+                app.parts.replica.disk().stalled().await;
+                DISK_STALLED
+            }
+            _ => {
+                let timeout = Duration::from_millis(app.options().request_timeout_ms);
+                tokio::time::sleep(timeout).await;
+                "the request timed out: retry, or use another node"
+            }
+        }
+    }
+
+    /// Rejects an upload before its handler can block a thread on a stalled disk.
+    fn reject_upload(&self, app: &App) -> Option<Response> {
+        self.route
+            .filter(|route| route.class == RouteClass::Upload)?;
+        app.parts.replica.disk().stall()?;
+        Some(ApiError::new(Code::Unavailable, DISK_STALLED).into_response())
     }
 
     /// The route, if it is an endpoint for clients.
@@ -391,7 +404,7 @@ mod tests {
         async fn panics() -> Response {
             panic!("the secret at {}", "src/user.rs")
         }
-        let mut response = response_or_error(pin!(panics()), None).await;
+        let mut response = response_or_error(pin!(panics()), std::future::pending()).await;
         routes::render_error(false, None, &mut response);
         assert_eq!(response.status(), StatusCode::INTERNAL_SERVER_ERROR);
         let body = response.into_body().collect().await.unwrap().to_bytes();
@@ -402,7 +415,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_handler_that_takes_too_long_gets_an_error() {
-        let timeout = Some(Duration::from_millis(1));
+        let timeout = std::future::ready("timed out");
         let response = response_or_error(std::future::pending(), timeout).await;
         let error = response.extensions().get::<ApiError>();
         assert_eq!(error.map(|error| error.code), Some(Code::Unavailable));

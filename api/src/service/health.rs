@@ -128,6 +128,12 @@ impl Health {
         if let Some(what) = &status.rejected {
             reasons.push(format!("this node's disk is failing reads: {what}"));
         }
+        if let Some(age) = self.replica.disk().stall() {
+            reasons.push(format!(
+                "this node's disk has not responded for {} s",
+                age.as_secs()
+            ));
+        }
         if status.role == Role::Outside {
             reasons.push("this node is not (or no longer) a member of the cluster".to_owned());
         }

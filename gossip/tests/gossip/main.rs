@@ -130,6 +130,7 @@ fn report(applied: u64) -> NodeReport {
         version: "0.1.0".into(),
         applied,
         load: 3,
+        is_disk_stalled: false,
         disk_free_bytes: 1 << 40,
         round_trips: BTreeMap::new(),
     }

@@ -41,6 +41,7 @@ pub(crate) struct NodeCondition {
     /// It is draining, or is checking whether it may.
     is_leaving: bool,
     is_disk_low: bool,
+    is_disk_stalled: bool,
     /// `None` from a build without this service.
     last_log_index: Option<u64>,
     pub(crate) settings: SettingsReport,
@@ -78,6 +79,10 @@ impl Availability {
             let lag = committed.saturating_sub(condition.last_log_index.unwrap_or(committed));
             if condition.is_leaving || found.standing.retired.contains(&node) {
                 found.unavailable.insert(node, "is leaving");
+            } else if condition.is_disk_stalled {
+                found
+                    .unavailable
+                    .insert(node, "has a disk that does not respond");
             } else if lag > PROMOTION_LAG_MAX {
                 found.unavailable.insert(node, "is still catching up");
             }
@@ -218,6 +223,7 @@ async fn own(
     Ok(NodeCondition {
         is_leaving,
         is_disk_low: status.is_disk_low,
+        is_disk_stalled: admin.replica.disk().stall().is_some(),
         last_log_index: Some(status.last_log_index),
         settings,
     })

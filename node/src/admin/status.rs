@@ -52,7 +52,10 @@ pub(crate) async fn show(
     let status = admin.replica.status();
     let standing = if_readable(admin.observer.standing()).await;
     let members = present(&admin, &standing.retired);
-    let voters = status.voters.iter();
+    let voters = status
+        .voters
+        .iter()
+        .filter(|it| !stalled(&members).any(|peer| peer.0 == it.0));
     let voters_alive = voters.filter(|it| admin.is_alive(**it, &members)).count();
     let majority = status.voters.len() / 2 + 1;
     let failures_left =
@@ -129,9 +132,25 @@ fn automatic_captions(admin: &AdminContext) -> String {
     }
 }
 
+/// Returns the running nodes whose disks do not respond.
+fn stalled(members: &MemberList) -> impl Iterator<Item = PeerId> {
+    let stalled = members
+        .values()
+        .filter(|it| it.is_alive && it.report.is_disk_stalled);
+    stalled.map(|it| it.peer)
+}
+
+fn warning_of_stall(node: u64) -> String {
+    format!(
+        "the disk of node {node} does not respond, so that node rejects writes and uploads: check `sudo dmesg` \
+         there, and replace the disk if it has failed"
+    )
+}
+
 /// Returns the warnings about the cluster, most urgent first.
 fn warnings_of_cluster(status: &StatusResponse, members: &MemberList) -> Vec<String> {
-    let mut warnings = Vec::new();
+    let others = stalled(members).filter(|peer| peer.0 != status.node);
+    let mut warnings = Vec::from_iter(others.map(|peer| warning_of_stall(peer.0)));
     if status.leader.is_none() {
         warnings.push(
             "no leader is known, so writes are blocked: `yin members` shows which nodes are down"
@@ -139,6 +158,8 @@ fn warnings_of_cluster(status: &StatusResponse, members: &MemberList) -> Vec<Str
         );
     }
     match status.failures_left {
+        // A sole voter with a stalled disk has no other voters to restart.
+        _ if status.voters.len() == 1 && status.voters.contains(&status.node) => {}
         ..0 => warnings.push(
             "there is no quorum, so writes are blocked. Restart the other voters or, if they are permanently \
              lost, run `yin recover` on this node"
@@ -181,7 +202,8 @@ fn pod_of(name: &str) -> Option<(&str, &str)> {
 pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
     let status = admin.replica.status();
     let data = admin.directory.path().display();
-    let mut warnings = Vec::new();
+    let stall = admin.replica.disk().stall();
+    let mut warnings = Vec::from_iter(stall.map(|_| warning_of_stall(admin.me.0)));
     if let Some(reason) = &status.stopped {
         warnings.push(format!(
             "this replica has stopped: {reason}. See `yin logs --level error`"

@@ -128,8 +128,8 @@ pub(crate) struct BackupConfig {
     pub(crate) s3: Option<S3Config>,
 }
 
-/// Timing of elections, and how much of the log is kept. A failover takes about `election_max_ms` plus a
-/// random time between `election_min_ms` and `election_max_ms`. The defaults of the times follow from
+/// Timing of elections, and how much of the log is kept. A failover takes about `election_max_ms` plus
+/// `election_min_ms`. The defaults of the times follow from
 /// `cluster.profile`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]

@@ -1,11 +1,15 @@
-//! Free space on this node's disk.
+//! Checks of this node's disks: their free space, and whether they respond.
 use std::fs::File;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use api::UploadSpace;
+use jobs::{Job, Spec};
+use parking_lot::Mutex;
+use raft::disk_monitor::DiskMonitor;
 use raft::options::DiskSpace;
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
@@ -108,6 +112,37 @@ impl UploadDisks {
             }
         }
         Ok(())
+    }
+
+    /// Returns the job that syncs one byte on each disk, so that an idle node also notices a disk that hangs.
+    pub(crate) fn probe_job(self, disk: DiskMonitor) -> Box<dyn Job> {
+        let spec = Spec::every_node("probe-disk").every(Duration::from_secs(3));
+        let files = Arc::new(Mutex::new(Vec::new()));
+        spec.run(move || {
+            let (disks, disk, files) = (self.clone(), disk.clone(), Arc::clone(&files));
+            let probing = tokio::task::spawn_blocking(move || {
+                let _operation = disk.begin_sync();
+                // An error is a response too. Full and failing disks have their own warnings.
+                if let Err(error) = disks.probe(&mut files.lock()) {
+                    tracing::debug!(%error, "could not write to the data disk");
+                }
+            });
+            async move { Ok(probing.await?) }
+        })
+    }
+
+    /// Overwrites `files`, after creating an unnamed one on each disk if there are none.
+    fn probe(&self, files: &mut Vec<File>) -> std::io::Result<()> {
+        if files.is_empty() {
+            let videos = self.data.join(local::DIRECTORY);
+            files.push(tempfile::tempfile_in(&self.data)?);
+            if existing(&videos).metadata()?.dev() != self.data.metadata()?.dev() {
+                files.push(tempfile::tempfile_in(videos)?);
+            }
+        }
+        files
+            .iter()
+            .try_for_each(|file| file.write_all_at(&[0], 0).and_then(|()| file.sync_data()))
     }
 
     fn fullest(&self) -> (u64, PathBuf) {

@@ -64,6 +64,7 @@ impl GossipReporter {
             load,
             // In whole MiB, so that a log line does not change it.
             disk_free_bytes: disk_space::check(&self.reserve).free_bytes >> 20 << 20,
+            is_disk_stalled: self.replica.disk().stall().is_some(),
             is_voteless: self.is_voteless,
             round_trips,
         }

@@ -195,6 +195,7 @@ impl RunningNode {
         jobs.extend(self.services.edge.jobs(self.gossip.members()));
         jobs.extend(self.bucket.check_job());
         let disks = UploadDisks::new(self.directory.path(), &config.storage);
+        jobs.push(disks.clone().probe_job(replica().disk().clone()));
         jobs.extend(self.bucket.reclaim_job(self.sweeper.clone(), disks));
         jobs.extend(self.scrub().jobs());
         jobs.extend(self.bucket.local.as_ref().and_then(|it| it.job()));

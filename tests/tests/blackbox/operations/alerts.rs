@@ -45,6 +45,7 @@ const FAULTS: &str = include_str!("alerts/faults.c");
 const NO_FAULT: i32 = 0;
 const SYNCS_FAIL: i32 = -1;
 const NO_TOKENS: i32 = -2;
+const SYNCS_HANG: i32 = -3;
 
 /// A cluster whose alerts Prometheus evaluates.
 struct Watched {

@@ -1,5 +1,5 @@
 /* Gives a process a bad machine. This library is loaded before the C library. TEST_FAULT names a file with a
- * number: how many milliseconds each sync of a file takes longer, or one of the two below. */
+ * number: how many milliseconds each sync of a file takes longer, or one of the three below. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -11,6 +11,7 @@
 #define SYNCS_FAIL -1
 /* There are no random bytes for the tokens of clients. Nothing else asks for as many at once. */
 #define NO_TOKENS -2
+#define SYNCS_HANG -3
 #define TOKEN_BYTES 32
 
 static int fault(void) {
@@ -24,6 +25,7 @@ static int fault(void) {
 }
 
 static int slow_sync(long number, int file) {
+    while (fault() == SYNCS_HANG) usleep(10000);
     int now = fault();
     if (now == SYNCS_FAIL) {
         errno = EIO;

@@ -3,12 +3,17 @@ use std::fs::File;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use harness::client::{Outcome, clip, expect_response};
 use harness::clock::{self, Clock};
 use harness::process::{path, words, yin};
 use harness::wait::{self, TIMEOUT};
 use rustix::fs::{FallocateFlags, fallocate};
+use tests::cluster::Cluster;
 
-use super::{FollowLoad, NO_FAULT, SYNCS_FAIL, Watched, add_faults, count, run_command, set_fault};
+use super::{
+    FollowLoad, NO_FAULT, SYNCS_FAIL, SYNCS_HANG, Watched, add_faults, count, run_command,
+    set_fault,
+};
 
 const DAY_S: i64 = 24 * 3_600;
 
@@ -28,6 +33,11 @@ async fn alerts_about_a_bad_disk() {
         .await;
     set_fault(&watched.cluster, NO_FAULT);
     watched.until_silent(&slow).await;
+
+    set_fault(&watched.cluster, SYNCS_HANG);
+    watched.until_firing(&["YinDiskHangs"], async || {}).await;
+    set_fault(&watched.cluster, NO_FAULT);
+    watched.until_silent(&["YinDiskHangs"]).await;
 
     watched.cluster.stop(0).await;
     let lines = "[raft]\nsnapshot_entries = 20\nkeep_entries = 5\n";
@@ -55,6 +65,43 @@ async fn alerts_about_a_bad_disk() {
     watched.start_again(0).await;
     watched.until_firing(&["YinNodeFails"], async || {}).await;
     watched.until_silent(&["YinNodeFails"]).await;
+}
+
+#[tokio::test]
+async fn slow_an_idle_node_reports_its_hung_disk_and_rejects_uploads() {
+    let mut is_first = true;
+    let cluster = Cluster::start_with(3, |folder, node| {
+        if std::mem::take(&mut is_first) {
+            add_faults(folder, node);
+        }
+    })
+    .await;
+    let [hung, other] = [0, 1].map(|n| cluster.nodes[n].client());
+    let author = hung.register("author").await;
+    set_fault(&cluster, SYNCS_HANG);
+    let began = std::time::Instant::now();
+    for node in &cluster.nodes {
+        wait::until("the warning, and another leader", TIMEOUT, || async {
+            let status = node.query("status").ok()?;
+            let is_named = status["warnings"]
+                .to_string()
+                .contains("the disk of node 1 does not respond");
+            (is_named && status["failures_left"] == 0 && status["leader"].as_u64()? != 1)
+                .then_some(())
+        })
+        .await;
+    }
+    println!("all nodes reported it after {:?}", began.elapsed());
+    let readiness = hung.raw(reqwest::Method::GET, "/readyz").send().await;
+    assert_eq!(readiness.expect("a response").status(), 503);
+    let rejected = hung.publish(&author, "rejected", vec![0; 16]).await;
+    assert!(matches!(rejected, Outcome::NotApplied(_)), "{rejected:?}");
+    other.register("viewer").await;
+
+    set_fault(&cluster, NO_FAULT);
+    cluster.nodes[0].ready().await;
+    let accepted = hung.publish(&author, "accepted", clip()).await;
+    assert_eq!(expect_response("an upload", accepted)["status_code"], 0);
 }
 
 /// Takes so many more bytes of the disk.
