@@ -3,7 +3,7 @@
 //!
 //! Raft messages, internal requests and operator requests bypass it: see
 //! [`Replica::for_clients`](crate::replica::Replica::for_clients).
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use storage::breaker::CircuitBreaker;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -26,6 +26,8 @@ pub(crate) struct LeaderBreaker {
     breaker: CircuitBreaker,
     /// The term of the leader whose responses it counts.
     term: AtomicU64,
+    /// Whether a request has found the leader silent since it was last heard.
+    was_silent: AtomicBool,
 }
 
 impl LeaderBreaker {
@@ -33,6 +35,7 @@ impl LeaderBreaker {
         Self {
             breaker: CircuitBreaker::new("leader", BREAKER_RULES),
             term: AtomicU64::new(0),
+            was_silent: AtomicBool::new(false),
         }
     }
 
@@ -42,6 +45,15 @@ impl LeaderBreaker {
             self.breaker.reset();
         }
         &self.breaker
+    }
+
+    /// Closes the breaker when the leader is heard again: requests that waited for an absent leader do not show
+    /// that it is slow.
+    fn track_contact(&self, core: &Core) {
+        let is_silent = core.leader_contact.last().elapsed() > core.election();
+        if self.was_silent.swap(is_silent, Ordering::Relaxed) && !is_silent {
+            self.breaker.reset();
+        }
     }
 }
 
@@ -58,6 +70,7 @@ pub(crate) async fn call<T>(
     if requester == RequestOrigin::Node || leadership.leader == Some(core.me()) {
         return response.await;
     }
+    core.leader_breaker.track_contact(core);
     let breaker = core.leader_breaker.of(leadership);
     let mut call = breaker.admit().map_err(|wait| Error::Unavailable {
         reason: "the circuit breaker is open because the leader was recently slow or unavailable"
@@ -83,5 +96,6 @@ async fn late(core: &Core, breaker: &CircuitBreaker) {
     let heard_until = core.leader_contact.last() + interval + core.heartbeat() * 2;
     if core.leader().leader.is_none() || heard_until < Instant::now() {
         sleep_until(began + slow_after.max(core.election() * 2)).await;
+        core.leader_breaker.track_contact(core);
     }
 }

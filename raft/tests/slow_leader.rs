@@ -84,5 +84,8 @@ async fn clients_do_not_wait_for_a_leader_that_is_missing_for_long() {
     assert_eq!(crowd(&clients, Duration::from_secs(4)).await, 0);
     fails_at_once(&cluster, &clients).await;
     cluster.hub.heal();
+    let healed = Instant::now();
     recovers(&clients).await;
+    let took = healed.elapsed();
+    assert!(took < Duration::from_secs(2), "it stayed open: {took:?}");
 }

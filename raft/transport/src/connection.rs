@@ -163,9 +163,10 @@ impl PeerConnection {
         if datagrams != silence.datagrams {
             silence.datagrams = datagrams;
             silence.heard = now;
-        }
-        if silence.heard >= started {
             silence.timeouts = 0;
+        }
+        // An older request proves neither silence nor that the connection works.
+        if silence.heard >= started {
             return;
         }
         silence.timeouts += 1;
