@@ -3,6 +3,7 @@
 //! A node sends requests over outgoing connections ([`crate::connection_pool`], [`crate::connection`]), and
 //! responds on incoming ones ([`crate::serve`]). Two nodes that send each other requests therefore have two
 //! connections, and need no rule about which of them connects.
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use crate::join_server::JoinLimiter;
 use crate::network::{
     Error, Handlers, Network, PeerId, PeerMessage, SentCounts, Service, TrafficClass,
 };
+use crate::relay::Trust;
 use crate::serve::{self, Serving};
 use crate::shared_stream::{StreamError, check_body_length};
 use crate::tls;
@@ -174,6 +176,16 @@ impl Endpoint {
             *known = access;
             is_new
         });
+    }
+
+    /// Returns the rules for relaying through `voters` that match this endpoint's current [`Access`].
+    pub fn trust(&self, voters: BTreeSet<PeerId>) -> Trust {
+        let access = self.shared.dialler.access.borrow();
+        Trust {
+            voters,
+            barred: access.barred.clone(),
+            rotation: access.issuer.map_or(0, |it| it.rotation),
+        }
     }
 
     /// Uses another certificate of this node from now on. Running requests finish.

@@ -3,7 +3,8 @@
 //!
 //! Read [`network`] first: other crates use this trait, also in simulations. Then read [`identity`]
 //! (certificates), [`access`] (which certificates are accepted), [`endpoint`] (the implementation with quinn),
-//! [`join`] (the protocol for peers without a certificate) and [`memory`] (the in-memory implementation).
+//! [`join`] (the protocol for peers without a certificate), [`relay`] (paths around broken links) and
+//! [`memory`] (the in-memory implementation).
 pub mod access;
 pub mod endpoint;
 pub mod frame;
@@ -15,6 +16,7 @@ pub mod metric_table;
 pub mod network;
 pub mod order;
 pub mod proof;
+pub mod relay;
 pub mod tls;
 pub mod token;
 

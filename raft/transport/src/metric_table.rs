@@ -1,6 +1,6 @@
 //! This crate's metrics: type, name, unit and description. The descriptions appear in `/metrics` and in
 //! `docs/reference/metrics.md`.
-use metrics::{Unit, describe_counter};
+use metrics::{Unit, describe_counter, describe_gauge};
 
 /// Describes the metrics to the recorder.
 pub fn describe() {
@@ -51,5 +51,11 @@ pub fn describe() {
         "Connections rejected because the peer has no valid certificate, or because too many \
          nodes are joining concurrently. The log shows the addresses of peers without a valid \
          certificate"
+    );
+    describe_gauge!(
+        "yin_transport_relayed_peers",
+        Unit::Count,
+        "Peers that this node reaches through a voter because the direct link is broken. yin \
+         status names the links"
     );
 }

@@ -21,8 +21,9 @@ impl fmt::Display for PeerId {
     }
 }
 
-/// How a request is sent: its priority, highest first, and whether it keeps an order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// How a request is sent: its priority, highest first, and whether it keeps an order. The position of each
+/// variant is part of the wire format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum TrafficClass {
     /// Votes, heartbeats, leader transfer: one stream for each request.
     Urgent,
@@ -75,7 +76,7 @@ pub trait Handler: Send + Sync + 'static {
     ///
     /// In [`TrafficClass::Log`] a peer's requests start in the order in which they were sent.
     /// Everything that handlers do before their first pending await therefore happens in order,
-    /// including joining a fair queue.
+    /// including joining a fair queue. Only a request on a new connection or path can overtake others.
     fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_>;
 }
 

@@ -34,7 +34,7 @@ pub(crate) const RESPONSES_WAITING: usize = 1024;
 
 /// The handlers of this node, by service number.
 pub(crate) struct HandlerTable {
-    requests: HashMap<u8, (Service, Arc<dyn Handler>)>,
+    pub(crate) requests: HashMap<u8, (Service, Arc<dyn Handler>)>,
     pub(crate) transfers: HashMap<u8, (Service, Arc<dyn Receiver>)>,
 }
 
