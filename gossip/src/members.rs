@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use transport::network::PeerId;
 
-/// A node's report about itself. It takes less than 2.5 kB on the wire.
+/// A node's report about itself. It takes less than 3 kB on the wire.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeReport {
     /// The address for clients, e.g. `http://10.0.0.3:8080`.
@@ -33,6 +33,8 @@ pub struct NodeReport {
     pub is_voteless: bool,
     /// Smoothed round-trip times from this node to others, at most [`ROUND_TRIPS_MAX`].
     pub round_trips: BTreeMap<PeerId, Duration>,
+    /// The peers to which this node's link is broken, each with the voter that relays; at most [`RELAYS_MAX`].
+    pub relays: BTreeMap<PeerId, PeerId>,
 }
 
 /// One node as this node sees it.
@@ -75,6 +77,7 @@ impl NodeReport {
             ("is_disk_stalled", self.is_disk_stalled.to_string()),
             ("is_voteless", self.is_voteless.to_string()),
             ("round_trips", write_round_trips(&self.round_trips)),
+            ("relays", write_relays(&self.relays)),
         ]
     }
 
@@ -97,8 +100,26 @@ impl NodeReport {
             is_disk_stalled: get("is_disk_stalled") == Some("true"),
             is_voteless: get("is_voteless") == Some("true"),
             round_trips: get("round_trips").map(read_round_trips).unwrap_or_default(),
+            relays: get("relays").map(read_relays).unwrap_or_default(),
         }
     }
+}
+
+/// Maximum number of broken links that a node reports. The node at the other end reports them too.
+pub const RELAYS_MAX: usize = 16;
+
+/// Writes `peer:relay`, separated by commas.
+fn write_relays(relays: &BTreeMap<PeerId, PeerId>) -> String {
+    let texts = relays.iter().map(|(peer, relay)| format!("{peer}:{relay}"));
+    Vec::from_iter(texts.take(RELAYS_MAX)).join(",")
+}
+
+fn read_relays(text: &str) -> BTreeMap<PeerId, PeerId> {
+    let pairs = text.split(',').take(RELAYS_MAX).filter_map(|part| {
+        let (peer, relay) = part.split_once(':')?;
+        Some((PeerId(peer.parse().ok()?), PeerId(relay.parse().ok()?)))
+    });
+    pairs.collect()
 }
 
 /// Maximum number of round trips that a node reports. In a larger cluster, the longest are omitted.
@@ -168,6 +189,7 @@ mod tests {
             is_disk_stalled: true,
             disk_free_bytes: 1 << 40,
             is_voteless: true,
+            relays: [(PeerId(1), PeerId(2)), (PeerId(4), PeerId(5))].into(),
             round_trips: [
                 (PeerId(2), Duration::from_micros(410)),
                 (PeerId(5), Duration::from_millis(82)),

@@ -133,6 +133,7 @@ fn report(applied: u64) -> NodeReport {
         is_disk_stalled: false,
         disk_free_bytes: 1 << 40,
         round_trips: BTreeMap::new(),
+        relays: BTreeMap::new(),
     }
 }
 

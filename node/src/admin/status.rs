@@ -1,5 +1,5 @@
 //! The handlers for `yin status` and `yin members`, and the warnings that they report.
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::Json;
 use axum::extract::State;
@@ -186,7 +186,28 @@ fn warnings_of_cluster(status: &StatusResponse, members: &MemberList) -> Vec<Str
             "node {peer} is down: restart it or, if it is permanently lost, {replace}"
         ));
     }
+    warnings.extend(warnings_of_links(members));
     warnings
+}
+
+/// Names each broken link between two running nodes once, whichever of them reports it.
+fn warnings_of_links(members: &MemberList) -> Vec<String> {
+    let mut links = BTreeMap::new();
+    for member in members.values().filter(|it| it.is_alive) {
+        for (&peer, relay) in &member.report.relays {
+            if members.get(&peer).is_some_and(|it| it.is_alive) {
+                links.insert((member.peer.min(peer), member.peer.max(peer)), relay);
+            }
+        }
+    }
+    let warnings = links.iter().map(|((one, other), relay)| {
+        format!(
+            "the link between node {one} and node {other} is broken, so node {relay} relays their requests: check \
+             that UDP passes in both directions between {} and {}",
+            members[one].address, members[other].address
+        )
+    });
+    warnings.collect()
 }
 
 /// Returns the pod and the namespace in a name as `deploy/chart` gives it, such as `yin-2.yin-nodes.video.svc:7001`.
@@ -305,6 +326,26 @@ pub(crate) async fn members(ReadyNode(admin): ReadyNode) -> Json<Vec<MemberInfo>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_broken_link_between_running_nodes_is_named_once() {
+        let members = [(1, 2), (2, 1), (3, 4), (4, 1)].map(|(id, cut_from)| {
+            let member = MemberView {
+                peer: PeerId(id),
+                address: transport::memory::address_of(PeerId(id)),
+                is_alive: id != 4,
+                report: NodeReport {
+                    relays: [(PeerId(cut_from), PeerId(5))].into(),
+                    ..NodeReport::default()
+                },
+                round_trip: None,
+            };
+            (member.peer, member)
+        });
+        let warnings = warnings_of_links(&members.into());
+        assert_eq!(warnings.len(), 1, "{warnings:?}");
+        assert!(warnings[0].contains("node 1 and node 2 is broken, so node 5 relays"));
+    }
 
     #[test]
     fn only_names_of_the_chart_have_a_pod() {

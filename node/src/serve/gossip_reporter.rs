@@ -10,6 +10,7 @@ use raft::replica::Replica;
 use storage::free_space::Reserve;
 use tokio::sync::watch;
 use transport::network::PeerId;
+use transport::relay::RelayNetwork;
 
 use crate::data::disk_space;
 use crate::membership::observer::role_name;
@@ -22,6 +23,7 @@ const REPORT_EVERY: Duration = Duration::from_millis(500);
 pub(crate) struct GossipReporter {
     pub(crate) gossip: gossip::Gossip,
     pub(crate) replica: Replica,
+    pub(crate) network: Arc<RelayNetwork>,
     pub(crate) reserve: Arc<Reserve>,
     pub(crate) load: api::Load,
     pub(crate) http_url: String,
@@ -67,6 +69,7 @@ impl GossipReporter {
             is_disk_stalled: self.replica.disk().stall().is_some(),
             is_voteless: self.is_voteless,
             round_trips,
+            relays: self.network.relays(),
         }
     }
 

@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use transport::endpoint::Endpoint;
 use transport::network::{Handler, Network, Service};
+use transport::relay::RelayNetwork;
 
 use crate::admin::context::AdminState;
 use crate::admin::context::Departure;
@@ -172,7 +173,7 @@ struct RunningNode {
     stores: LogAndState,
     reserve: Arc<Reserve>,
     endpoint: Arc<Endpoint>,
-    network: Arc<dyn Network>,
+    network: Arc<RelayNetwork>,
     replica: Replica,
     services: ClusterServices,
     gossip: Gossip,
@@ -200,7 +201,7 @@ impl RunningNode {
         let reserved_bytes = config.storage.disk_reserve_bytes;
         let reserve = Arc::new(Reserve::new(directory.path(), reserved_bytes));
         let endpoint = open_endpoint(config, &identity).await?;
-        let network: Arc<dyn Network> = endpoint.clone();
+        let network = peers::with_relays(config, &endpoint);
         let address = network.local_addr();
         peers::set_known_addresses(&*network, &identity);
         let (replica, mut handlers) = Replica::start(
@@ -228,6 +229,7 @@ impl RunningNode {
         handlers.requests.extend(for_backups);
         handlers.requests.extend(tasks.for_admin.clone());
         peers::set_first_access(&endpoint, &stores)?;
+        peers::trust_voters(&network, endpoint.clone(), &replica);
         network.serve(handlers);
         let gossip = start_gossip(config, &directory, network.clone()).await?;
         let observer = Observer::new(config, &identity, &replica, &gossip);

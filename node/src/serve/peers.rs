@@ -9,9 +9,11 @@ use gossip::Gossip;
 use model::id::NodeId;
 use raft::clock::{Clock as _, SystemClock};
 use raft::options::{Limits, Options as ReplicaOptions};
+use raft::replica::Replica;
 use storage::state::StateStore as _;
 use transport::endpoint::{BindError, Endpoint, Options as EndpointOptions};
-use transport::network::Network;
+use transport::network::{Network, PeerId};
+use transport::relay::RelayNetwork;
 
 use crate::config::host_port::with_remedy;
 use crate::config::settings::Config;
@@ -54,6 +56,26 @@ pub(crate) async fn open_endpoint(
             }
         }
     }
+}
+
+/// Returns the network that bypasses the broken links of `endpoint`.
+pub(crate) fn with_relays(config: &Config, endpoint: &Arc<Endpoint>) -> Arc<RelayNetwork> {
+    let round_trip_max = Duration::from_millis(config.timing().heartbeat_ms);
+    RelayNetwork::new(endpoint.clone(), round_trip_max)
+}
+
+/// Lets the current voters relay requests from and to this node.
+pub(crate) fn trust_voters(network: &RelayNetwork, endpoint: Arc<Endpoint>, replica: &Replica) {
+    let status = replica.watch();
+    network.set_trust(move || {
+        let voters = status
+            .borrow()
+            .voters
+            .iter()
+            .map(|it| PeerId(it.0))
+            .collect();
+        endpoint.trust(voters)
+    });
 }
 
 /// Tells the network where the other nodes were last.

@@ -272,6 +272,7 @@ impl RunningNode {
     ) -> GossipReporter {
         let (http_url, url_source) = http_api::own_url(config, http, self.address);
         GossipReporter {
+            network: self.network.clone(),
             gossip: self.gossip.clone(),
             replica: self.replica.clone(),
             reserve: self.reserve.clone(),
