@@ -30,6 +30,7 @@ use tokio_util::task::TaskTracker;
 use tower::ServiceExt;
 use transport::memory::address_of;
 use transport::network::{Network, PeerId};
+use transport::relay::{RelayNetwork, Trust};
 
 use super::clock::{self, WallClock};
 use super::disk::Disk;
@@ -272,8 +273,17 @@ impl Boot {
             self.sim_transport
                 .set_address(PeerId(other), address_of(PeerId(other)));
         }
+        let options = self.environment.run_config.replica(self.id, self.life);
+        let round_trip_max = Duration::from_millis(options.timing.heartbeat_ms);
+        let relaying = RelayNetwork::new(self.sim_transport.clone(), round_trip_max);
+        // Older releases know no relays.
+        let network: Arc<dyn Network> = if options.level < model::engine::level::V0_11 {
+            self.sim_transport.clone()
+        } else {
+            relaying.clone()
+        };
         let parts = Parts {
-            network: Arc::clone(&self.sim_transport) as Arc<dyn Network>,
+            network: network.clone(),
             log: Arc::new(self.disk.log.clone()),
             state: Arc::new(self.disk.state.clone()),
             clock: Arc::clone(&self.clock) as Arc<dyn raft::clock::Clock>,
@@ -281,11 +291,20 @@ impl Boot {
             metadata: Arc::new(self.disk.metadata.clone()),
             start: self.life,
         };
-        let options = self.environment.run_config.replica(self.id, self.life);
         let (replica, handlers) = Replica::start(options, parts)
             .await
             .map_err(|error| error.to_string())?;
-        self.sim_transport.serve(handlers);
+        let status = replica.watch();
+        relaying.set_trust(move || Trust {
+            voters: status
+                .borrow()
+                .voters
+                .iter()
+                .map(|it| PeerId(it.0))
+                .collect(),
+            ..Trust::default()
+        });
+        network.serve(handlers);
         let (front, tuner) = self.front(&replica)?;
         self.spawn_jobs(&replica, &tuner);
         Ok(Running { replica, front })

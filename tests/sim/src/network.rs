@@ -45,7 +45,7 @@ enum Load {
         call: u64,
         class: TrafficClass,
         outcome: Outcome,
-        /// The vote that was requested, if this is a vote request.
+        /// The vote that this response grants.
         vote: Option<wire::Vote>,
     },
     Head {
@@ -280,9 +280,7 @@ impl Net {
                 vote,
                 ..
             } => {
-                if let (Some(vote), Ok(Ok(body))) = (vote, &outcome)
-                    && wire::is_granted(body) == Ok(true)
-                {
+                if let Some(vote) = vote {
                     self.watch.granted(from, vote);
                 }
                 if let Some((_, waiter)) = self.lock().waiting.remove(&call) {

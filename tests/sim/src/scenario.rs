@@ -6,7 +6,7 @@ use checkers::availability::budget::FaultKind::{self, Crash, Grey, GreyCrash, Pa
 use raft::options::{LAN_ROUND_TRIP_MS, Limits, Timing, WAN_ROUND_TRIP_MS};
 
 use self::Effect::{Bursts, CutFromLeader, HungDisk, Isolate, Kill, Pause, SlowDisk, Throttle};
-use self::Role::{Follower, Followers, Leader, Successor};
+use self::Role::{Follower, Followers, Leader, Learner, Successor};
 use super::network::Link;
 use super::run_config::RunConfig;
 
@@ -16,7 +16,6 @@ pub const KNOWN_FAILURES: &[&str] = &[
     "slow-disks-kill-leader",
     "throttle-leader",
     "throttle-kill-leader",
-    "cut-from-leader",
 ];
 
 #[rustfmt::skip]
@@ -26,6 +25,12 @@ pub const SCENARIOS: &[Scenario] = &[
     lan("pause-majority",         3, FaultKind::Pause, &[(Pause, Leader), (Pause, Follower)]),
     lan("isolate-leader",         3, Partition, &[(Isolate, Leader)]),
     lan("cut-from-leader",        3, Partition, &[(CutFromLeader, Follower)]),
+    wan("cut-from-leader-wan",    3, Partition, &[(CutFromLeader, Follower)]),
+    lan("cut-learner",            3, Partition, &[(CutFromLeader, Learner)]),
+    lan("cut-and-restart",        3, Partition, &[(CutFromLeader, Follower), (Effect::Restart, Follower)]),
+    lan("isolate-follower",       3, Partition, &[(Isolate, Follower)]),
+    lan("quorum-loss",            5, Partition, &[(Effect::Hub, Follower)]),
+    lan("constrained-election",   5, Partition, &[(Effect::Lag, Follower), (Effect::Hub, Follower), (Isolate, Leader)]),
     lan("slow-disks",             3, Grey,      &[(SlowDisk, Followers)]),
     lan("hung-disk-leader",       3, Grey,      &[(HungDisk, Leader)]),
     lan("throttle-leader",        3, Grey,      &[(Throttle, Leader)]),
@@ -54,6 +59,12 @@ pub(crate) enum Effect {
     Pause,
     Isolate,
     CutFromLeader,
+    /// Only the links of this node remain.
+    Hub,
+    /// It misses the leader's entries for 400 ms before the next effect, so it cannot be elected.
+    Lag,
+    /// It restarts at once. The log is short, so that it usually needs a snapshot.
+    Restart,
     /// Each sync of the log takes 350 ms.
     SlowDisk,
     HungDisk,
@@ -64,11 +75,13 @@ pub(crate) enum Effect {
 }
 
 /// The affected nodes, by their role when the fault starts.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
     Leader,
     Follower,
     Followers,
+    /// An additional node without a vote.
+    Learner,
     /// The next leader, once it is elected. A fixed follower would win the election only with some seeds.
     Successor,
 }
@@ -90,9 +103,13 @@ impl Scenario {
             false => (LAN_ROUND_TRIP_MS, 1),
         };
         (config.nodes, config.voters, config.older) = (self.voters, self.voters, 0);
+        config.nodes += u64::from(self.effects.iter().any(|(_, role)| *role == Learner));
         (config.clients, config.think_ms) = (2, (300, 900));
         config.timing = Timing::for_round_trip(round_trip_ms);
         config.limits = Limits::for_round_trip(round_trip_ms);
+        if self.effects.contains(&(Effect::Restart, Follower)) {
+            (config.limits.snapshot_entries, config.limits.keep_entries) = (10, 0);
+        }
         config.write_timeout_ms = api::Options::default().write_timeout_ms;
         config.read_timeout_ms = api::Options::default().read_timeout_ms;
         config.usual = Link {

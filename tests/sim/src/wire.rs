@@ -5,6 +5,7 @@
 //! second decoder cannot read are a violation.
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde::Deserialize;
@@ -15,6 +16,7 @@ const VERSION: u8 = 1;
 /// Numbers of services that the invariants look into.
 pub(crate) const VOTE: u8 = 1;
 pub(crate) const START: u8 = 12;
+pub(crate) const RELAY_DELIVER: u8 = 242;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub(crate) struct LogId {
@@ -120,6 +122,13 @@ pub(crate) fn applied(marker: &Bytes) -> Result<Option<LogId>, String> {
         return Ok(None);
     }
     decode::<Marker>(marker).map(|marker| marker.applied)
+}
+
+/// Returns the service and the body of the request in a relay's envelope.
+pub(crate) fn relayed_request(bytes: &[u8]) -> (u8, &[u8]) {
+    type Header = (u8, u32, u64, u64, Option<(u64, Option<u64>)>, Duration);
+    let (header, body) = postcard::take_from_bytes::<Header>(bytes).expect("a relay header");
+    (header.0, body)
 }
 
 /// Returns the vote that a request requests.

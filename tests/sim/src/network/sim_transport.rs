@@ -83,15 +83,25 @@ impl SimTransport {
         left: Duration,
     ) {
         let until = Instant::now() + left;
-        let vote = (service.number == wire::VOTE)
-            .then(|| wire::requested_vote(&body).ok())
+        // A relayed response starts with one byte for its outcome.
+        let ((number, request), prefix): (_, &[u8]) = match service.number {
+            wire::RELAY_DELIVER => (wire::relayed_request(&body), &[0]),
+            number => ((number, &body[..]), &[]),
+        };
+        let vote = (number == wire::VOTE)
+            .then(|| wire::requested_vote(request).ok())
             .flatten();
         let response = timeout_at(until, self.handle(from, service, body, until)).await;
         let outcome = match response {
             Ok(Some(response)) => Ok(response),
             Ok(None) | Err(_) => Err("it was late"),
         };
-        self.reply(from, call, service, outcome, vote);
+        let response = outcome
+            .iter()
+            .flatten()
+            .find_map(|it| it.strip_prefix(prefix));
+        let granted = vote.filter(|_| response.map(wire::is_granted) == Some(Ok(true)));
+        self.reply(from, call, service, outcome, granted);
     }
 
     async fn handle(

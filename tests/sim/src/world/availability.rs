@@ -55,7 +55,12 @@ impl World {
         Ok(Timeline {
             probes: self.wait_for(probing, STAGE_TIMEOUT_MS, "the probes")?,
             disruptions: vec![disruption],
-            voters: vec![(0, self.hosts.keys().map(|it| Some(name(*it))).collect())],
+            voters: vec![(
+                0,
+                (1..=self.run_config.voters)
+                    .map(|it| Some(name(it)))
+                    .collect(),
+            )],
             starved: Vec::new(),
             is_wan: scenario.is_wan,
         })
@@ -99,13 +104,20 @@ impl World {
                     &[self.leader().unwrap_or(followers[0])]
                 }
                 Role::Follower => &followers[..1],
+                Role::Learner => &[self.run_config.nodes],
                 Role::Followers => &followers[..],
             };
             for &node in nodes {
                 self.start_effect(effect, node, leader)?;
                 started.push((effect, node));
                 match effect {
-                    Effect::SlowDisk => {}
+                    Effect::SlowDisk | Effect::Lag | Effect::Restart => {}
+                    Effect::Hub => {
+                        let links = self.links_without(node).into_iter();
+                        disruption
+                            .cut
+                            .extend(links.map(|(from, to)| (name(from), name(to))));
+                    }
                     Effect::CutFromLeader => disruption.cut.push((name(node), name(leader))),
                     _ => disruption.down.push(name(node)),
                 }
@@ -135,11 +147,36 @@ impl World {
                     self.net.set_link(peer, node, cut);
                 }
             }
+            Effect::Hub => {
+                for (from, to) in self.links_without(node) {
+                    self.net.set_link(from, to, cut);
+                }
+            }
+            Effect::Lag => {
+                self.net.set_link(leader, node, cut);
+                let until_ms = clock::now_ms() + 400;
+                while clock::now_ms() < until_ms {
+                    self.tick()?;
+                }
+            }
+            Effect::Restart => {
+                host.kill(false).map_err(Stop::Broken)?;
+                self.context.endpoints.look(host);
+                host.start()?;
+            }
             Effect::SlowDisk => host.disk.disk_state.delay_syncs(350),
             Effect::HungDisk => host.disk.disk_state.delay_syncs(u64::MAX),
             Effect::Throttle => peers.for_each(|peer| self.net.throttle(node, peer, 8)),
         }
         Ok(())
+    }
+
+    fn links_without(&self, node: u64) -> Vec<(u64, u64)> {
+        let others = self.peers(node);
+        let links = others
+            .iter()
+            .flat_map(|from| others.iter().map(|to| (*from, *to)));
+        links.filter(|(from, to)| from != to).collect()
     }
 
     fn peers(&self, node: u64) -> Vec<u64> {
