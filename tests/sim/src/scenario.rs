@@ -10,14 +10,6 @@ use self::Role::{Follower, Followers, Leader, Learner, Successor};
 use super::network::Link;
 use super::run_config::RunConfig;
 
-/// Scenarios that exceed their budgets today. A test fails as soon as one of them passes: remove it from this list, and
-/// from `docs/reference/availability.md`.
-pub const KNOWN_FAILURES: &[&str] = &[
-    "slow-disks-kill-leader",
-    "throttle-leader",
-    "throttle-kill-leader",
-];
-
 #[rustfmt::skip]
 pub const SCENARIOS: &[Scenario] = &[
     lan("kill-leader",            3, Crash,     &[(Kill, Leader)]),
@@ -87,13 +79,9 @@ pub(crate) enum Role {
 }
 
 impl Scenario {
-    /// Returns the scenario of a seed in the profile `availability`, which omits known failures.
+    /// Returns the scenario of a seed in the profile `availability`.
     pub(crate) fn of(seed: u64) -> &'static Self {
-        let passing = SCENARIOS
-            .iter()
-            .filter(|it| !KNOWN_FAILURES.contains(&it.name));
-        let passing: Vec<_> = passing.collect();
-        passing[usize::try_from(seed % passing.len() as u64).expect("an index")]
+        &SCENARIOS[usize::try_from(seed % SCENARIOS.len() as u64).expect("an index")]
     }
 
     /// Sets production timeouts and limits, and removes the random faults of links and disks.

@@ -271,7 +271,7 @@ impl World {
         self.last_writes(&stage)?;
         self.last_reads(&stage)?;
         self.evaluate_all()?;
-        // Last, so that a known failure cannot hide a violation of safety.
+        // Last, so that an exceeded budget cannot hide a violation of safety.
         timeline.map_or(Ok(()), |it| self.evaluate_availability(&it))
     }
 

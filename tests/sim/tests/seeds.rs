@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use harness::tier;
-use sim::scenario::{KNOWN_FAILURES, SCENARIOS};
+use sim::scenario::SCENARIOS;
 
 /// First seed and number of the fixed seeds, so that a code change shows against older runs.
 const FIXED: (u64, u64) = (1, 50);
@@ -131,25 +131,7 @@ fn scripts_reach_their_situations_and_pass() {
 fn scenarios_stay_within_their_budgets() {
     let seed = tier::seed().to_string();
     for name in SCENARIOS.iter().map(|it| it.name) {
-        if !KNOWN_FAILURES.contains(&name) {
-            passed(&sim(&["--seed", &seed, "--scenario", name]));
-        }
-    }
-}
-
-#[test]
-fn known_failures_still_exceed_their_budgets() {
-    for name in KNOWN_FAILURES {
-        let output = sim(&["--seed", &tier::seed().to_string(), "--scenario", name]);
-        let stdout = String::from_utf8_lossy(&output.stdout);
-        assert!(
-            !output.status.success(),
-            "{name} passes now: remove it from KNOWN_FAILURES"
-        );
-        assert!(
-            stdout.contains("ms: outages are within their budgets"),
-            "{name} fails for another reason: {output:?}"
-        );
+        passed(&sim(&["--seed", &seed, "--scenario", name]));
     }
 }
 

@@ -2,7 +2,7 @@
 use serde::{Deserialize, Serialize};
 
 /// Added to each time budget of a cluster with long election timeouts, as in the network profile `wan`.
-const WAN_EXTRA_MS: u64 = 4_000;
+const WAN_EXTRA_MS: u64 = 2_000;
 
 /// Faults that share a budget.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
