@@ -14,5 +14,6 @@ mod state_cache;
 mod state_corruption;
 mod state_crash;
 mod state_differential;
+mod state_lists;
 mod state_snapshot;
 mod tools;

@@ -108,7 +108,6 @@ impl StateEngine {
     pub(super) fn apply(&self, changes: &Changes, marker: &Bytes) {
         let tree = &self.flusher.tree;
         self.gaps.write().commit(changes, tree.version() + 1);
-        self.tombstones.lock().commit(changes);
         // While the lock is held, no view of the old version can begin, so its values need not be kept.
         // A large commit would block readers for too long: `pinned` keeps the old version instead.
         let mut latest = self.latest_view.lock();
@@ -122,6 +121,8 @@ impl StateEngine {
         if pinned.is_some() {
             self.forget_view();
         }
+        drop(pinned);
+        self.tombstones.lock().commit(changes, tree);
     }
 
     pub(super) fn forget_view(&self) {

@@ -68,6 +68,15 @@ pub(super) struct ImmutableMemtable {
     version: Version,
 }
 
+/// The result of [`LsmTree::discard_tombstone`].
+pub(super) enum Discard {
+    Done,
+    /// A view still reads the deleted value.
+    Pinned,
+    /// Only a compaction can remove it, or the key exists again.
+    Impossible,
+}
+
 impl LsmTree {
     /// Starts with a database that contains all commits up to `flushed`.
     pub(super) fn new(database: FreezableView, max_keys: MaxKeys, flushed: CommitRecord) -> Self {
@@ -108,6 +117,26 @@ impl LsmTree {
         let mut current = self.current.lock();
         current.version = before + 1;
         current.marker = marker;
+    }
+
+    /// Removes the tombstone of `key` from the active memtable if it hides nothing. Every view reads the same as
+    /// before. No commit and no switch of the memtable may run meanwhile.
+    pub(super) fn discard_tombstone(&self, key: &[u8]) -> Result<Discard, Fault> {
+        let sources = self.current.lock().sources.clone();
+        if sources.active.get(key, Version::MAX) != Some(None) {
+            return Ok(Discard::Impossible);
+        }
+        let immutable = sources.immutable.as_ref();
+        let hidden = match immutable.and_then(|it| it.memtable.get(key, Version::MAX)) {
+            Some(value) => value,
+            None if sources.max_keys.are_below(key) => None,
+            None => sources.database.get(key)?,
+        };
+        Ok(match hidden {
+            Some(_) => Discard::Impossible,
+            None if sources.active.discard(key, &self.pins.versions()) => Discard::Done,
+            None => Discard::Pinned,
+        })
     }
 
     /// Returns the approximate memory use of both memtables.

@@ -117,6 +117,39 @@ impl Memtable {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
+    /// Removes the tombstone of `key`, which no older layer may have. Returns false, and keeps it, while one of the
+    /// `pinned` versions has a value.
+    pub(super) fn discard(&self, key: &[u8], pinned: &[Version]) -> bool {
+        let (prefix, rest) = KeyPrefix::split(key);
+        let hash = self.hash(prefix);
+        let mut shard = self.shard(hash).lock();
+        let Ok(mut group) = shard.find_entry(hash, |group| group.prefix == prefix) else {
+            return true;
+        };
+        let mut bytes = match group.get().keys.get(rest) {
+            None => return true,
+            Some(versions) if versions.is_visible_to(pinned) => return false,
+            Some(versions) => versions.heap_bytes(),
+        };
+        match &mut group.get_mut().keys {
+            SortedKeys::Few(keys) if keys.len() > 1 => {
+                keys.retain(|it| it.rest() != rest);
+                bytes += size_of::<ValueVersions>();
+            }
+            SortedKeys::Many(keys) if keys.len() > 1 => {
+                keys.remove(rest);
+                bytes += size_of::<ValueVersions>();
+            }
+            _ => {
+                group.remove();
+                self.prefixes.lock().remove(&prefix);
+                bytes += size_of::<PrefixGroup>() + size_of::<KeyPrefix>();
+            }
+        }
+        self.bytes.fetch_sub(bytes, Ordering::Relaxed);
+        true
+    }
+
     /// Returns what a view at `version` sees, or `None` if no commit up to it changed `key`.
     pub(super) fn get(&self, key: &[u8], version: Version) -> Option<Option<Vec<u8>>> {
         let (prefix, rest) = KeyPrefix::split(key);

@@ -66,6 +66,11 @@ impl ValueVersions {
         Some(value.as_deref())
     }
 
+    /// Returns whether one of the `pinned` versions has a value.
+    pub(super) fn is_visible_to(&self, pinned: &[Version]) -> bool {
+        pinned.iter().any(|pin| self.at(*pin).flatten().is_some())
+    }
+
     /// Applies the change of a commit. `pinned` are the older versions that views still read.
     pub(super) fn change(&mut self, value: Option<&[u8]>, version: Version, pinned: &[Version]) {
         if let Some(older) = &mut self.older {

@@ -16,8 +16,7 @@ use crate::social::message::{self, ChatMessage, UserPair};
 /// How many conversations are checked for friends in one read.
 const INBOX_STEP: usize = 64;
 /// Above this many friends, the list is read from the inbox, which is already sorted. Short lists
-/// avoid the inbox because every message leaves a tombstone there until compaction: after a million
-/// messages, a list of one friend took 14 ms.
+/// avoid the inbox, which may have many conversations with other users.
 const FRIENDS_SORTED_MAX: usize = 512;
 
 /// A friend with the latest message, as the owner of the list sees it.
