@@ -5,7 +5,7 @@ use model::error::Fault;
 use model::id::{CommentId, UserId, VideoId};
 use model::privacy::visibility::VideoRef;
 use model::social::comment::change::{LikeComment, PinComment};
-use model::social::comment::{self, CommentItem, DeleteComment};
+use model::social::comment::{self, CommentItem, Continuation, DeleteComment};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -115,10 +115,23 @@ fn respond(
 pub(super) async fn list_comments(call: V1Call) -> HandlerResult {
     let (video, paging) = (call.video()?, Paging::of(&call)?);
     let reader = paging.read().await?;
-    let after = paging.after.map(CommentId);
-    let page = comment::top_level(&reader.view, reader.viewer(), video, after, paging.limit)?
+    let first = paging
+        .payload
+        .first_chunk()
+        .map(|id| CommentId(u64::from_be_bytes(*id)));
+    let from = paging
+        .after
+        .map(CommentId)
+        .map(|after| Continuation { after, first });
+    let page = comment::top_level(&reader.view, reader.viewer(), video, from, paging.limit)?
         .ok_or(Code::VideoNotFound)?;
-    let next_cursor = paging.cursor(&reader, page.next);
+    let payload = match page.first() {
+        Some(it) if it.is_pinned && from.is_none() => it.id.0.to_be_bytes().to_vec(),
+        _ => paging.payload.clone(),
+    };
+    let next_cursor = page
+        .next
+        .map(|after| paging.encode(after, reader.position.index, &payload));
     respond(&call, &reader, page.items, next_cursor)
 }
 

@@ -70,3 +70,34 @@ async fn a_moderator_sees_the_edit_of_a_reported_comment_unless_its_video_is_hid
         .is(200);
     assert!(!mia.queue("reports").await.to_string().contains("worse"));
 }
+
+#[tokio::test]
+async fn a_pin_that_changes_between_pages_neither_repeats_nor_skips_a_comment() {
+    let (_cluster, guest) = start(1).await;
+    let anna = guest.register("anna").await;
+    let (comments, mut ids) = (anna.publish("t").await + "/comments", Vec::new());
+    for text in ["a", "b", "c"] {
+        let comment = anna
+            .send(&format!("POST {comments}"), json!({"text": text}))
+            .await
+            .is(201);
+        ids.push(id(&comment).to_owned());
+    }
+    // Each change follows the first page, and remains for the next row.
+    for (method, index, expected) in [("PUT", 0, "cba"), ("PUT", 1, "acb"), ("DELETE", 1, "bca")] {
+        let mut page = guest.get(&format!("{comments}?limit=1")).await;
+        anna.run(format!("{method} {comments}/{}/pin", ids[index]))
+            .await;
+        let mut seen = String::new();
+        loop {
+            seen.extend(page["items"][0]["text"].as_str());
+            let Some(cursor) = page["next_cursor"].as_str() else {
+                break;
+            };
+            page = guest
+                .get(&format!("{comments}?limit=1&cursor={cursor}"))
+                .await;
+        }
+        assert_eq!(seen, expected);
+    }
+}

@@ -482,7 +482,9 @@ impl Query<'_> {
             })
             .collect();
         known.sort_by_key(|it| !is_pinned(it.0));
-        let seen = comment::top_level(view, viewer, video, after, limit).map_err(faulty)?;
+        let first = all.iter().map(|it| it.id).find(|id| is_pinned(*id));
+        let from = after.map(|after| comment::Continuation { after, first });
+        let seen = comment::top_level(view, viewer, video, from, limit).map_err(faulty)?;
         let has_more = seen.as_ref().is_some_and(|it| it.next.is_some());
         same("threads", &has_more, &(known.len() > limit))?;
         known.truncate(limit);

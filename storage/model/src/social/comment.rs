@@ -77,6 +77,15 @@ pub struct CommentItem {
     pub is_pinned: bool,
 }
 
+/// Where a later page of [`top_level`] begins.
+#[derive(Clone, Copy, Debug)]
+pub struct Continuation {
+    /// The previous page's [`Page::next`].
+    pub after: CommentId,
+    /// The first page's pinned comment. Later pages omit it, so a change of the pin neither repeats nor skips one.
+    pub first: Option<CommentId>,
+}
+
 impl CommentItem {
     pub(crate) fn new(id: CommentId, author: Profile, comment: record::Comment) -> Self {
         Self {
@@ -104,7 +113,7 @@ pub fn item(view: &impl View, video: VideoId, id: CommentId) -> Result<Option<Co
     let Some(record) = view.read(&comment_key(video, id))? else {
         return Ok(None);
     };
-    let is_pinned = view.read(&key::PinnedComment { video })? == Some(id);
+    let is_pinned = pinned(view, video)? == Some(id);
     let item = items(view, Some(record.author), false, vec![(id, record)])?.pop();
     Ok(item.map(|it| CommentItem { is_pinned, ..it }))
 }
@@ -120,7 +129,13 @@ pub fn of_video(
     after: Option<CommentId>,
     limit: usize,
 ) -> Result<Option<Page<CommentItem>>, Fault> {
-    newest_first(view, viewer, video.into(), after, limit, true)
+    let from = after.map(|after| Continuation { after, first: None });
+    newest_first(view, viewer, video.into(), from, limit, true)
+}
+
+/// Returns the id of a video's pinned comment, which may be hidden.
+fn pinned(view: &impl View, video: VideoId) -> Result<Option<CommentId>, Fault> {
+    view.read(&key::PinnedComment { video })
 }
 
 /// Like [`of_video`], without replies, and with the pinned comment first.
@@ -128,10 +143,10 @@ pub fn top_level(
     view: &impl View,
     viewer: Option<UserId>,
     video: impl Into<VideoRef>,
-    after: Option<CommentId>,
+    from: Option<Continuation>,
     limit: usize,
 ) -> Result<Option<Page<CommentItem>>, Fault> {
-    newest_first(view, viewer, video.into(), after, limit, false)
+    newest_first(view, viewer, video.into(), from, limit, false)
 }
 
 /// Returns the replies to `parent` with ids above `after`, oldest first; `None` if the video or that comment is
@@ -188,20 +203,19 @@ fn newest_first(
     view: &impl View,
     viewer: Option<UserId>,
     video: VideoRef,
-    after: Option<CommentId>,
+    from: Option<Continuation>,
     limit: usize,
     with_replies: bool,
 ) -> Result<Option<Page<CommentItem>>, Fault> {
     let Some(record) = visibility::video(view, viewer, video, Context::Direct)? else {
         return Ok(None);
     };
-    let pinned = view
-        .read(&key::PinnedComment { video: video.id })?
-        .filter(|_| !with_replies);
+    let pinned = pinned(view, video.id)?.filter(|_| !with_replies);
+    let omitted = from.map_or(pinned, |it| it.first);
     // Its sort key makes the next page begin with the newest comment.
-    let first = pinned.filter(|_| after.is_none());
+    let first = pinned.filter(|_| from.is_none());
     let first = first.map(|id| Ok((u64::MAX, (id, referenced(view, video.id, id)?))));
-    let after = after.map(|id| comment_key(video.id, id));
+    let after = from.map(|it| comment_key(video.id, it.after));
     let is_host = viewer == Some(record.author);
     let is_wanted = |comment: &record::Comment| with_replies || comment.reply_to.is_none();
     let filter = Filter::new(
@@ -223,7 +237,7 @@ fn newest_first(
         entries.map(|entry| entry.map(|(key, it)| (key.comment.0.0, (key.comment.0, it))));
     // Also skips the replies to the pinned comment. If only they remained, the last page would have a needless cursor.
     let is_pinned = |(_, (id, it)): &(u64, (CommentId, record::Comment))| {
-        pinned == Some(it.reply_to.unwrap_or(*id))
+        omitted == Some(it.reply_to.unwrap_or(*id))
     };
     let entries = entries.filter(|entry| !entry.as_ref().is_ok_and(is_pinned));
     let page = Page::collect(first.into_iter().chain(entries), limit, |mut batch| {
