@@ -13,7 +13,7 @@ use raft::replica::Replica;
 use raft::subscriber::{Subscriber, Update};
 use tokio::sync::Notify;
 
-/// Maximum length of [`Changes::readers`] and of [`Changes::deleted`].
+/// Maximum length of [`Changes::readers`], [`Changes::deleted`] and [`Changes::moved`].
 const READERS_MAX: usize = 16;
 
 /// All listeners on this node. Clones share them.
@@ -45,6 +45,8 @@ pub(crate) struct Changes {
     pub(crate) lacks_readers: bool,
     /// Some of the messages that were deleted, with the peers of their conversations.
     pub(crate) deleted: Vec<(UserId, MessageId)>,
+    /// The peers of some of the conversations that have moved to another folder.
+    pub(crate) moved: Vec<UserId>,
     /// The replica has stopped, and no further changes will be reported.
     pub(crate) has_ended: bool,
 }
@@ -133,7 +135,11 @@ impl Registry {
                     });
                 }
             }
-            Event::FolderChanged { user } => wake(user, None, &|it| it.messages = true),
+            Event::FolderChanged { user, peer } => wake(user, None, &|it| {
+                it.messages = true;
+                it.moved.truncate(READERS_MAX - 1);
+                it.moved.push(peer);
+            }),
             Event::MessagesRead { user, peer } => {
                 wake(user, None, &|it| it.messages = true);
                 wake(peer, None, &|it| it.add_reader(user));

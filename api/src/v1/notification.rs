@@ -3,6 +3,8 @@ use model::account::alert::Alert;
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::UserId;
+use model::moderation::action::Measure;
+use model::privacy::visibility::Role;
 use model::social::conversation::{self, Folder};
 use model::social::notification::{
     self, Kind, NotificationItem, ReadNotifications, SetNotifications,
@@ -47,6 +49,14 @@ pub(super) struct Notification {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, nullable = false)]
     action_id: Option<Id>,
+    /// For `moderation`: the `kind` of the decision.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    action_kind: Option<&'static str>,
+    /// For the decision `set_role`: your new role.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    role: Option<&'static str>,
     /// For `alert`. Known values: `password_changed`, `password_reset`, `recovery_codes_changed`, `email_requested`,
     /// `email_changed`, `reset_link_created`, `totp_exposed`, for staff `urgent_report`, and for admins `site_warning`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -127,6 +137,8 @@ impl Notification {
                 .map(|it| Comment::new(call, (&reader.view, reader.viewer()), it, follows_you))
                 .transpose()?,
             action_id: item.action.map(Id),
+            action_kind: item.measure.map(Measure::name),
+            role: item.measure.and_then(Measure::role).map(Role::name),
             alert: item.alert.map(Alert::name),
             created_at: Time(item.created),
             read: item.is_read,

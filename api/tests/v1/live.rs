@@ -1,4 +1,5 @@
 //! Notifications, shared videos, read marks, and the event stream.
+use model::privacy::visibility::Role;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -169,6 +170,61 @@ async fn a_shared_video_is_shown_while_it_is_visible_and_the_sender_sees_the_rea
     ann.send(&edit, audience("private")).await.is(200);
     let last = &bob.get("/conversations").await["items"][0]["last_message"];
     assert_eq!((last.get("video"), &last["video_id"]), (None, &video["id"]));
+}
+
+#[tokio::test]
+async fn a_mention_that_is_edited_away_no_longer_notifies() {
+    let (_cluster, guest) = start(1).await;
+    let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
+    let video = bob.publish("@ann").await;
+    let comment = bob
+        .send(&format!("POST {video}/comments"), json!({"text": "@ann"}))
+        .await
+        .is(201);
+    let comment = format!("{video}/comments/{}", id(&comment));
+    for (path, change, count) in [
+        (&comment, json!({"text": "hello @Ann"}), 2),
+        (&comment, json!({"text": "hello @anna"}), 1),
+        (&video, json!({"title": "t", "description": "@ann"}), 1),
+        (&video, json!({"description": ""}), 0),
+        (&comment, json!({"text": "@ann again"}), 1),
+    ] {
+        bob.send(&format!("PATCH {path}"), change).await.is(200);
+        assert_eq!(ann.list("/notifications", "/kind").await.len(), count);
+        assert_eq!(ann.get("/me/unread").await["notifications"], count);
+    }
+}
+
+#[tokio::test]
+async fn other_devices_learn_that_a_conversation_has_moved() {
+    let (_cluster, guest) = start(1).await;
+    let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
+    bob.send_message(&ann, json!({"text": "hi"})).await;
+    // No unread count changes from here on.
+    ann.put(format!("/conversations/{}/read", bob.id())).await;
+    let mut phone = ann.events("", "ping").await;
+    for (route, folder) in [
+        (
+            format!("DELETE /me/message-requests/{}", bob.id()),
+            "declined",
+        ),
+        (format!("PUT /users/{}/follow", bob.id()), "accepted"),
+    ] {
+        ann.run(route).await;
+        let moved = json!({"kind": "folder", "user_id": bob.id(), "folder": folder});
+        assert_eq!(phone.until("folder").await, Ok(moved));
+    }
+}
+
+#[tokio::test]
+async fn a_notice_names_its_decision() {
+    let (cluster, guest) = start(1).await;
+    let ann = guest.register_as(&cluster, "ann", Role::Admin).await;
+    assert_eq!(
+        ann.list("/notifications", "/action_kind").await,
+        ["set_role"]
+    );
+    assert_eq!(ann.list("/notifications", "/role").await, ["admin"]);
 }
 
 #[tokio::test]

@@ -16,6 +16,8 @@ use model::account::alert::Alert;
 use model::account::user::Profile;
 use model::cluster;
 use model::id::UserId;
+use model::moderation::action::Measure;
+use model::privacy::visibility::Role;
 use model::social::notification;
 use model::social::push::{self, PushEntry, SETTLED_MAX, SettlePushes, Subject};
 use raft::interface::Consistency;
@@ -67,6 +69,10 @@ struct Payload {
     actor_name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     actor_count: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    action_kind: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    role: Option<&'static str>,
     #[serde(skip_serializing_if = "String::is_empty")]
     text: String,
     url: String,
@@ -180,6 +186,8 @@ fn payload(view: &SharedView, PushEntry { user, subject }: PushEntry) -> Result<
                 kind: "message",
                 actor_name: Some(name(&sender)),
                 actor_count: None,
+                action_kind: None,
+                role: None,
                 text: cut(&message.text),
                 url: format!("/#/messages/{from}"),
                 tag: format!("conversation-{from}"),
@@ -193,6 +201,8 @@ fn payload(view: &SharedView, PushEntry { user, subject }: PushEntry) -> Result<
                     kind: it.alert.map_or(it.kind.name(), Alert::name),
                     actor_name: it.actor.as_ref().map(name),
                     actor_count: Some(it.actor_count),
+                    action_kind: it.measure.map(Measure::name),
+                    role: it.measure.and_then(Measure::role).map(Role::name),
                     text: cut(&comment.or(title).unwrap_or_default()),
                     url: "/#/inbox".to_owned(),
                     tag: format!("notification-{id}"),

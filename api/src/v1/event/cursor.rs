@@ -33,13 +33,13 @@ const MARKS_REPEATED: usize = 8;
 pub(in crate::v1) struct Event {
     /// Known values: `message` (from or to you), `notification` (new, or a group that has grown), `unread` (at the
     /// start, and when a count changes), `read` (a user has read your messages), `video` (its processing has ended),
-    /// `message_deleted` (only while you are connected, and not for each of many at once),
+    /// `message_deleted` and `folder` (a conversation has moved; both only while you are connected, and not for each of many at once),
     /// `reset` (events were lost: load your lists again), `ping` (at the start, and after 3 s of silence).
     kind: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     message: Option<Message>,
-    /// For `message`: the folder of its conversation.
+    /// For `message` and `folder`: the folder of the conversation.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     folder: Option<&'static str>,
@@ -47,7 +47,7 @@ pub(in crate::v1) struct Event {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, nullable = false)]
     message_id: Option<Id>,
-    /// For `message`, `message_deleted` and `read`: the other user of the conversation.
+    /// For `message`, `message_deleted`, `folder` and `read`: the other user of the conversation.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, nullable = false)]
     user_id: Option<Id>,
@@ -86,6 +86,7 @@ pub(super) struct Cursor {
     readers: Vec<UserId>,
     lacks_readers: bool,
     deleted: Vec<(UserId, MessageId)>,
+    moved: Vec<UserId>,
     /// The events that the next batch begins with.
     batch: Vec<u8>,
 }
@@ -140,6 +141,7 @@ impl Cursor {
             readers: Vec::new(),
             lacks_readers: known.is_some(),
             deleted: Vec::new(),
+            moved: Vec::new(),
             batch: Vec::new(),
         };
         let is_lost = after.is_some() && known.is_none();
@@ -154,6 +156,7 @@ impl Cursor {
         self.lacks_readers |= changes.lacks_readers;
         self.readers.extend(changes.readers);
         self.deleted.extend(changes.deleted);
+        self.moved.extend(changes.moved);
     }
 
     /// Makes the next batch check the unread counts that could have decreased.
@@ -192,6 +195,14 @@ impl Cursor {
             if conversation::is_listed(view, user, peer)? {
                 self.push("message_deleted", |it| {
                     (it.user_id, it.message_id) = (Some(Id(peer.0)), Some(Id(message.0)));
+                });
+            }
+        }
+        for peer in std::mem::take(&mut self.moved) {
+            if conversation::is_listed(view, user, peer)? {
+                let folder = FOLDERS.name(conversation::folder(view, user, peer)?);
+                self.push("folder", |it| {
+                    (it.user_id, it.folder) = (Some(Id(peer.0)), Some(folder));
                 });
             }
         }

@@ -68,9 +68,10 @@ pub enum Event {
         from: UserId,
         to: UserId,
     },
-    /// A conversation of `user` has moved to another folder.
+    /// The conversation of `user` with `peer` has moved to another folder.
     FolderChanged {
         user: UserId,
+        peer: UserId,
     },
     Reposted {
         user: UserId,

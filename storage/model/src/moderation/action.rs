@@ -107,6 +107,15 @@ pub struct ActionItem {
 }
 
 impl Measure {
+    /// Returns the role that it assigns.
+    #[must_use]
+    pub fn role(self) -> Option<Role> {
+        match self {
+            Self::SetRole(role) => Some(role),
+            _ => None,
+        }
+    }
+
     /// Returns the name in the API.
     #[must_use]
     pub fn name(self) -> &'static str {

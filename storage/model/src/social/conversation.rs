@@ -260,7 +260,7 @@ pub(crate) fn move_to(
             Folder::Accepted => tx.db.delete(&key::FolderOf { user, peer }),
             Folder::Requests | Folder::Declined => tx.db.put(&key::FolderOf { user, peer }, &new),
         }
-        tx.emit(Event::FolderChanged { user });
+        tx.emit(Event::FolderChanged { user, peer });
     }
     Ok(())
 }

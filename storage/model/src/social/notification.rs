@@ -237,8 +237,7 @@ pub(crate) fn shown(
         return Ok(());
     }
     let topic = Kind::Mention.about(Some(video), 0);
-    let description = crate::video::details::get(&tx.db, video)?.description;
-    for user in mentioned(&tx.db, video, &format!("{}\n{description}", record.title))? {
+    for user in mentioned(&tx.db, video, &text_of(&tx.db, video, record)?)? {
         if !knows(&tx.db, user, topic, record.author)? {
             add(tx, user, topic, Some((record.author, None)))?;
         }
@@ -334,6 +333,12 @@ fn knows(view: &impl View, user: UserId, topic: Topic, actor: UserId) -> Result<
     let groups = stored.iter().filter(|(it, _)| it.topic == topic);
     let mut actors = groups.flat_map(|(it, _)| &it.actors);
     Ok(actors.any(|it| it.user == actor))
+}
+
+/// Returns the text in which a video can mention users.
+fn text_of(view: &impl View, video: VideoId, record: &record::Video) -> Result<String, Fault> {
+    let description = crate::video::details::get(view, video)?.description;
+    Ok(format!("{}\n{description}", record.title))
 }
 
 /// Returns the users whom `text` mentions and who may see `video`.

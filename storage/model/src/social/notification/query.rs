@@ -5,15 +5,18 @@ use super::{Actor, Kind, Notification, Summary, Topic};
 use crate::account::alert::Alert;
 use crate::account::user::{self, Profile};
 use crate::engine::key::{self, Newest};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
+use crate::moderation::action::Measure;
 use crate::moderation::role;
 use crate::page::Page;
 use crate::privacy::visibility::Role;
 use crate::privacy::visibility::{self, Context, Viewpoint};
 use crate::social::comment::CommentItem;
+use crate::text;
 use crate::time::Timestamp;
 use crate::video::{self, VideoItem};
 
@@ -32,6 +35,8 @@ pub struct NotificationItem {
     pub comment: Option<CommentItem>,
     /// The id of a moderator's action.
     pub action: Option<u64>,
+    /// What that action did.
+    pub measure: Option<Measure>,
     pub alert: Option<Alert>,
     pub created: Timestamp,
     pub is_read: bool,
@@ -170,11 +175,40 @@ fn is_visible(view: &impl View, user: UserId, topic: Topic, actor: Actor) -> Res
             let user = actor.user;
             view.has(&key::Favorite { video, user })?
         }
+        // Commands use this too, to decide whether an action joins a group.
+        (Kind::Mention, Some(video), _) if level::of(view)? >= level::V0_11 => {
+            still_mentions(view, user, video, actor)?
+        }
         (_, Some(video), Some(comment)) => view.has(&key::CommentOn { video, comment })?,
         _ => true,
     };
     let from = Viewpoint::read(view, Some(user), actor.user)?;
     Ok(stands && !from.barrier.mutes && from.lists_user(&visibility::standing(view, actor.user)?))
+}
+
+/// Returns whether the current text of the actor's comment, or else of the video, mentions `user`.
+fn still_mentions(
+    view: &impl View,
+    user: UserId,
+    video: VideoId,
+    actor: Actor,
+) -> Result<bool, Fault> {
+    let current = match actor.comment.map(Newest) {
+        Some(comment) => match view.read(&key::CommentOn { video, comment })? {
+            Some(it) if it.edited.is_some() => it.text,
+            unedited => return Ok(unedited.is_some()),
+        },
+        None => match video::record(view, video)? {
+            Some(record) => super::text_of(view, video, &record)?,
+            None => return Ok(false),
+        },
+    };
+    for name in text::mentions(&current) {
+        if user::named(view, user::mentioned_name(view, name)?)? == Some(user) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn item(
@@ -200,6 +234,8 @@ fn item(
         let record = crate::social::comment::referenced(view, video, id)?;
         comment = Some(CommentItem::new(id, author.clone(), record));
     }
+    let action = (kind == Kind::Moderation).then_some(detail);
+    let decision = action.map(|id| view.read(&key::ActionById { action: Newest(id) }));
     Ok(Some(NotificationItem {
         id: group.id,
         sequence: group.sequence,
@@ -208,7 +244,8 @@ fn item(
         actor_count: actors.len() as u64 + others(view, group)?,
         video: video::named_items(view, Some(user), video.as_slice())?.pop(),
         comment,
-        action: (kind == Kind::Moderation).then_some(detail),
+        action,
+        measure: decision.transpose()?.flatten().map(|it| it.measure),
         alert: Alert::of(group.topic),
         created: group.created,
         is_read: *is_read,
