@@ -2,6 +2,8 @@
 //!
 //! Codes have no queue: a mail that the server does not accept is logged and lost, and the user requests
 //! another. Links are built from `api.public_url`, never from a request's `Host` header.
+pub(crate) mod texts;
+
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,10 +13,11 @@ use lettre::message::Mailbox;
 use lettre::message::header::ContentType;
 use lettre::transport::smtp::authentication::Credentials;
 use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executor};
-use model::account::alert::{Alert, Mail};
+use model::account::alert::Mail;
 use serde::Deserialize;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use self::texts::Language;
 use crate::http::address::subnet;
 use crate::http::error::{ApiError, Code};
 use crate::limits::rejections::MAILS;
@@ -29,9 +32,6 @@ const SENDING_MAX: usize = 64;
 const PER_CLIENT: (u32, Duration) = (30, Duration::from_mins(1));
 /// Verification mails that one node sends to one mailbox, for all accounts together.
 const PER_RECIPIENT: (u32, Duration) = (10, Duration::from_hours(1));
-
-const LOCKED_OUT: &str =
-    "If you cannot log in, reset the password first, or contact the site's operator.";
 
 /// The node's `[mail]` settings. Without `host`, mail is disabled.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -176,65 +176,46 @@ impl Mailer {
         &self,
         site: &str,
         kind: MailKind,
+        language: Language,
         to: Address,
         name: &str,
         code: &str,
     ) -> bool {
-        let (subject, purpose, lifetime) = match kind {
-            MailKind::VerifyEmail => (
-                "Confirm your email address",
-                "confirm this address",
-                "24 hours",
-            ),
-            MailKind::ResetPassword => ("Reset your password", "choose a new password", "one hour"),
-        };
         let link = link(&self.public_url, kind, name, code);
-        let text = format!(
-            "Open this link to {purpose} for your account at {site} ({url}):\n\n{link}\n\nOr enter this code in the \
-             app: {code}\n\nIt is valid for {lifetime}. If you did not request it, ignore this mail.\n",
-            url = self.public_url
-        );
-        self.deliver(site, to, subject, text).await
+        let values = [
+            ("site", site),
+            ("url", &self.public_url),
+            ("link", &link),
+            ("code", code),
+        ];
+        self.deliver(site, to, language.code_mail(kind, &values))
+            .await
     }
 
     /// Mails an alert about the account `name` on the site named `site`, and returns whether the server accepted it.
-    pub async fn send_alert(&self, site: &str, mail: &Mail, name: &str) -> bool {
-        let url = self.public_url.trim_end_matches('/');
-        let subject = match mail.alert {
-            Alert::PasswordChanged => "Your password was changed",
-            Alert::PasswordReset => "Your password was reset with a code",
-            Alert::RecoveryCodesChanged => "Your recovery codes were replaced",
-            Alert::EmailRequested => "A change of your email address was requested",
-            Alert::EmailChanged => "Your email address was changed or removed",
-            Alert::UrgentReport => "An urgent report awaits a moderator",
-            Alert::SiteWarning => "The server has a new warning",
-            Alert::ResetLinkCreated => "An admin has created a link that resets your password",
-            Alert::LoginMethodsChanged => "A way to log in was added or removed",
-            Alert::RecoveryCodeUsed => "A recovery code was used to log in",
-            Alert::ApiTokenCreated => "An API token was created",
-            Alert::TotpExposed => "Set up your authenticator app again",
-        };
-        let advice = match mail.alert {
-            Alert::UrgentReport => format!("Review it here:\n\n{url}/#/moderation"),
-            Alert::SiteWarning => format!("Read it here:\n\n{url}/#/admin"),
-            Alert::TotpExposed => format!(
-                "A copy of the site's data, with the app's secret, may have been stolen. Replace it here:\n\n{url}/#/settings/login"
-            ),
-            Alert::ResetLinkCreated => format!(
-                "If you did not ask for it, secure the account, which cancels the link:\n\n{url}/#/settings/secure"
-            ),
-            _ => format!(
-                "If this was not you, secure the account:\n\n{url}/#/settings/secure\n\n{LOCKED_OUT}"
-            ),
-        };
-        let text = format!("{subject}. This concerns the account @{name} at {site}.\n\n{advice}\n");
+    /// `language` is the account's BCP 47 tag.
+    pub async fn send_alert(
+        &self,
+        site: &str,
+        mail: &Mail,
+        name: &str,
+        language: Option<&str>,
+    ) -> bool {
+        let values = [
+            ("site", site),
+            ("url", self.public_url.trim_end_matches('/')),
+            ("name", name),
+        ];
+        let texts = Language::default()
+            .unless_set(language)
+            .alert_mail(mail.alert, &values);
         match mail.address.parse() {
-            Ok(to) => self.deliver(site, to, subject, text).await,
+            Ok(to) => self.deliver(site, to, texts).await,
             Err(_) => false,
         }
     }
 
-    async fn deliver(&self, site: &str, to: Address, subject: &str, text: String) -> bool {
+    async fn deliver(&self, site: &str, to: Address, (subject, text): (String, String)) -> bool {
         let mut from = self.from.clone();
         from.name.get_or_insert_with(|| site.to_owned());
         let sending = async {
@@ -253,7 +234,7 @@ impl Mailer {
             let sent = self.transport.send(message).await;
             sent.map(drop).map_err(|error| error.to_string())
         };
-        let is_sent = attempt(subject, &to, sending).await;
+        let is_sent = attempt(&subject, &to, sending).await;
         if is_sent {
             metrics::counter!("yin_mails_total", "result" => "sent").increment(1);
         }

@@ -86,6 +86,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Write,  Required,  WRITE,    routes!(me::update_me)),
     endpoint(Upload, Required,  WRITE,    routes!(me::set_avatar)),
     endpoint(Write,  Required,  WRITE,    routes!(me::delete_avatar)),
+    endpoint(Write,  Required,  SESSION,  routes!(me::set_language)),
     endpoint(Login,  Required,  SESSION,  routes!(account::change_password)),
     endpoint(Login,  Required,  SESSION,  routes!(account::create_recovery_codes)),
     endpoint(Login,  Required,  SESSION,  routes!(account::set_email)),

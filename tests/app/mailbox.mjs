@@ -20,6 +20,7 @@ export async function nextMail(wanted = /code=/) {
 }
 
 function decoded(mail) {
+  if (/Encoding: base64/i.test(mail)) return Buffer.from(mail.slice(mail.indexOf("\n\n")), "base64").toString();
   if (!/quoted-printable/i.test(mail)) return mail;
   return mail.replaceAll("=\n", "").replace(/=([0-9A-F]{2})/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
 }

@@ -6,7 +6,7 @@ use model::account::{
     self, ChangePassword, CodeHash, IssueResetCode, Recovery, ResetPassword, SecureAccount,
     SetEmail, SetRecoveryCodes, VerifyEmail,
 };
-use model::account::{provider, user};
+use model::account::{profile, provider, user};
 use model::engine::command::Reply;
 use model::id::UserId;
 use model::privacy::deletion::DeleteAccount;
@@ -14,6 +14,7 @@ use model::time::Timestamp;
 use raft::interface::{Consistency, Written};
 
 use crate::http::error::{ApiError, Code};
+use crate::mail::texts::Language;
 use crate::mail::{MailKind, Mailer};
 use crate::service::app::App;
 use crate::service::call::Call;
@@ -121,6 +122,7 @@ pub(crate) async fn set_email(
     caller: Caller,
     email: Input<'_>,
     password: Input<'_>,
+    accepted: Language,
 ) -> Result<Written, ApiError> {
     let set = async |verified_hash, pending| {
         let set = SetEmail {
@@ -148,11 +150,15 @@ pub(crate) async fn set_email(
         .await?;
     let code = codes::generate(&*call.app.parts.random);
     let written = set(verified_hash, Some((text.to_owned(), codes::hash(&code)))).await?;
-    let name = name_of(&call.read_locally().await?.view, caller.user)?;
+    let view = call.read_locally().await?.view;
+    let name = name_of(&view, caller.user)?;
+    let language = accepted.unless_set(profile::language(&view, caller.user)?.as_deref());
+    drop(view);
     if !mailer
         .send(
             &Identity::of(&call.app).await?.name,
             MailKind::VerifyEmail,
+            language,
             address,
             &name,
             &code,
@@ -173,7 +179,11 @@ pub(crate) async fn verify_email(call: &Call, name: &str, code: Input<'_>) -> Re
 
 /// Mails a reset code if the account `name` has a verified address. The work is done in the background,
 /// so that neither the response nor its latency reveals that.
-pub(crate) async fn request_reset(call: &Call, name: String) -> Result<(), ApiError> {
+pub(crate) async fn request_reset(
+    call: &Call,
+    name: String,
+    accepted: Language,
+) -> Result<(), ApiError> {
     if provider::is_required(&call.read_locally().await?.view)? {
         return Err(Code::ProviderRequired.into());
     }
@@ -181,7 +191,7 @@ pub(crate) async fn request_reset(call: &Call, name: String) -> Result<(), ApiEr
     let slot = mailer.reserve().ok_or(Code::Overloaded)?;
     let app = call.app.clone();
     tokio::spawn(async move {
-        if let Err(error) = mail_reset_code(&app, &mailer, &name).await {
+        if let Err(error) = mail_reset_code(&app, &mailer, &name, accepted).await {
             tracing::warn!(error.message, "a password reset code could not be issued");
         }
         drop(slot);
@@ -210,7 +220,12 @@ pub(crate) async fn reset_password(
     Ok(())
 }
 
-async fn mail_reset_code(app: &App, mailer: &Mailer, name: &str) -> Result<(), ApiError> {
+async fn mail_reset_code(
+    app: &App,
+    mailer: &Mailer,
+    name: &str,
+    accepted: Language,
+) -> Result<(), ApiError> {
     let (replica, timeout) = (&app.parts.replica, app.options().write_timeout());
     let view = replica
         .read(Consistency::Session(None), timeout)
@@ -223,6 +238,7 @@ async fn mail_reset_code(app: &App, mailer: &Mailer, name: &str) -> Result<(), A
     let Some(Ok(address)) = mailed_to.as_deref().map(str::parse) else {
         return Ok(());
     };
+    let language = accepted.unless_set(profile::language(&view, user)?.as_deref());
     let name = name_of(&view, user)?;
     let code = codes::generate(&*app.parts.random);
     let issue = IssueResetCode {
@@ -237,6 +253,7 @@ async fn mail_reset_code(app: &App, mailer: &Mailer, name: &str) -> Result<(), A
             .send(
                 &Identity::of(app).await?.name,
                 MailKind::ResetPassword,
+                language,
                 address,
                 &name,
                 &code,

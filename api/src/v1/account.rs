@@ -1,10 +1,11 @@
 //! Credentials: registration, passwords, recovery codes and the email address.
 use axum::response::IntoResponse;
-use http::StatusCode;
+use http::{HeaderMap, StatusCode};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::http::error::HandlerResult;
+use crate::mail::texts::Language;
 use crate::service::text::Input;
 use crate::service::user::FirstMethod;
 use crate::service::{self, account, codes};
@@ -212,12 +213,13 @@ pub(super) async fn delete_account(call: V1Call) -> HandlerResult {
     put, path = "/v1/me/email", tag = "accounts", request_body = EmailChange,
     responses((status = 200, description = "Your profile", body = super::me::Me))
 )]
-pub(super) async fn set_email(call: V1Call) -> HandlerResult {
+pub(super) async fn set_email(headers: HeaderMap, call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let change: EmailChange = call.json()?;
     let email = Input::new("email", &change.email);
     let password = Input::new("password", &change.password);
-    let written = account::set_email(&call, caller, email, password).await?;
+    let written =
+        account::set_email(&call, caller, email, password, Language::accepted(&headers)).await?;
     respond_after(&call, caller, &written).await
 }
 
@@ -239,9 +241,9 @@ pub(super) async fn verify_email(call: V1Call) -> HandlerResult {
     post, path = "/v1/password-reset-requests", tag = "accounts", request_body = PasswordResetRequest,
     responses((status = 202, description = "A code is mailed if the account has a verified address"))
 )]
-pub(super) async fn request_password_reset(call: V1Call) -> HandlerResult {
+pub(super) async fn request_password_reset(headers: HeaderMap, call: V1Call) -> HandlerResult {
     let PasswordResetRequest { name } = call.json()?;
-    account::request_reset(&call, name).await?;
+    account::request_reset(&call, name, Language::accepted(&headers)).await?;
     Ok(StatusCode::ACCEPTED.into_response())
 }
 

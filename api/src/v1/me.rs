@@ -1,7 +1,7 @@
 //! The caller's own profile.
 use axum::extract::{Request, State};
 use model::account;
-use model::account::profile::SetAvatar;
+use model::account::profile::{SetAvatar, SetLanguage};
 use model::account::user;
 use model::moderation::role;
 use model::privacy::reach;
@@ -10,6 +10,7 @@ use raft::interface::Written;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::captions;
 use crate::http::error::{Code, HandlerResult};
 use crate::service::profile::{self, AVATAR_BYTES_MAX};
 use crate::service::session::{Caller, Reader};
@@ -51,6 +52,10 @@ struct OwnSettings {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pending_email: Option<String>,
+    /// The language of your mails, if you have set one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    language: Option<String>,
     /// The number of unused recovery codes.
     recovery_code_count: u64,
     /// False for an account that OpenID Connect created, until it sets one, and while the provider replaces it.
@@ -77,6 +82,13 @@ struct ProfileUpdate {
     bio: Option<String>,
 }
 
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct LanguageChange {
+    /// A BCP 47 tag such as `en` or `zh-CN`. An empty string clears it.
+    language: String,
+}
+
 /// A JPEG, PNG, WebP or GIF file of at most 10 MiB.
 #[derive(ToSchema)]
 #[schema(value_type = String, format = Binary)]
@@ -96,6 +108,7 @@ fn respond(call: &V1Call, reader: &Reader, caller: Caller) -> HandlerResult {
             reach_limited: reach::is_limited(&reader.view, caller.user)?,
             email: recovery.email,
             pending_email: recovery.pending_email,
+            language: account::profile::language(&reader.view, caller.user)?,
             recovery_code_count: recovery.codes.len() as u64,
             has_password: !methods.is_passwordless
                 && !account::provider::replaces_password(&reader.view, caller.user)?,
@@ -141,6 +154,23 @@ pub(super) async fn update_me(call: V1Call) -> HandlerResult {
     let bio = bio.as_deref().map(|it| Input::new("bio", it));
     let written = profile::edit(&call, caller, display_name, bio).await?;
     respond_after(&call, caller, &written).await
+}
+
+/// Set the language of your mails
+///
+/// Mails are in English if the site has no translation for it. Requires the feature `language`.
+#[utoipa::path(
+    put, path = "/v1/me/language", tag = "accounts", request_body = LanguageChange,
+    responses((status = 204, description = "The language is set"))
+)]
+pub(super) async fn set_language(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let LanguageChange { mut language } = call.json()?;
+    if !language.is_empty() {
+        language = captions::language(&language)?;
+    }
+    call.write_and_respond(caller, SetLanguage { language })
+        .await
 }
 
 /// Upload your avatar

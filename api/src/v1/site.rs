@@ -24,6 +24,7 @@ const FEATURES: &[(&str, u32)] = &[
     ("discovery", level::UNSET),
     ("email", level::UNSET),
     ("everyday", level::V0_10),
+    ("language", level::V0_11),
     ("login_methods", level::V0_10),
     ("moderation", level::UNSET),
     ("notifications", level::UNSET),

@@ -51,10 +51,15 @@ impl Job for MailAlerts {
         let has_expired = mail.created.0 + LIFETIME_MS < model::time::log_time(&view)?.0;
         let profile = user::profile(&view, Some(ack.user), ack.user)?;
         let site = site::value(&view, &site::NAME)?.unwrap_or_default();
+        let language = model::account::profile::language(&view, ack.user)?;
         drop(view);
         self.previous = Some(ack.clone());
         let is_settled = match (&self.mailer, profile) {
-            (Some(mailer), Some(it)) => mailer.send_alert(&site, &mail, &it.name).await,
+            (Some(mailer), Some(it)) => {
+                mailer
+                    .send_alert(&site, &mail, &it.name, language.as_deref())
+                    .await
+            }
             (_, profile) => profile.is_none(),
         };
         if is_settled || has_expired {

@@ -212,7 +212,7 @@ mod tests {
         "Favorite FavoriteBy FavoriteEnded CommentLike CommentLikeBy BookmarkBy MutedWordsOf FolderOf ConversationOf
          Inbox UnreadFrom NotificationSummary UnreadNotification ReadNotification CaseById OpenCase CopiedText
          ReportById ReportIn ReportBy ActionById ActionOn Notice AppealOf OpenCaseOf EvidenceOf EvidenceAge IconTag
-         IconFile ServiceAccount InvitedWith AdmissionOf Approved",
+         IconFile ServiceAccount InvitedWith AdmissionOf Approved LanguageOf",
         // Bookkeeping, which gives nobody access.
         "Watermarks Request OwnBackup BlobHolds Transcoding UsedKey RetiredBlob QueuedJob FeedTraffic Imported Moderated
          NameForm NamesIndexed VideosCounted UsedToday Outbox ViewProgress ViewBatch PushQueue QueuedPush Warned

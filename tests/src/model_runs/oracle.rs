@@ -288,6 +288,7 @@ impl Oracle {
             Operation::EditComment(it) => self.edit_comment(actor?, it),
             Operation::PinComment(it) => self.pin_comment(actor?, it),
             Operation::LimitReach(_)
+            | Operation::SetLanguage(_)
             | Operation::MuteWords(_)
             | Operation::ReadNotifications(_)
             | Operation::SetNotifications(_) => actor.map(|_| Reply::Done),

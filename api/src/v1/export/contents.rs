@@ -113,6 +113,7 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
         "role": variant_name(record.standing.role),
         "email": recovery.email,
         "pending_email": recovery.pending_email,
+        "language": account::profile::language(view, user)?,
         "recovery_code_count": recovery.codes.len(),
         "reach_limited": model::privacy::reach::is_limited(view, user)?,
         "has_totp": methods.totp.is_some(),

@@ -65,7 +65,8 @@ impl Mail {
 }
 
 impl Alert {
-    const NAMED: [(&str, Self); 12] = [
+    /// All alerts, with their names in the API.
+    pub const NAMED: [(&str, Self); 12] = [
         ("password_changed", Self::PasswordChanged),
         ("password_reset", Self::PasswordReset),
         ("recovery_codes_changed", Self::RecoveryCodesChanged),

@@ -1,4 +1,4 @@
-//! Editing a user's public profile: display name, bio and avatar.
+//! Editing a user's public profile: display name, bio and avatar. Also the language, which is private.
 //!
 //! A replaced avatar is no longer served. Its blob is swept once no backup
 //! references it: see [`crate::video::replaced`].
@@ -40,6 +40,17 @@ pub struct SetAvatar {
     pub image: Option<BlobRef>,
 }
 
+/// Sets the language of the actor's mails to a validated BCP 47 tag. An empty one clears it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetLanguage {
+    pub language: String,
+}
+
+/// Returns the BCP 47 tag that `user` has set. It need not have a translation.
+pub fn language(view: &impl View, user: UserId) -> Result<Option<String>, Fault> {
+    view.read(&key::LanguageOf { user })
+}
+
 /// Returns the image of an avatar, if it is the current one of a user whom guests can see.
 pub fn current_avatar(view: &impl View, id: AvatarId) -> Result<Option<BlobRef>, Fault> {
     let AvatarId { user, tag } = id;
@@ -68,6 +79,17 @@ impl EditProfile {
 
         tx.db.put(&key::UserById { user }, &new);
         tx.emit(Event::ProfileEdited { user });
+        Ok(Reply::Done)
+    }
+}
+
+impl SetLanguage {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let key = key::LanguageOf { user: tx.actor()? };
+        match self.language.is_empty() {
+            true => tx.db.delete(&key),
+            false => tx.db.put(&key, &self.language),
+        }
         Ok(Reply::Done)
     }
 }

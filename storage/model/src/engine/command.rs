@@ -282,6 +282,8 @@ commands! {
     127 IssueTicket in account::ticket [since V0_11],
     128 ReleaseIdentity in account::former_identity [since V0_11],
 
+    139 SetLanguage in account::profile [since V0_11],
+
     forms:
     82 SendVideo of SendMessage,
     89 PublishUpload of Publish,

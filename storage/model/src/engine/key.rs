@@ -442,4 +442,6 @@ keys! {
     0xfe30 BarOf { video: VideoId } => Bar [Custom, Confidential];
     /// The latest id of moderation when a person approved or restored a video. Earlier bars do not apply to it.
     0xfe31 Approved { video: VideoId } => u64 [Video, Confidential];
+    /// The language of a user's mails, as a BCP 47 tag.
+    0xfe40 LanguageOf { user: UserId } => String [User, File("account.json")];
 }

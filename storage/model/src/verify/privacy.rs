@@ -25,6 +25,11 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let (owner, claim) = (key::UserById { user }, "a user who is not purged");
         audit.expect_that(&key, &owner, claim, |it| !it.name.is_empty())?;
     }
+    for entry in audit.view.list((), None) {
+        let (key @ key::LanguageOf { user }, _) = entry?;
+        let (owner, claim) = (key::UserById { user }, "a user who is not purged");
+        audit.expect_that(&key, &owner, claim, |it| !it.name.is_empty())?;
+    }
     for entry in audit.view.list::<key::FollowRequest>((), None) {
         let (key, time) = entry?;
         let key::FollowRequest { followee, follower } = key;

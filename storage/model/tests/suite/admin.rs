@@ -1,5 +1,6 @@
 //! The admin area and reach: their samples and script syntax.
 use model::account::CodeHash;
+use model::account::profile::SetLanguage;
 use model::engine::command::Operation;
 use model::id::{UserId, VideoId};
 use model::moderation::Subject;
@@ -19,6 +20,11 @@ pub(crate) fn operations() -> [Operation; 3] {
         ReportWarnings { topics: vec![300] }.into(),
         LimitReach { is_on: true }.into(),
     ]
+}
+
+pub(crate) fn set_language(tag: &str) -> Operation {
+    let language = tag.to_owned();
+    SetLanguage { language }.into()
 }
 
 pub(crate) fn records(out: &mut String) {
@@ -60,6 +66,7 @@ pub(crate) fn operation(
             }
             .into(),
         },
+        "set_language" => set_language(args.words.first().map_or("", String::as_str)),
         "limit_reach" => LimitReach {
             is_on: args.word(0) == "on",
         }

@@ -167,6 +167,7 @@ fn add_interactions(world: &mut World, video: VideoId, carol: UserId) {
     crate::saved::add_data(world, video);
     crate::comments::add_data(world, video);
     world.run("bob", crate::viewing::mute_words());
+    world.run("bob", crate::admin::set_language("de"));
     crate::viewing::add_plays(world, video, carol);
 }
 
@@ -295,6 +296,7 @@ const OPTIONAL: &[&str] = &[
     "QueuedMail",
     "InForce",
     "Invited",
+    "LanguageOf",
     "LegalHold",
     "LimitedReach",
     "MethodsOf",

@@ -216,6 +216,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::secrets::numbered(300));
     operations.extend(crate::provider::operations());
     operations.push(crate::abuse::lift_bar());
+    operations.push(crate::admin::set_language("de"));
     operations
 }
 

@@ -1,6 +1,7 @@
 //! Chooses commands about registration, quotas and webhooks.
 use harness::rng::Rng;
 use model::account::CodeHash;
+use model::account::profile::SetLanguage;
 use model::account::registration::Register;
 use model::account::registration::{CreateInvitation, IndexNames, NameForms, WithdrawInvitation};
 use model::engine::command::Operation;
@@ -84,7 +85,11 @@ impl Steps {
 
 fn admin_operation(rng: &mut Rng, oracle: &Oracle, code: CodeHash, flag: bool) -> Operation {
     let (name, value) = SETTINGS[rng.index(SETTINGS.len())];
-    match rng.below(7) {
+    match rng.below(8) {
+        7 => SetLanguage {
+            language: if flag { "de" } else { "" }.to_owned(),
+        }
+        .into(),
         6 => LimitReach { is_on: flag }.into(),
         0 => ReportWarnings {
             topics: vec![rng.below(3)],

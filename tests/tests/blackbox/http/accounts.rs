@@ -3,6 +3,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use harness::cluster::Node;
 use harness::ports::free_address;
 use harness::process::{Process, path};
@@ -177,4 +179,61 @@ async fn restores_the_avatar(cluster: &Cluster, token: &str) {
     let stored = stored.find(|file| fs::read(file).expect("a file") == avatar);
     fs::remove_file(stored.expect("the avatar")).expect("deleted");
     run(&verify).await.expect_err("the avatar is missing");
+}
+
+/// Waits for a mail whose body contains `text`, which is not ASCII, and returns the body.
+async fn translated_mail(maildir: &Path, text: &str) -> String {
+    wait::until(&format!("a mail with {text}"), TIMEOUT, || async {
+        files_below(&maildir.join("new")).iter().find_map(|file| {
+            let mail = fs::read_to_string(file).expect("a mail");
+            let body = STANDARD.decode(mail.split_once("\n\n")?.1.replace('\n', ""));
+            String::from_utf8(body.ok()?)
+                .ok()
+                .filter(|it| it.contains(text))
+        })
+    })
+    .await
+}
+
+#[tokio::test]
+async fn mails_are_in_the_language_of_the_account() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let maildir = dir.path().join("mail");
+    let Some((_mail_server, config)) = start_mail_server(&maildir).await else {
+        return;
+    };
+    let cluster = Cluster::start_configured(1, &config).await;
+    let node = &cluster.nodes[0];
+    let body = json!({"name": "anna", "password": "password 1"});
+    node.call("", "POST /users", body, 201).await;
+    let token = log_in(node, "password 1").await;
+    wait::until("the feature language", TIMEOUT, || async {
+        let (status, _) = node
+            .v1(&token, "PUT /me/language", json!({"language": "ZH_cn"}))
+            .await;
+        (status == 204).then_some(())
+    })
+    .await;
+    let code_in = async |text: &str| {
+        let mail = translated_mail(&maildir, text).await;
+        let code = mail.lines().find_map(|it| it.split_once("&code="));
+        code.expect("a link").1.to_owned()
+    };
+
+    let body = json!({"email": "anna@example.org", "password": "password 1"});
+    assert_eq!(
+        node.call(&token, "PUT /me/email", body, 200).await["language"],
+        "zh-CN"
+    );
+    let body = json!({"name": "anna", "code": code_in("验证此邮箱").await});
+    node.call("", "POST /email-verifications", body, 204).await;
+    node.call(
+        "",
+        "POST /password-reset-requests",
+        json!({"name": "anna"}),
+        202,
+    )
+    .await;
+    reset_password(node, &code_in("设置新密码").await, "password 2").await;
+    translated_mail(&maildir, "你的密码已通过验证码重置").await;
 }
