@@ -111,7 +111,9 @@ impl Edge {
         }
     }
 
-    pub(crate) fn nodes(&self) -> Arc<NodeMap> {
+    /// Returns the latest list of nodes.
+    #[must_use]
+    pub fn nodes(&self) -> Arc<NodeMap> {
         let nodes = self.0.nodes.read();
         Arc::clone(&nodes)
     }

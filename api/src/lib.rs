@@ -44,7 +44,7 @@ pub use crate::server::serve::{Bounds, serve, track_requests};
 pub use crate::server::starting::starting;
 pub use crate::server::tuner::Tuner;
 pub use crate::service::app::{Load, NodeParts};
-pub use crate::service::health::{Health, Readiness, ReadyFor};
+pub use crate::service::health::{Health, Readiness, ReadyFor, knows_lag, staleness};
 pub use crate::service::login::oidc::provider::{OidcOptions, OidcProvider};
 pub use crate::service::login::settings::LoginSupport;
 pub use crate::service::role::service_token;

@@ -47,7 +47,7 @@ pub enum Availability {
     Serving,
     /// It is alive, but draining, joining or corrupt.
     Unready,
-    /// It does not respond.
+    /// It does not respond to this node. Clients may still reach it.
     Gone,
 }
 
@@ -68,6 +68,22 @@ pub fn check_url(url: &str) -> Result<(), String> {
     BaseUrl::parse(url).map(drop)
 }
 
+impl EdgeNode {
+    /// Returns a member of which only the address is known.
+    #[must_use]
+    pub fn unreachable(url: String, url_source: UrlSource, zone: String) -> Self {
+        Self {
+            url,
+            url_source,
+            zone,
+            availability: Availability::Gone,
+            applied: 0,
+            load: 0,
+            round_trips: BTreeMap::new(),
+        }
+    }
+}
+
 impl NodeMap {
     /// Returns the nodes to which clients can be sent. They miss at most `lag_max` log entries.
     pub(crate) fn serving(&self, lag_max: u64) -> impl Iterator<Item = ServingNode<'_>> {
@@ -78,6 +94,17 @@ impl NodeMap {
             let is_usable =
                 node.availability == Availability::Serving && check_url(&node.url).is_ok();
             (is_usable && lag <= lag_max).then_some(ServingNode { id, node, lag })
+        })
+    }
+
+    /// Returns the members that this node cannot reach. Their `lag` has no meaning.
+    pub(crate) fn unreachable(&self) -> impl Iterator<Item = ServingNode<'_>> {
+        let all = self
+            .nodes
+            .iter()
+            .map(|(&id, node)| ServingNode { id, node, lag: 0 });
+        all.filter(|it| {
+            it.node.availability == Availability::Gone && check_url(&it.node.url).is_ok()
         })
     }
 
@@ -105,19 +132,19 @@ impl NodeMap {
         sources.chain([UrlSource::Advertised]).collect()
     }
 
-    /// Returns the addresses of the other living nodes, for a client that reached this one at `own`. Addresses
-    /// that the client cannot use are omitted.
+    /// Returns the addresses of the other members, for a client that reached this one at `own`. Addresses
+    /// that the client cannot use are omitted. Unreachable members come last: this node may be the one that is cut off.
     pub(crate) fn others(&self, own: &str) -> Vec<String> {
         let usable = self.usable_sources(own);
         let own = plain(own);
-        let nodes = self.living();
+        let nodes = self.living().chain(self.unreachable().map(|it| it.node));
         let urls = nodes
             .filter(|node| usable.contains(&node.url_source))
             .map(|node| &node.url);
         let others = urls.filter(|url| **url != own && check_url(url).is_ok());
         // Several nodes can share an address.
-        let others: BTreeSet<&String> = others.collect();
-        others.into_iter().cloned().collect()
+        let mut seen = BTreeSet::new();
+        others.filter(|url| seen.insert(*url)).cloned().collect()
     }
 
     /// Returns the nodes that a client calls `name`: an id or an address.
@@ -231,6 +258,17 @@ pub(crate) mod tests {
     }
 
     #[test]
+    fn unreachable_members_come_last_and_stay_private() {
+        let mut map = map(&[(1, &[]), (2, &[]), (3, &[])]);
+        map.nodes.get_mut(&NodeId(2)).unwrap().availability = Availability::Gone;
+        assert_eq!(
+            map.others("http://127.0.0.1:1"),
+            ["http://127.0.0.1:3", "http://127.0.0.1:2"]
+        );
+        assert!(map.others("https://balancer.example").is_empty());
+    }
+
+    #[test]
     fn private_addresses_stay_private_while_only_some_nodes_have_public_ones() {
         let mut map = map(&[(1, &[]), (2, &[]), (3, &[]), (4, &[])]);
         let mut change = |id, url: &str, source| {
@@ -247,7 +285,7 @@ pub(crate) mod tests {
             // This client is where the nodes listen.
             (
                 "http://127.0.0.1:3",
-                "http://127.0.0.1:4 https://one.example",
+                "https://one.example http://127.0.0.1:4",
             ),
         ] {
             assert_eq!(map.others(own).join(" "), others, "{own}");

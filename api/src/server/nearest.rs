@@ -7,6 +7,7 @@ use axum::response::{IntoResponse, Response};
 use http::header::{CACHE_CONTROL, LOCATION};
 use http::{HeaderValue, Method, StatusCode};
 use model::id::NodeId;
+use raft::interface::Consistency;
 use serde::Serialize;
 
 use crate::douyin::call::respond;
@@ -26,12 +27,16 @@ use crate::service::call::Call;
 const LIMIT: u64 = 3;
 /// Round trips that differ by less are the same, so a client need not move for them.
 const SAME: Duration = Duration::from_millis(2);
+/// A node that cannot confirm that its state is this recent counts as cut off.
+const STALENESS_MAX: Duration = Duration::from_secs(2);
 /// This word in the query marks a client that was redirected, so that it is not sent any further.
 const REDIRECTED: &str = "redirected";
 
 #[derive(Serialize)]
 struct NearestNodes<'a> {
     nodes: Vec<NearestNode<'a>>,
+    /// This node reaches no quorum, so it cannot tell which nodes work.
+    cut_off: bool,
 }
 
 /// One node in the response.
@@ -43,7 +48,8 @@ struct NearestNode<'a> {
     /// `None` if nothing is known.
     round_trip_ms: Option<f64>,
     source: Option<EstimateSource>,
-    lag_entries: u64,
+    /// `None` if this node is cut off.
+    lag_entries: Option<u64>,
     load: u32,
 }
 
@@ -59,6 +65,12 @@ pub(crate) async fn nearest(State(app): State<App>, request: Request) -> Handler
         }
         limit => usize::try_from(limit.unwrap_or(LIMIT)).unwrap_or(usize::MAX),
     };
+    let timeout = Duration::from_millis(app.options().ready_timeout_ms);
+    let recent = app
+        .parts
+        .replica
+        .read(Consistency::Bounded(STALENESS_MAX), timeout);
+    let cut_off = recent.await.is_err();
     let (edge, me) = (&app.parts.edge, app.parts.node);
     let place = ClientLocation::of(&head.extensions, &call.origin);
     let estimates = edge.estimates(me, place);
@@ -68,12 +80,17 @@ pub(crate) async fn nearest(State(app): State<App>, request: Request) -> Handler
     let sources = nodes.usable_sources(own.as_str());
     let is_usable = |found: &ServingNode<'_>| sources.contains(&found.node.url_source);
     let serving = nodes.serving(READY_LAG_ENTRIES_MAX);
+    let serving = serving.chain(nodes.unreachable().filter(|_| cut_off));
     // A client that cannot use the address of this node learns that it is right where it is.
     let usable = serving.filter(|found| is_usable(found) || found.id == me);
     let mut ranked: Vec<(ServingNode<'_>, Option<Estimate>)> = usable
         .map(|found| (found, estimates.get(&found.id).copied()))
         .collect();
     ranked.sort_by_key(|(found, estimate)| rank(*found, *estimate, me));
+    if cut_off {
+        // The nodes that this one reaches are probably cut off with it.
+        ranked.sort_by_key(|(it, _)| (it.id == me, it.node.availability != Availability::Gone));
+    }
     let named = ranked.into_iter().map(|(found, estimate)| NearestNode {
         node: found.id,
         url: if is_usable(&found) {
@@ -84,7 +101,7 @@ pub(crate) async fn nearest(State(app): State<App>, request: Request) -> Handler
         zone: &found.node.zone,
         round_trip_ms: estimate.map(|estimate| millis(estimate.probable)),
         source: estimate.map(|estimate| estimate.source),
-        lag_entries: found.lag,
+        lag_entries: (!cut_off).then_some(found.lag),
         load: found.node.load,
     });
     // Several nodes can share an address, for example that of their zone.
@@ -92,6 +109,7 @@ pub(crate) async fn nearest(State(app): State<App>, request: Request) -> Handler
     let named = named.filter(|node| urls.insert(node.url)).take(limit);
     respond(&NearestNodes {
         nodes: named.collect(),
+        cut_off,
     })
 }
 

@@ -14,6 +14,9 @@ use crate::options::Options;
 use crate::options::READY_LAG_ENTRIES_MAX;
 use crate::service::app::NodeParts;
 
+/// Twice the interval at which an idle node confirms its state.
+const LAG_KNOWN_FOR: Duration = Duration::from_secs(10);
+
 /// The query parameters of `/readyz`. A load balancer that sends only reads uses
 /// `/readyz?for=reads`.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
@@ -61,12 +64,28 @@ pub struct Readiness {
     term: u64,
     applied_index: u64,
     committed_index: u64,
-    lag_entries: u64,
+    /// `None` if this node has not confirmed the commit index recently.
+    lag_entries: Option<u64>,
+    /// See [`staleness`].
+    staleness_ms: Option<u128>,
     /// Writes that this node would have to store are rejected.
     disk_low: bool,
     /// Videos can't be stored or fetched. The node stays ready, since it serves everything else.
     bucket_unusable: bool,
     draining: bool,
+}
+
+/// Returns an upper bound on the age of this node's state, without waiting. It is `None` until the node has reached a
+/// leader since it started. An idle node renews it every 5 s.
+pub async fn staleness(replica: &Replica) -> Option<Duration> {
+    let reading = replica.read(Consistency::Local, Duration::ZERO).await;
+    replica.age(reading.ok()?.complete_until)
+}
+
+/// Returns whether a node with this [`staleness`] knows the end of the log, and so its lag in entries.
+#[must_use]
+pub fn knows_lag(staleness: Option<Duration>) -> bool {
+    staleness.is_some_and(|it| it <= LAG_KNOWN_FOR)
 }
 
 impl Health {
@@ -111,6 +130,8 @@ impl Health {
         } else {
             self.read_own_state().await
         };
+        let staleness = staleness(&self.replica).await;
+        let is_lag_known = read.is_ok() && knows_lag(staleness);
         let responded = match read {
             Ok(Some(reading)) => self.use_settings_of(&reading, deadline).await,
             Ok(None) => Ok(()),
@@ -149,7 +170,13 @@ impl Health {
         if lag > self.lag_entries_max {
             reasons.push(format!("{lag} committed entries are not applied here yet"));
         }
-        self.readiness(&status, reasons, lag, draining)
+        self.readiness(
+            &status,
+            reasons,
+            is_lag_known.then_some(lag),
+            staleness,
+            draining,
+        )
     }
 
     /// Requests a read barrier: a quorum confirmed the leader just now, and this node has applied what was
@@ -198,7 +225,8 @@ impl Health {
         &self,
         status: &Status,
         reasons: Vec<String>,
-        lag_entries: u64,
+        lag_entries: Option<u64>,
+        staleness: Option<Duration>,
         draining: bool,
     ) -> Readiness {
         Readiness {
@@ -216,6 +244,7 @@ impl Health {
             applied_index: status.applied_index,
             committed_index: status.committed_index,
             lag_entries,
+            staleness_ms: staleness.map(|it| it.as_millis()),
             disk_low: status.is_disk_low,
             bucket_unusable: !(self.is_bucket_usable)(),
             draining,

@@ -42,6 +42,9 @@ pub(crate) async fn metrics(State(state): State<AdminState>) -> Response {
     process_metrics::update();
     if let Some(node) = state.running() {
         node.update_gauges();
+        let staleness = api::staleness(&node.replica).await;
+        metrics::gauge!("yin_staleness_seconds")
+            .set(staleness.map_or(f64::NAN, |it| it.as_secs_f64()));
     }
     let content_type = [(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")];
     (content_type, state.metrics.render()).into_response()

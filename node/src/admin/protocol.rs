@@ -19,6 +19,9 @@ pub(crate) struct StatusResponse {
     pub(crate) applied_index: u64,
     pub(crate) snapshot_index: u64,
     pub(crate) purged_index: u64,
+    /// See [`api::staleness`].
+    #[serde(default)]
+    pub(crate) staleness_ms: Option<u64>,
     pub(crate) voters: Vec<u64>,
     pub(crate) learners: Vec<u64>,
     /// Why each member is a voter or a learner. Empty while the node cannot read its state.

@@ -77,6 +77,7 @@ pub(crate) async fn show(
         applied_index: status.applied_index,
         snapshot_index: status.snapshot_index,
         purged_index: status.purged_index,
+        staleness_ms: staleness_ms(&admin).await,
         voters: status.voters.iter().map(|id| id.0).collect(),
         learners: status.learners.iter().map(|id| id.0).collect(),
         roles: role_reason::explain(&standing)
@@ -119,6 +120,11 @@ pub(crate) async fn show(
     let of_settings = if_readable(availability::setting_warnings(&state, &admin)).await;
     shape.warnings.extend(of_settings);
     Json(shape)
+}
+
+async fn staleness_ms(admin: &AdminContext) -> Option<u64> {
+    let staleness = api::staleness(&admin.replica).await?;
+    staleness.as_millis().try_into().ok()
 }
 
 fn automatic_captions(admin: &AdminContext) -> String {

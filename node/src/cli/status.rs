@@ -30,6 +30,13 @@ pub(crate) async fn run(flags: &StatusArgs) -> Result<ExitCode> {
     Ok(output::exit_code(response.warnings.is_empty()))
 }
 
+fn staleness(status: &StatusResponse) -> String {
+    match status.staleness_ms {
+        Some(ms) => format!("at most {} s", ms / 1_000 + 1),
+        None => "unknown: this node has not caught up since it started".to_owned(),
+    }
+}
+
 fn status(status: &StatusResponse) -> String {
     let leader = status
         .leader
@@ -61,6 +68,7 @@ fn status(status: &StatusResponse) -> String {
                 status.purged_index
             ),
         ),
+        ("staleness", staleness(status)),
         ("free disk", gib(status.disk_free_bytes)),
         ("media cache", media_cache(status)),
         ("circuit breakers", breakers(status)),

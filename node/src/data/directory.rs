@@ -378,7 +378,7 @@ impl DataDirectory {
         }
     }
 
-    pub(super) fn load<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
+    pub(crate) fn load<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
         let path = self.path.join(name);
         let text = match std::fs::read(&path) {
             Ok(text) => text,
@@ -390,7 +390,7 @@ impl DataDirectory {
             .with_context(|| self.corrupt_file(name))
     }
 
-    pub(super) fn save<T: Serialize>(&self, name: &str, value: &T) -> Result<()> {
+    pub(crate) fn save<T: Serialize>(&self, name: &str, value: &T) -> Result<()> {
         self.write(name, &serde_json::to_vec_pretty(value)?)
     }
 

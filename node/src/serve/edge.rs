@@ -1,4 +1,6 @@
 //! Gives the HTTP API the list of nodes, and shares measured client latencies between nodes.
+mod stored;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,11 +15,15 @@ use futures_util::future::join_all;
 use gossip::members::{MemberList, MemberView};
 use jobs::{Job, Progress, Spec};
 use model::id::NodeId;
+use raft::replica::Replica;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use transport::network::{
     Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
 };
+
+use self::stored::StoreUrls;
+use crate::data::directory::DataDirectory;
 
 /// Shares round trips between clients and nodes.
 pub(crate) const ROUND_TRIPS: Service = Service {
@@ -54,10 +60,22 @@ impl ClusterEdge {
         }
     }
 
-    /// Returns the jobs that update the list of nodes and share measurements.
-    pub(crate) fn jobs(&self, members: watch::Receiver<Arc<MemberList>>) -> [Box<dyn Job>; 2] {
+    /// Returns the jobs that update and store the list of nodes and share measurements.
+    pub(crate) fn jobs(
+        &self,
+        members: watch::Receiver<Arc<MemberList>>,
+        replica: Replica,
+        directory: Arc<DataDirectory>,
+    ) -> [Box<dyn Job>; 3] {
+        let (me, edge) = (NodeId(self.network.me().0), self.edge.clone());
         [
-            Box::new(UpdateNodes(self.clone(), members.clone())),
+            Box::new(StoreUrls::restore(me, edge.clone(), directory)),
+            Box::new(UpdateNodes {
+                me,
+                edge,
+                members: members.clone(),
+                replica,
+            }),
             Box::new(ShareLatencies {
                 edge: self.clone(),
                 members,
@@ -100,7 +118,12 @@ impl ClusterEdge {
     }
 }
 
-struct UpdateNodes(ClusterEdge, watch::Receiver<Arc<MemberList>>);
+struct UpdateNodes {
+    me: NodeId,
+    edge: Edge,
+    members: watch::Receiver<Arc<MemberList>>,
+    replica: Replica,
+}
 
 #[async_trait]
 impl Job for UpdateNodes {
@@ -109,13 +132,18 @@ impl Job for UpdateNodes {
     }
 
     async fn work(&mut self) -> Result<Progress> {
-        let nodes = node_map(&self.1.borrow_and_update());
-        self.0.edge.set_nodes(NodeId(self.0.network.me().0), nodes);
+        let mut nodes = node_map(&self.members.borrow_and_update());
+        let members = self.replica.status().addresses;
+        // A starting node may not have read the membership yet.
+        keep_members(&mut nodes, &self.edge.nodes(), |id| {
+            members.is_empty() || members.contains_key(id)
+        });
+        self.edge.set_nodes(self.me, nodes);
         Ok(Progress::Done)
     }
 
     async fn wait(&mut self) {
-        if self.1.changed().await.is_err() {
+        if self.members.changed().await.is_err() {
             std::future::pending::<()>().await;
         }
     }
@@ -164,6 +192,29 @@ fn node_map(members: &MemberList) -> NodeMap {
             .map(|member| (NodeId(member.peer.0), edge_node(member)))
             .collect(),
     }
+}
+
+/// Adds the `previous` nodes that gossip no longer knows. Removes unreachable nodes that are not members: their
+/// addresses may have a new owner, to whom clients would send tokens.
+fn keep_members(map: &mut NodeMap, previous: &NodeMap, is_member: impl Fn(&NodeId) -> bool) {
+    for (id, it) in &previous.nodes {
+        if map.nodes.get(id).is_none_or(|now| now.url.is_empty()) {
+            let known = EdgeNode::unreachable(it.url.clone(), it.url_source, it.zone.clone());
+            let availability = map
+                .nodes
+                .get(id)
+                .map_or(Availability::Gone, |now| now.availability);
+            map.nodes.insert(
+                *id,
+                EdgeNode {
+                    availability,
+                    ..known
+                },
+            );
+        }
+    }
+    map.nodes
+        .retain(|id, it| it.availability != Availability::Gone || is_member(id));
 }
 
 /// Returns the word for the source of a node's address in gossip.
@@ -240,6 +291,15 @@ mod tests {
         for role in [role_name(Role::Outside, false), DRAINING, ""] {
             assert_eq!(availability(role, true), Availability::Unready, "{role}");
         }
+    }
+
+    #[test]
+    fn an_unreachable_node_is_remembered_while_it_is_a_member() {
+        let node = EdgeNode::unreachable("https://a".into(), UrlSource::Advertised, "a".into());
+        let nodes = [2, 3].map(|id| (NodeId(id), node.clone())).into();
+        let mut map = NodeMap::default();
+        keep_members(&mut map, &NodeMap { nodes }, |id| id.0 == 2);
+        assert_eq!(Vec::from_iter(map.nodes), [(NodeId(2), node)]);
     }
 
     #[test]

@@ -22,6 +22,12 @@ fn describe() {
          quorum. /readyz on the admin port gives the reason. Updated every 5 s"
     );
     describe_gauge!(
+        "yin_staleness_seconds",
+        Unit::Seconds,
+        "Upper bound on the age of this node's state. It reaches 5 s on an idle node, and keeps growing \
+         on one that is cut off. NaN until the node has caught up after its start"
+    );
+    describe_gauge!(
         "yin_build_info",
         Unit::Count,
         "Always 1. The label version is the yin version"

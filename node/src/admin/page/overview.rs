@@ -116,7 +116,8 @@ struct NodeOverview {
     /// Why it votes or not.
     reason: Option<String>,
     version: String,
-    /// How many log entries it has not applied that another node has. `None` for a dead node.
+    /// How many log entries it has not applied that another node has. `None` for a dead node, and if this node is
+    /// cut off.
     lag: Option<u64>,
     /// Requests in flight.
     load: u32,
@@ -271,6 +272,8 @@ fn nodes(
     parts: &BTreeMap<u64, PageReport>,
 ) -> Vec<NodeOverview> {
     let living = members.iter().filter(|it| it.is_alive);
+    let staleness = status.staleness_ms.map(std::time::Duration::from_millis);
+    let knows_lag = status.failures_left >= 0 && api::knows_lag(staleness);
     let furthest = living.map(|it| it.applied).max().unwrap_or(0);
     let nodes = members.iter().map(|it| {
         let sum = |count: fn(&MinuteCount) -> u64| {
@@ -284,7 +287,7 @@ fn nodes(
             role: it.role.clone(),
             reason: status.roles.get(&it.node).cloned(),
             version: it.version.clone(),
-            lag: it.is_alive.then(|| furthest.saturating_sub(it.applied)),
+            lag: (it.is_alive && knows_lag).then(|| furthest.saturating_sub(it.applied)),
             load: it.load,
             disk_free_bytes: it.disk_free_bytes / DISK_STEP_BYTES * DISK_STEP_BYTES,
             requests: sum(|minute| minute.requests),

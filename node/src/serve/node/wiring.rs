@@ -192,7 +192,8 @@ impl RunningNode {
             Duration::from_secs(1),
         ));
         jobs.push(media::metrics_job(replica()));
-        jobs.extend(self.services.edge.jobs(self.gossip.members()));
+        let (members, directory) = (self.gossip.members(), self.directory.clone());
+        jobs.extend(self.services.edge.jobs(members, replica(), directory));
         jobs.extend(self.bucket.check_job());
         let disks = UploadDisks::new(self.directory.path(), &config.storage);
         jobs.push(disks.clone().probe_job(replica().disk().clone()));

@@ -115,3 +115,39 @@ async fn nodes_without_a_public_address_stay_private() {
         .await;
     }
 }
+
+#[tokio::test]
+async fn a_cut_off_node_names_the_others_and_claims_no_lag_even_after_a_restart() {
+    let mut cluster = Cluster::start(2).await;
+    let (other, client) = (cluster.nodes[0].url(), cluster.nodes[1].client());
+    let file = cluster.nodes[1].data.join("urls.json");
+    wait::until("the URL to be stored", TIMEOUT, || async {
+        file.exists().then_some(())
+    })
+    .await;
+    cluster.kill(0);
+    for is_restarted in [false, true] {
+        if is_restarted {
+            cluster.kill(1);
+            cluster.run(1);
+        }
+        let text = async |path: &str| {
+            let response = client.raw(Method::GET, path).send().await.ok()?;
+            response.error_for_status().ok()?.text().await.ok()
+        };
+        let list = wait::until("the node to be cut off", TIMEOUT, || async {
+            let list: Value = serde_json::from_str(&text("/edge/nearest").await?).ok()?;
+            let status = cluster.nodes[1].admin("status").ok()?;
+            let is_alone = status["failures_left"] == -1 && list["cut_off"] == true;
+            (is_alone && list["nodes"][1]["node"] == 2).then_some(list)
+        })
+        .await;
+        assert_eq!(list["nodes"][0]["url"], other);
+        assert!(list["nodes"][1]["lag_entries"].is_null(), "{list}");
+        let page = wait::until("the page", TIMEOUT, || text("/")).await;
+        assert!(page.contains(&format!(r#"name="yin-nodes" content="{other}""#)));
+        let status = cluster.nodes[1].admin("status").expect("a status");
+        let is_stale = status["staleness_ms"].as_u64().map(|ms| ms > 1_000);
+        assert_eq!(is_stale, (!is_restarted).then_some(true), "{status}");
+    }
+}
