@@ -209,6 +209,8 @@ class Pod:
             self.has_ended.wait(probe["periodSeconds"])
 
     def passes(self, probe):
+        if "exec" in probe:
+            return self.execute(*probe["exec"]["command"]).returncode == 0
         url = f"http://{self.address}:{self.ports[probe['httpGet']['port']]}{probe['httpGet']['path']}"
         try:
             with HTTP.open(url, timeout=probe["timeoutSeconds"]):

@@ -60,8 +60,8 @@ learners:
 # Azure's gateway needs 40.
 drainSeconds: 15
 
-# What makes a pod ready. `reads`: a pod without a quorum still gets requests, and serves reads from its local data.
-# `writes`: it gets none, so without a quorum no pod serves any request.
+# What makes a pod ready. `reads`: a pod without a quorum serves reads from its local data if no voter has one.
+# `writes`: it gets no requests, so without a quorum no pod serves any request.
 readyFor: reads
 
 # More settings, in the form of deploy/yin.toml. The chart sets data, addresses, zone and bucket itself.

@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 """Runs nginx, HAProxy and Caddy with the examples of deploy/proxies in front of three nodes, and uses yin through
-each as a phone does: over HTTPS, with a video larger than nginx's default limit, and while a node dies.
+each as a phone does: over HTTPS, with a video larger than nginx's default limit, while a node dies or is
+cut off, and without a quorum.
 
     tests/clients/proxies.py [--yin PATH] [nginx|haproxy|caddy ...]
 
 Needs ffmpeg and openssl. tests/scripts/proxy-tools.sh gets the proxies. What is missing is left out."""
 import argparse
 import collections
+import contextlib
 import http.client
 import http.server
 import json
@@ -277,6 +279,27 @@ def survives(phone, cluster, ann, video):
     return dying
 
 
+def serves_without_quorum(phone, cluster, dead):
+    """A second node dies. The last one serves the page and a video, also after the proxy has found it not ready."""
+    second = (dead + 1) % 3
+    cluster.kill(second)
+    until("the quorum to be missed", lambda: phone.send("GET", "/readyz")[0] == 503)
+    # The examples do not expose the results of their health checks.
+    time.sleep(2 * CLIENT_TIMEOUT_S)
+
+    def plays():
+        began = time.monotonic()
+        video = json.loads(phone.send("GET", "/douyin/feed/")[2]).get("video_list", [{}])[0]
+        paths = ["/", urllib.parse.urlsplit(video.get("play_url", "/missing")).path]
+        is_served = all(phone.send("GET", path, headers={"Range": "bytes=0-99"})[0] in [200, 206] for path in paths)
+        return is_served and time.monotonic() - began < CLIENT_TIMEOUT_S
+
+    until("a video without a quorum", plays)
+    status = phone.send("POST", "/douyin/user/register/", username="late", password="password")[0]
+    assert status in [502, 503], f"a write without a quorum: {status}"
+    return second
+
+
 def comments(phone, login, video):
     found = phone.call("GET", "/douyin/comment/list/", token=login["token"], video_id=video)
     return [comment["content"] for comment in found["comment_list"]]
@@ -307,36 +330,75 @@ class DyingNode(http.server.BaseHTTPRequestHandler):
         pass
 
 
-def repeats_only_safe_requests(kind, work, certificate):
-    """A write that a node may have read is not sent to another one, unless the cluster recognises it."""
-    nodes = [http.server.ThreadingHTTPServer(("127.0.0.1", 0), DyingNode) for _ in range(3)]
+@contextlib.contextmanager
+def proxy_before(handler, kind, work, certificate):
+    """Yields a client of a proxy in front of three servers with this handler."""
+    nodes = [http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) for _ in range(3)]
     for node in nodes:
         threading.Thread(target=node.serve_forever, daemon=True).start()
-    DyingNode.read.clear()
-    key = {"Idempotency-Key": "a"}
     with Proxy(kind, work, [f"127.0.0.1:{node.server_port}" for node in nodes]) as proxy:
         phone = Phone(proxy.port, certificate)
         until(f"{kind} to listen", lambda: phone.connect().connect() is None)
-        for method, path, headers in [("POST", "/write", {}), ("POST", "/keyed", key), ("GET", "/read", {})]:
-            # Until then, the proxy avoids nodes that failed.
-            def arrives(method=method, path=path, headers=headers):
-                phone.send(method, path, headers=headers)
-                return DyingNode.read[path]
-
-            until(f"{path} to arrive", arrives)
+        yield phone
     for node in nodes:
         node.shutdown()
         node.server_close()
+
+
+def repeats_only_safe_requests(kind, work, certificate):
+    """A write that a node may have read is not sent to another one, unless the cluster recognises it."""
+    DyingNode.read.clear()
+    key = {"Idempotency-Key": "a"}
+    with proxy_before(DyingNode, kind, work, certificate) as phone:
+        for method, path, headers in [("POST", "/write", {}), ("POST", "/keyed", key), ("GET", "/read", {})]:
+            # Until then, the proxy avoids nodes that failed.
+            def arrives(method=method, path=path, headers=headers):
+                status = phone.send(method, path, headers=headers)[0]
+                assert status >= 500, f"{path}: {status}"
+                return DyingNode.read[path]
+
+            until(f"{path} to arrive", arrives)
     read = dict(DyingNode.read)
     assert read["/write"] == 1, f"a write was sent again: {read}"
     assert read["/read"] > 1, f"a read was not sent again: {read}"
     assert read["/keyed"] > 1 or kind != "haproxy", f"a write with a key was not sent again: {read}"
 
 
+class PartitionedNode(http.server.BaseHTTPRequestHandler):
+    """Responds with its port. Like a node that is cut off, it fails only the full readiness check."""
+
+    cut_off = None
+
+    def do_GET(self):
+        port = self.server.server_port
+        self.send_response(503 if self.path == "/readyz" and port == self.cut_off else 200)
+        self.send_header("X-Yin-Node", port)
+        self.send_header("Content-Length", "0")
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+def prefers_working_nodes(kind, work, certificate):
+    """A client leaves its node while only that one is cut off, and then returns."""
+    with proxy_before(PartitionedNode, kind, work, certificate) as phone:
+        def node():
+            return int(phone.send("GET", "/")[1].get("X-Yin-Node", "none"))
+
+        PartitionedNode.cut_off = own = until("a node", node)
+        until("another node", lambda: node() != own)
+        PartitionedNode.cut_off = None
+        until("the first node", lambda: node() == own)
+
+
 def check(kind, cluster, work, video):
     began = time.monotonic()
     certificate = work / "cert.pem"
     repeats_only_safe_requests(kind, work, certificate)
+    # nginx has no active health checks.
+    if kind != "nginx":
+        prefers_working_nodes(kind, work, certificate)
     with Proxy(kind, work, [url.removeprefix("http://") for url in cluster.urls]) as proxy:
         phone = Phone(proxy.port, certificate)
         until(f"{kind} to find the nodes", lambda: phone.send("GET", "/readyz")[0] == 200)
@@ -351,6 +413,8 @@ def check(kind, cluster, work, video):
                 until("nginx to listen", lambda: other.connect().connect() is None)
                 streams(other, ann, bob)
         dead = survives(phone, cluster, ann, published)
+        second = serves_without_quorum(phone, cluster, dead)
+    cluster.start_node(second)
     cluster.start_node(dead)
     print(f"proxies: {kind}: well, {time.monotonic() - began:.0f} s", flush=True)
 

@@ -200,9 +200,22 @@ spec:
         timeoutSeconds: 5
         failureThreshold: 8640
       readinessProbe:
-        httpGet: { path: {{ eq $values.readyFor "reads" | ternary "/readyz?for=reads" "/readyz" | quote }}, port: http }
+        {{- if eq $values.readyFor "reads" }}
+        exec:
+          command:
+            - bash
+            - -c
+            - {{ $root.Files.Get "ready.sh" | quote }}
+            - ready.sh
+            - 127.0.0.1:8080
+            {{- range $join }}
+            - {{ . | replace ":7001" ":8080" }}
+            {{- end }}
+        {{- else }}
+        httpGet: { path: /readyz, port: http }
+        {{- end }}
         periodSeconds: 10
-        timeoutSeconds: 5
+        timeoutSeconds: 10
         failureThreshold: 3
       # Whether the process answers, whatever the majority, the bucket and the load do.
       livenessProbe:

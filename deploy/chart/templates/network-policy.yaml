@@ -17,7 +17,8 @@ spec:
       from:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-    - ports: [{ port: cluster, protocol: UDP }]
+    # The readiness probe asks the voters over HTTP.
+    - ports: [{ port: cluster, protocol: UDP }, { port: http }]
       from:
         - podSelector:
             matchLabels:
