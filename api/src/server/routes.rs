@@ -2,6 +2,7 @@
 use std::sync::LazyLock;
 
 use axum::Router;
+use axum::handler::Handler;
 use axum::response::Response;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use http::{Extensions, HeaderMap, Method, StatusCode, Version};
@@ -21,6 +22,9 @@ use crate::{douyin, v1};
 /// The routes that belong to no API.
 #[rustfmt::skip]
 fn own_routes() -> Vec<Row<App>> {
+    // The app shares a slow link with the first video, and browsers load it only once. It therefore gets gzip's
+    // default level instead of the fastest.
+    let app_file = page::file.layer(CompressionLayer::new());
     vec![
         row(Read, Method::GET,  "/edge/nearest",          nearest::nearest).on_error(r#","nodes":[]"#),
         row(Read, Method::GET,  "/edge/probe",            probe::probe),
@@ -39,7 +43,7 @@ fn own_routes() -> Vec<Row<App>> {
         row(File, Method::GET,  "/privacy",               site::text).tag(Tag::Page),
         row(File, Method::GET,  "/manifest.webmanifest",  site::manifest),
         row(File, Method::GET,  "/static/site/{file}",    site::icon),
-        row(File, Method::GET,  "/app/{version}/{*file}", page::file),
+        row(File, Method::GET,  "/app/{version}/{*file}", app_file),
         row(File, Method::GET,  "/media/{kind}/{file}",   files::media).tag(Tag::Media),
         row(File, Method::GET,  "/static/{kind}/{file}",  files::picture),
     ]

@@ -48,9 +48,11 @@ stories! {
     slow_home: 1,
     slow_inbox: 3,
     slow_live: 1,
+    slow_outage: 3,
     slow_playback: 3,
     slow_processing: 1,
     slow_screens: 1,
+    slow_state: 1,
     slow_upgrade: 3,
     slow_viewers: 1,
 }
