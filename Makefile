@@ -102,8 +102,8 @@ bench-playback: $(if $(BINARY),,test-deps build) ## compares playback on slow li
 bench-micro: release-rocksdb ## measures the word filter
 	@$(RELEASE_ENV); exec cargo bench --locked -p micro --bench micro
 
-bench-feed: release-rocksdb ## replays an interaction log through the feed index, and prints its quality (LOG=FILE.tsv[.xz], SET="NAME=VALUE ...")
-	@$(RELEASE_ENV); xz -dcf $(LOG) | cargo run --release --locked -p micro --bin replay -- $(SET)
+bench-feed: release-rocksdb ## measures the for-you ranking on a log of impressions, or with simulated viewers (LOG=FILE.tsv[.xz], SET="NAME=VALUE ...")
+	@$(RELEASE_ENV); $(if $(LOG),xz -dcf $(LOG) |) cargo run --release --locked -p micro --bin replay -- $(if $(LOG),,--simulate) $(SET)
 
 compare: release-rocksdb ## compares instruction counts of a feed and a like with an older commit; needs valgrind (BEFORE=COMMIT)
 	@tests/ratchet/compare.sh $(BEFORE)

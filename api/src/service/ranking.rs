@@ -1,35 +1,33 @@
 //! Builds pages of the trending and for-you feeds from the candidates of the index, filled up with the latest videos.
+use std::cell::Cell;
 use std::collections::VecDeque;
 
-use index::feed::{FeedIndex, Reason, SOURCES_MAX, Tuning, VideoSet, Viewer};
+use index::feed::{CANDIDATES_MIN, FeedIndex, Reason, Request, SOURCES_MAX, VideoSet, Viewer};
 use model::engine::key;
 use model::engine::read::Read as _;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::page::SKIPPED_MAX;
 use model::social::marks;
-use model::time;
 use model::time::Timestamp;
+use model::video::VideoItem;
 use model::video::media::Status;
-use model::video::{self, VideoItem};
 use model::video::{feed, viewing};
 use storage::state::SharedView;
 
-use crate::runtime::{self, Random};
+use crate::runtime;
 use crate::service::app::App;
 use crate::service::feed::Muted;
 use crate::service::session::Reader;
 
 /// A feed ends after this many videos, because its cursor lists them all.
 pub(crate) const SHOWN_MAX: usize = 400;
-/// The slots for new videos draw from this many of the newest.
-const NEWEST: usize = 50;
+/// One page asks the index this often at most, if the viewer may not see its candidates.
+const RANKINGS_MAX: usize = 8;
 /// How many candidates are searched for one by another author.
 const LOOKAHEAD_MAX: usize = 100;
-/// A slot for followed users tries a few of the latest follows, and takes only a recent video.
+/// The number of the latest follows in a taste.
 const FOLLOWED_MAX: usize = 200;
-const FOLLOWED_TRIES: usize = 3;
-const FOLLOWED_AGE_MS_MAX: u64 = 7 * 86_400_000;
 
 /// The content of a cursor. Ranks change between pages, so it lists the videos shown so far.
 #[derive(Default, serde::Serialize, serde::Deserialize)]
@@ -42,29 +40,23 @@ pub(crate) struct Walk {
 
 type Ranked = (VideoItem, Reason);
 
-/// The videos of a feed in order, each once, before the visibility rule is applied.
-struct Candidates<'a, L> {
+/// A page that is being filled.
+struct Draft<'a> {
+    app: &'a App,
     reader: &'a Reader,
-    random: &'a dyn Random,
-    tuning: Tuning,
-    position: u64,
+    viewer: Option<&'a Viewer>,
+    muted: Muted,
+    is_for_you: bool,
+    limit: usize,
+    walk: &'a mut Walk,
+    page: Vec<Ranked>,
+    /// Visible candidates that wait for their turn.
+    pool: VecDeque<Ranked>,
+    /// The videos that are no candidates, or have been taken as such.
     skip: VideoSet,
-    ranked: std::vec::IntoIter<(VideoId, Reason)>,
-    latest: L,
-    bound: Option<Timestamp>,
-    newest: Vec<VideoId>,
-    followed: Vec<VideoId>,
-}
-
-/// What the index knows about one request.
-#[derive(Default)]
-struct Ranking {
-    ranked: Vec<(VideoId, Reason)>,
+    scanned: usize,
     /// Most recently seen first.
     seen: Vec<VideoId>,
-    /// The newest video of each followed user.
-    followed: Vec<VideoId>,
-    tuning: Tuning,
 }
 
 /// Returns the next page and whether more may follow, and advances `walk`.
@@ -83,68 +75,127 @@ pub(crate) async fn page(
         .transpose()?;
     let mut skip = VideoSet::with_capacity(walk.shown.len() + 4 * limit);
     skip.extend(&walk.shown);
-    let ranking = rank(app, reader, viewer.as_ref(), &mut skip).await;
-    let head = app.newest_videos.covering(view)?;
-    let newest = head
-        .scan(view, reader.viewer(), None, NEWEST)?
-        .map(|it| Ok(it?.1));
-    let newest = newest.take(if is_for_you { NEWEST } else { 0 });
-    let muted = Muted::of(view, reader.viewer())?;
-    let mut candidates = Candidates {
+    skip.extend(viewer.iter().flat_map(|it| &it.preferences.dismissed));
+    let mut draft = Draft {
+        app,
         reader,
-        random: &*app.parts.random,
-        tuning: ranking.tuning,
-        position: walk.shown.len() as u64,
+        viewer: viewer.as_ref(),
+        muted: Muted::of(view, reader.viewer())?,
+        is_for_you,
+        limit,
+        walk,
+        page: Vec::with_capacity(limit),
+        pool: VecDeque::with_capacity(limit),
         skip,
-        ranked: ranking.ranked.into_iter(),
-        latest: head.scan(view, reader.viewer(), walk.bound, limit)?,
-        bound: walk.bound,
-        newest: newest.collect::<Result<_, Fault>>()?,
-        followed: ranking.followed,
+        scanned: 0,
+        seen: Vec::new(),
     };
-    let (mut page, mut pool) = (
-        Vec::with_capacity(limit),
-        VecDeque::<Ranked>::with_capacity(limit),
-    );
-    let (mut scanned, mut has_more) = (0, true);
-    while page.len() < limit {
-        let next = match is_for_you {
-            true => next_author(&pool, walk.last_author, !has_more),
-            false => (!pool.is_empty()).then_some(0),
-        };
-        if next.is_none() && has_more && pool.len() < LOOKAHEAD_MAX && scanned < SKIPPED_MAX {
-            let count = (limit - page.len()).max(pool.len());
-            let next = std::iter::from_fn(|| candidates.next().transpose()).take(count);
-            let next = next.collect::<Result<Vec<_>, _>>()?;
-            (has_more, scanned) = (next.len() == count, scanned + count);
-            let is_new = |it: &Ranked| {
-                viewer
-                    .as_ref()
-                    .is_none_or(|me| !it.0.is_favorite && it.0.author.id != me.user)
-            };
-            pool.extend(resolve(reader, &muted, &next)?.into_iter().filter(is_new));
-        } else if let Some(next) = pool.remove(next.unwrap_or(0)) {
-            walk.show(next, &mut page);
-        } else {
-            break;
+    let mut rankings = 0;
+    let mut has_more = loop {
+        let ranked = app.views.index.read(reader.position, |it| draft.rank(it));
+        let ranked = ranked.await.unwrap_or_default();
+        rankings += 1;
+        let is_last = !is_for_you || ranked.len() < CANDIDATES_MIN || rankings == RANKINGS_MAX;
+        if let Some(has_more) = draft.fill(ranked, is_last)? {
+            break has_more;
         }
-    }
-    if pool.is_empty() {
-        walk.bound = candidates.bound;
-    }
-    // After the last candidate, a reserved slot would only offer one that the page has rejected before.
-    has_more = !pool.is_empty() || (has_more && candidates.next()?.is_some());
-    if let Some(viewer) = viewer.filter(|_| !has_more) {
-        has_more = repeat(
-            reader,
-            &muted,
-            (&viewer, &ranking.seen),
-            walk,
-            &mut page,
-            limit,
-        )?;
+    };
+    let Draft {
+        muted,
+        seen,
+        walk,
+        mut page,
+        ..
+    } = draft;
+    if let Some(viewer) = viewer.as_ref().filter(|_| !has_more) {
+        has_more = repeat(reader, &muted, (viewer, &seen), walk, &mut page, limit)?;
     }
     Ok((page, has_more && walk.shown.len() < SHOWN_MAX))
+}
+
+impl Draft<'_> {
+    /// Asks the index, and adds what the viewer has seen or liked to `skip`.
+    fn rank(&mut self, index: &FeedIndex) -> Vec<(VideoId, Reason)> {
+        if !self.is_for_you {
+            return index.trending().map(|it| (it, Reason::Trending)).collect();
+        }
+        if let Some(viewer) = self.viewer.filter(|_| self.scanned == 0) {
+            self.seen = index.seen(viewer, &mut self.skip);
+            self.skip.extend(&viewer.liked);
+        }
+        index.recommend(Request {
+            viewer: self.viewer,
+            skip: &self.skip,
+            shown: &self.walk.shown,
+            limit: self.limit,
+            seed: u64::from_le_bytes(runtime::id(&*self.app.parts.random)),
+        })
+    }
+
+    /// Adds the visible ones of `ranked`, and after the last ranking, the latest videos. Returns whether more unseen
+    /// videos may follow the page, or `None` if it needs another ranking.
+    fn fill(
+        &mut self,
+        ranked: Vec<(VideoId, Reason)>,
+        is_last: bool,
+    ) -> Result<Option<bool>, Fault> {
+        let (reader, pool, limit) = (self.reader, &mut self.pool, self.limit);
+        let (head, bound) = (
+            self.app.newest_videos.covering(&reader.view)?,
+            Cell::new(self.walk.bound),
+        );
+        let latest = head.scan(&reader.view, reader.viewer(), bound.get(), limit)?;
+        let latest = latest.map(|entry| {
+            let (published, video) = entry?;
+            bound.set(Some(Timestamp(published)));
+            Ok::<_, Fault>((video, Reason::Latest))
+        });
+        let mut left = if is_last { usize::MAX } else { ranked.len() };
+        let candidates = ranked.into_iter().map(Ok).chain(latest);
+        let mut candidates =
+            candidates.filter(|it| !matches!(it, Ok((video, _)) if !self.skip.insert(*video)));
+        let mut has_more = true;
+        while self.page.len() < limit {
+            let next = match self.is_for_you {
+                true => next_author(pool, self.walk.last_author, !has_more),
+                false => (!pool.is_empty()).then_some(0),
+            };
+            if next.is_none()
+                && has_more
+                && pool.len() < LOOKAHEAD_MAX
+                && self.scanned < SKIPPED_MAX
+            {
+                let count = (limit - self.page.len()).max(pool.len()).min(left);
+                if count == 0 {
+                    return Ok(None);
+                }
+                let next = candidates
+                    .by_ref()
+                    .take(count)
+                    .collect::<Result<Vec<_>, _>>()?;
+                (has_more, left) = (next.len() == count, left - count);
+                self.scanned += count;
+                let is_new = |it: &Ranked| {
+                    self.viewer
+                        .is_none_or(|me| !it.0.is_favorite && it.0.author.id != me.user)
+                };
+                pool.extend(
+                    resolve(reader, &self.muted, &next)?
+                        .into_iter()
+                        .filter(is_new),
+                );
+            } else if let Some(next) = pool.remove(next.unwrap_or(0)) {
+                self.walk.show(next, &mut self.page);
+            } else {
+                break;
+            }
+        }
+        if !pool.is_empty() {
+            return Ok(Some(true));
+        }
+        self.walk.bound = bound.get();
+        Ok(Some(has_more && candidates.next().transpose()?.is_some()))
+    }
 }
 
 impl Walk {
@@ -169,27 +220,6 @@ fn read_viewer(app: &App, view: &SharedView, user: UserId) -> Result<Viewer, Fau
         followed: marks::latest::<key::Following>(view, user, 0, followed)?,
         preferences,
     })
-}
-
-/// Asks the index, and adds what the viewer has seen, liked or dismissed to `skip`.
-async fn rank(app: &App, reader: &Reader, viewer: Option<&Viewer>, skip: &mut VideoSet) -> Ranking {
-    skip.extend(viewer.iter().flat_map(|it| &it.preferences.dismissed));
-    let rank = |index: &FeedIndex| {
-        let seen = viewer.map(|it| index.seen(it, skip)).unwrap_or_default();
-        skip.extend(viewer.iter().flat_map(|it| &it.liked));
-        let followed = viewer.iter().flat_map(|it| &it.followed);
-        Ranking {
-            ranked: index.rank(viewer, skip),
-            seen,
-            followed: followed.filter_map(|it| index.newest_by(*it)).collect(),
-            tuning: index.tuning(),
-        }
-    };
-    app.views
-        .index
-        .read(reader.position, rank)
-        .await
-        .unwrap_or_default()
 }
 
 /// Fills `page` after the last unseen video: with those seen longest ago, or else with the viewer's own. Returns whether
@@ -267,48 +297,4 @@ fn next_author(pool: &VecDeque<Ranked>, last: Option<UserId>, is_all: bool) -> O
     let is_most = |author| is_all && 2 * authors().filter(|it| *it == author).count() > pool.len();
     let most = authors().position(|it| it != last && is_most(it));
     most.or_else(|| authors().position(|it| it != last))
-}
-
-impl<L: Iterator<Item = Result<(u64, VideoId), Fault>>> Candidates<'_, L> {
-    fn next(&mut self) -> Result<Option<(VideoId, Reason)>, Fault> {
-        let view = &self.reader.view;
-        self.position += 1;
-        // With the default shares: the 5th of 10 videos is new, and the 3rd of 5 is by a followed user.
-        let is_slot = |percent, offset| (self.position + offset) * percent % 100 < percent;
-        let is_followed = is_slot(self.tuning.following_percent, 2);
-        if is_slot(self.tuning.new_percent, 5) {
-            while let Some(video) = draw(self.random, &mut self.newest) {
-                if self.skip.insert(video) {
-                    return Ok(Some((video, Reason::New)));
-                }
-            }
-        }
-        for _ in 0..if is_followed { FOLLOWED_TRIES } else { 0 } {
-            if let Some(video) = draw(self.random, &mut self.followed)
-                && !self.skip.contains(&video)
-                && let Some(record) = video::record(view, video)?
-                && record.published.0 + FOLLOWED_AGE_MS_MAX > time::last_stamp(view)?.0
-                && self.skip.insert(video)
-            {
-                return Ok(Some((video, Reason::Following)));
-            }
-        }
-        if let Some(found) = self.ranked.find(|it| self.skip.insert(it.0)) {
-            return Ok(Some(found));
-        }
-        for entry in &mut self.latest {
-            let (published, video) = entry?;
-            self.bound = Some(Timestamp(published));
-            if self.skip.insert(video) {
-                return Ok(Some((video, Reason::Latest)));
-            }
-        }
-        Ok(None)
-    }
-}
-
-/// Removes a random element.
-fn draw<T>(random: &dyn Random, from: &mut Vec<T>) -> Option<T> {
-    let at = usize::from_le_bytes(runtime::id(random)).checked_rem(from.len())?;
-    Some(from.swap_remove(at))
 }

@@ -4,6 +4,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use index::feed::FeedIndex;
+use model::engine::level;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::time::{self, Timestamp};
@@ -113,11 +114,7 @@ impl Views {
         for (video, signal, play) in new {
             let count = players
                 .counts
-                .entry(
-                    players
-                        .key
-                        .hash_one((client, video, signal == Signal::Watched)),
-                )
+                .entry(players.key.hash_one((client, video, signal.is_view())))
                 .or_default();
             if *count < limit && (waiting.len() < BATCH_MAX || waiting.contains_key(&video)) {
                 *count += 1;
@@ -191,10 +188,17 @@ impl ViewRecorder {
         if groups.is_empty() && plays.is_none() {
             return Ok(());
         }
-        let position = replica.read(Consistency::Local, TIMEOUT).await?.position;
+        let Reading { view, position, .. } = replica.read(Consistency::Local, TIMEOUT).await?;
+        let level = level::of(&view).map_err(|Fault(reason)| Error::Stopped { reason })?;
+        drop(view);
         let filter = |index: &FeedIndex| groups.iter_mut().for_each(|it| index.retain_new(it));
         views.index.read(position, filter).await;
         groups.retain(|it| !it.signals.is_empty());
+        if level < level::V0_11 {
+            for (_, signal) in groups.iter_mut().flat_map(|it| &mut it.signals) {
+                *signal = signal.before_v0_11();
+            }
+        }
         while !groups.is_empty() || plays.is_some() {
             let mut size = 0;
             let fits = |it: &&Group| {

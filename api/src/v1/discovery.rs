@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 
 use axum::response::IntoResponse;
 use http::StatusCode;
-use index::feed::{FeedIndex, Reason, Tuning};
+use index::feed::{FeedIndex, Reason, Tuning, VideoSet};
 use index::search::MutedWords;
 use model::account::user;
 use model::engine::level;
@@ -46,12 +46,12 @@ struct ViewReports {
     views: Vec<ViewReport>,
 }
 
-/// A video that was on the screen, however briefly.
+/// A video that has played, however briefly. Omit one that failed to load.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct ViewReport {
     video_id: String,
-    /// How long it played. By default, 3 seconds or half of its duration count as a view.
+    /// How long it played, without stalls. By default, 3 seconds or half of its duration count as a view.
     watched_ms: u64,
     /// For an unlisted video: the `key` in its `share_url`.
     #[schema(nullable = false)]
@@ -126,15 +126,10 @@ pub(super) async fn report_views(call: V1Call) -> HandlerResult {
             continue;
         };
         let duration_ms = record.media.map(|it| it.original.duration_ms);
-        let is_view = report.watched_ms >= duration_ms.map_or(least_ms, |it| least_ms.min(it / 2));
-        let signal = if is_view {
-            Signal::Watched
-        } else {
-            Signal::Skipped
-        };
+        let signal = Signal::of_play(report.watched_ms, duration_ms, least_ms);
         signals.push((id, signal));
         if user != Some(record.author) {
-            let guests = u64::from(is_view && user.is_none());
+            let guests = u64::from(signal.is_view() && user.is_none());
             plays.push((
                 id,
                 signal,
@@ -175,7 +170,7 @@ pub(super) async fn for_you_feed(call: V1Call) -> HandlerResult {
 
 /// List trending videos
 ///
-/// The latest videos follow those with recent views. The feed ends after about 400 videos.
+/// The latest videos follow those with recent long views. The feed ends after about 400 videos.
 #[utoipa::path(
     get, path = "/v1/feeds/trending", tag = "feeds", params(Paging),
     responses((status = 200, description = "Most watched recently first", body = VideoPage))
@@ -304,7 +299,11 @@ pub(super) async fn list_history(call: V1Call) -> HandlerResult {
     let recent = call.app.views.recent(caller.user, generation);
     let listed = index.read(reader.position, |index: &FeedIndex| -> Vec<_> {
         let stored = || index.history(caller.user, generation);
-        let recent = recent.iter().rev().filter(|it| it.1 == Signal::Watched);
+        let mut distinct = VideoSet::new();
+        let recent = recent
+            .iter()
+            .rev()
+            .filter(|it| it.1.is_view() && distinct.insert(it.0));
         let recent = recent.take(paging.limit).map(|it| (u64::MAX, it.0));
         let new = recent.filter(|it| stored().all(|old| old.1 != it.1));
         let rest = new

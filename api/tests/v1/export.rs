@@ -158,6 +158,7 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     anna.send(&format!("PATCH {own}"), changes).await.is(200);
 
     for user in [&anna, &friend] {
+        user.watch(&[&other], 700).await;
         user.watch(&[&other], 9_000).await;
     }
     super::discovery::settle(&cluster).await;
@@ -193,7 +194,11 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
             "/video_id",
             json!([other.strip_prefix("/videos/")]),
         ),
-        ("history.json", "/kind", json!(["liked", "watched"])),
+        (
+            "history.json",
+            "/kind",
+            json!(["liked", "left_early", "watched"]),
+        ),
         ("comments.json", "/id", json!([id(&comment)])),
         ("comments.json", "/text", json!(["\"nice\" 好"])),
         ("following.json", "/name", json!(["friend"])),

@@ -15,6 +15,7 @@ mod moderation;
 mod muted_words;
 mod oidc;
 mod push;
+mod ranking;
 mod reach;
 mod renditions;
 mod saved;

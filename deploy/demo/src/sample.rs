@@ -88,7 +88,7 @@ const VIEWS: [&[usize]; 6] = [
     &[2, 3, 4, 5],
     &[9, 8, 11, 0],
     &[8, 11, 10],
-    &[8, 11],
+    &[11],
 ];
 
 /// (user, clip, text).
@@ -183,7 +183,7 @@ pub(crate) async fn seed(api: &Api, clips: &Path, progress: &Progress) -> anyhow
     }
     progress.begin("people watch", VIEWS.len());
     for (person, clips) in people.iter().zip(VIEWS) {
-        let view = |&clip: &usize| json!({"video_id": videos[clip], "watched_ms": 4_000});
+        let view = |&clip: &usize| json!({"video_id": videos[clip], "watched_ms": 18_000});
         let body = json!({"views": Value::from_iter(clips.iter().map(view))});
         api.submit("/v1/views", &person.token, &body).await?;
         progress.step();

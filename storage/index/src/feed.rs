@@ -1,13 +1,17 @@
-//! Trends, similar videos and each user's history, derived from the stored batches of views.
+//! The quality and trend of videos, similar videos and each user's history, derived from the stored batches of views.
 //!
-//! The trend is an exact function of the stored batches, so it is the same on a node that has followed the log for
-//! weeks and on one that has just started. For that, its counters are integers from which an expired signal is
-//! subtracted, and a repeated signal replaces the earlier one.
+//! Quality and trend are exact functions of the stored batches, so they are the same on a node that has followed the
+//! log for weeks and on one that has just started. For that, their counters are integers from which an expired signal
+//! is subtracted, and a repeated signal replaces the earlier one.
 //!
 //! The signals of suspended and deleted users have no weight, nor have those for one's own videos.
 #![expect(clippy::cast_possible_truncation, reason = "all are below 2^32")]
+mod catalog;
+mod entry;
+mod quality;
 mod rank;
-mod topics;
+mod taste;
+mod trend;
 mod tuning;
 mod update;
 
@@ -21,11 +25,14 @@ use model::video::following::{self, Source};
 use model::video::viewing::{BATCH_MAX, CountViews, Group, Signal};
 use smallvec::SmallVec;
 
-pub use self::rank::{Reason, SOURCES_MAX, VideoSet, Viewer};
-use self::topics::Topics;
+pub use self::catalog::Description;
+use self::catalog::{Catalog, Video};
+use self::entry::{APPROVAL, Entry, IMPRESSION, LONG_VIEW, VIEW, WEIGHT, roles};
+pub use self::rank::{CANDIDATES_MIN, Reason, Request, VideoSet};
+pub use self::taste::{SOURCES_MAX, Viewer};
 pub use self::tuning::{SETTINGS, Tuning};
 
-/// A view links its video with this many of the user's previous ones, and with as many of the user's likes.
+/// A long view links its video with this many of the user's previous ones, and with as many of the user's likes.
 const LINKED: usize = 8;
 /// The links of one video. A new one replaces the weakest.
 const LINKS_MAX: usize = 32;
@@ -56,13 +63,9 @@ pub struct FeedIndex {
     users: HashMap<UserId, Vec<Entry>>,
     /// The slots of the latest likes of `users`, however old they are.
     likes: HashMap<UserId, Vec<u32>>,
-    topics: Topics,
+    catalog: Catalog,
     /// Those of `users` who are suspended or deleted.
     excluded: HashSet<UserId>,
-    /// The position of each video in `videos`.
-    slots: HashMap<VideoId, u32>,
-    videos: Vec<Video>,
-    free_slots: Vec<usize>,
     /// For each batch after `counted`: its first views, each with a 1, and the videos of its plays, each with a 0.
     uncounted: VecDeque<(Timestamp, Vec<(VideoId, u64)>)>,
     /// An upper bound of each author's video ids, for the following feed.
@@ -75,25 +78,6 @@ pub struct FeedIndex {
 
 /// The settings and the epoch, which determine the weight of a signal.
 type Scale = (Tuning, Timestamp);
-
-#[derive(Clone, Copy, Debug)]
-struct Entry {
-    batch: Timestamp,
-    slot: u32,
-    generation: u16,
-    signal: Signal,
-    has_weight: bool,
-}
-
-#[derive(Debug)]
-struct Video {
-    id: VideoId,
-    /// [`UNKNOWN`] if the index does not follow a state.
-    author: UserId,
-    /// One counter for each half-life.
-    trend: [u64; 3],
-    links: Vec<(u32, f32)>,
-}
 
 impl FeedIndex {
     /// Lowers the bounds of the following feed's sources, and removes the empty ones.
@@ -108,14 +92,19 @@ impl FeedIndex {
     }
 
     /// Returns the last video that `author` has published. It may be hidden or deleted.
-    #[must_use]
-    pub fn newest_by(&self, author: UserId) -> Option<VideoId> {
+    fn newest_by(&self, author: UserId) -> Option<VideoId> {
         self.newest.get(&author).copied()
     }
 
-    #[must_use]
-    pub fn tuning(&self) -> Tuning {
-        self.tuning
+    /// Adds a video that is newer than all others.
+    pub fn publish(&mut self, video: VideoId, description: &Description<'_>) {
+        self.catalog.push_newest(video);
+        self.catalog.describe(video, description);
+    }
+
+    /// Lets the ranking reflect the preceding changes, and the ages of videos at the Unix time `now`.
+    pub fn refresh(&mut self, now: Timestamp) {
+        self.catalog.refresh(now);
     }
 
     /// Sets the latest likes of a user, with which the user's next views are linked.
@@ -123,7 +112,7 @@ impl FeedIndex {
         let slots = latest
             .iter()
             .take(LINKED)
-            .map(|it| self.slot(*it))
+            .map(|it| self.catalog.hold(*it))
             .collect();
         self.likes.insert(user, slots);
     }
@@ -132,35 +121,23 @@ impl FeedIndex {
     pub fn add(&mut self, batch: Timestamp, groups: &[Group]) {
         self.rescale(self.tuning, batch.max(self.epoch));
         (self.last, self.trending) = (batch, OnceLock::new());
-        let scale = (self.tuning, self.epoch);
-        let strength = growth(batch, self.epoch, self.tuning.similar_half_life_s) as f32;
         let mut viewed = Vec::new();
         for group in groups {
             let mut entries = self.users.remove(&group.user).unwrap_or_default();
             // Doubling would waste a quarter of their memory.
             entries.reserve_exact(group.signals.len());
             for &(video, signal) in &group.signals {
-                let (slot, generation) = (self.slot(video), group.generation);
-                let has_weight = self.has_weight(group.user, slot);
-                if let Some(at) = position(&entries, slot, signal) {
-                    entries[at].count(&mut self.videos, scale, u64::wrapping_sub);
-                    // It has no weight now, but is still stored, and so counts against the user's limit.
-                    entries[at].signal = Signal::Skipped;
-                } else if signal == Signal::Watched {
-                    viewed.push((video, 1));
-                    if has_weight {
-                        self.link(group.user, slot, &entries, strength);
-                    }
-                }
+                let slot = self.catalog.hold(video);
                 let entry = Entry {
                     batch,
                     slot,
-                    generation,
+                    generation: group.generation,
                     signal,
-                    has_weight,
+                    flags: roles(signal) | self.weight(group.user, slot),
                 };
-                entry.count(&mut self.videos, scale, u64::wrapping_add);
-                entries.push(entry);
+                if self.push(group.user, &mut entries, entry) {
+                    viewed.push((video, 1));
+                }
             }
             self.users.insert(group.user, entries);
         }
@@ -179,7 +156,7 @@ impl FeedIndex {
         self.users.retain(|_, entries| {
             let count = entries.iter().take_while(|it| it.batch <= expired).count();
             for entry in entries.drain(..count) {
-                entry.count(&mut self.videos, scale, u64::wrapping_sub);
+                entry.count(&mut self.catalog, scale, -1);
             }
             entries.shrink_to(2 * entries.len());
             !entries.is_empty()
@@ -191,20 +168,20 @@ impl FeedIndex {
     /// Removes the signals that need not be stored. A repeat only records that its video was seen again, unless all of
     /// `group` repeats the user's latest signals, or half of the limit per user is used.
     pub fn retain_new(&self, group: &mut Group) {
-        let entries = self.users.get(&group.user).map_or(&[][..], Vec::as_slice);
+        let entries = self.entries(group.user);
         let latest = &entries[entries.len().saturating_sub(group.signals.len())..];
         let is_latest =
             |(video, _): &(VideoId, Signal)| latest.iter().any(|it| self.id(it.slot) == *video);
         let keeps_repeats =
             entries.len() < USER_SIGNALS_MAX / 2 && !group.signals.iter().all(is_latest);
         group.signals.retain_mut(|(video, signal)| {
-            let old = self
-                .slots
-                .get(video)
-                .and_then(|slot| position(entries, *slot, *signal));
-            let is_new = old.is_none_or(|at| entries[at].generation != group.generation);
+            let key = (self.catalog.find(*video), group.generation);
+            let old = entries
+                .iter()
+                .filter(|it| (Some(it.slot), it.generation) == key);
+            let is_new = old.fold(roles(*signal), |new, it| new & !roles(it.signal)) != 0;
             if !is_new {
-                *signal = Signal::Skipped;
+                *signal = Signal::Repeated;
             }
             is_new || keeps_repeats
         });
@@ -214,11 +191,11 @@ impl FeedIndex {
 
     /// Returns the videos that a user has watched, latest first, each with a unique, descending sort key.
     pub fn history(&self, user: UserId, generation: u16) -> impl Iterator<Item = (u64, VideoId)> {
-        let entries = self.users.get(&user).map_or(&[][..], Vec::as_slice);
+        let entries = self.entries(user);
         let batches = entries.chunk_by(|one, next| one.batch == next.batch);
         let numbered = batches.flat_map(|batch| batch.iter().enumerate()).rev();
         numbered
-            .filter(move |(_, it)| it.generation == generation && it.signal == Signal::Watched)
+            .filter(move |(_, it)| it.generation == generation && it.has(VIEW))
             .map(|(number, it)| ((it.batch.0 << 16) + number as u64, self.id(it.slot)))
     }
 
@@ -259,96 +236,102 @@ impl FeedIndex {
         }
     }
 
-    /// Adds all signals of one user to the trends and links, or subtracts them.
-    fn weigh(&mut self, user: UserId, entries: &[Entry], step: fn(u64, u64) -> u64, sign: f32) {
-        for (index, entry) in entries.iter().enumerate() {
-            entry.count(&mut self.videos, (self.tuning, self.epoch), step);
-            if entry.has_weight && entry.signal == Signal::Watched {
-                let strength =
-                    growth(entry.batch, self.epoch, self.tuning.similar_half_life_s) as f32;
-                self.link(user, entry.slot, &entries[..index], sign * strength);
+    /// Appends a signal to the user's `entries`, and counts it. Returns whether it is the first view of its video.
+    fn push(&mut self, user: UserId, entries: &mut Vec<Entry>, entry: Entry) -> bool {
+        let (scale, taken) = ((self.tuning, self.epoch), roles(entry.signal));
+        entry.count(&mut self.catalog, scale, 1);
+        // Keeps the roles that no earlier signal had.
+        let mut first = entry;
+        for old in entries.iter_mut() {
+            if old.slot == entry.slot && old.flags & taken != 0 {
+                let flags = old.flags & (taken | WEIGHT);
+                Entry { flags, ..*old }.count(&mut self.catalog, scale, -1);
+                first.flags &= !(old.flags & taken);
+                old.flags &= !taken;
             }
+        }
+        if first.has(WEIGHT | IMPRESSION) || first.has(WEIGHT | APPROVAL) {
+            self.catalog.observe(entry.slot, first.has(APPROVAL));
+        }
+        self.link(user, first, entries, 1);
+        entries.push(entry);
+        first.has(VIEW)
+    }
+
+    /// Adds all signals of one user to the counters and links, or subtracts them.
+    fn weigh(&mut self, user: UserId, entries: &[Entry], sign: i32) {
+        for (index, entry) in entries.iter().enumerate() {
+            entry.count(&mut self.catalog, (self.tuning, self.epoch), sign);
+            self.link(user, *entry, &entries[..index], sign);
         }
     }
 
-    /// Links a watched video with the latest of the user's `previous` ones, and with the user's latest likes.
-    fn link(&mut self, user: UserId, slot: u32, previous: &[Entry], strength: f32) {
+    /// Links the video of a long view with the latest of the user's `previous` ones, and with the user's latest likes.
+    fn link(&mut self, user: UserId, entry: Entry, previous: &[Entry], sign: i32) {
+        if !entry.has(WEIGHT | LONG_VIEW) {
+            return;
+        }
+        let weight = growth(entry.batch, self.epoch, self.tuning.link_half_life_s());
+        let (slot, strength) = (entry.slot, (f64::from(sign) * weight) as f32);
         let latest = previous.iter().rev().take(8 * LINKED);
-        let watched = latest.filter(|it| it.has_weight && it.signal == Signal::Watched);
+        let watched = latest.filter(|it| it.has(WEIGHT | LONG_VIEW));
         let mut others: SmallVec<[u32; 2 * LINKED]> =
             watched.take(LINKED).map(|it| it.slot).collect();
         for liked in self.likes.get(&user).into_iter().flatten() {
-            if *liked != slot && !others.contains(liked) && !self.is_by(user, *liked) {
+            if *liked != slot && !others.contains(liked) && !self.catalog[*liked].is_by(user) {
                 others.push(*liked);
             }
         }
         for other in others {
-            self.videos[slot as usize].link(other, strength);
-            self.videos[other as usize].link(slot, strength);
+            self.catalog[slot].link(other, strength);
+            self.catalog[other].link(slot, strength);
         }
     }
 
-    fn has_weight(&self, user: UserId, slot: u32) -> bool {
-        !self.is_by(user, slot) && !self.excluded.contains(&user)
+    /// Returns [`WEIGHT`] or 0.
+    fn weight(&self, user: UserId, slot: u32) -> u8 {
+        WEIGHT * u8::from(!self.catalog[slot].is_by(user) && !self.excluded.contains(&user))
     }
 
-    fn is_by(&self, user: UserId, slot: u32) -> bool {
-        user != UNKNOWN && self.videos[slot as usize].author == user
+    fn entries(&self, user: UserId) -> &[Entry] {
+        self.users.get(&user).map_or(&[], Vec::as_slice)
     }
 
     fn id(&self, slot: u32) -> VideoId {
-        self.videos[slot as usize].id
+        self.catalog[slot].id
     }
 
-    fn slot(&mut self, id: VideoId) -> u32 {
-        *self.slots.entry(id).or_insert_with(|| {
-            let (trend, links) = Default::default();
-            let slot = self.free_slots.pop().unwrap_or(self.videos.len());
-            match self.videos.get_mut(slot) {
-                Some(free) => (free.id, free.author) = (id, UNKNOWN),
-                None => self.videos.push(Video {
-                    id,
-                    author: UNKNOWN,
-                    trend,
-                    links,
-                }),
-            }
-            slot as u32
-        })
-    }
-
-    /// If the settings or the epoch of `now` differ, recomputes the trends and frees the videos without signals or likes.
+    /// If the settings or the epoch of `now` differ, recomputes the trends and frees the unused videos.
     fn rescale(&mut self, tuning: Tuning, now: Timestamp) {
         let half_lives = tuning.half_lives_s.into_iter();
-        let shortest_ms = 1_000 * half_lives.fold(tuning.similar_half_life_s, u64::min);
+        let shortest_ms = 1_000 * half_lives.fold(u64::MAX, u64::min);
         let epoch = Timestamp(now.0 - now.0 % (shortest_ms * EPOCH_HALF_LIVES));
         let weights = |it: Tuning| (it.half_lives_s, it.like_weight);
         if (weights(tuning), epoch) == (weights(self.tuning), self.epoch) {
             self.tuning = tuning;
             return;
         }
-        let fading = growth(self.epoch, epoch, tuning.similar_half_life_s).min(UNIT) as f32;
+        let fading = growth(self.epoch, epoch, tuning.link_half_life_s()).min(UNIT) as f32;
         (self.tuning, self.epoch, self.trending) = (tuning, epoch, OnceLock::new());
-        let (scale, mut is_used) = ((tuning, epoch), vec![false; self.videos.len()]);
-        self.videos.iter_mut().for_each(|it| it.trend = [0; 3]);
+        let videos = &mut self.catalog.videos;
+        let mut is_used = vec![false; videos.len()];
+        videos.iter_mut().for_each(|it| it.trend = [0; 3]);
         for entry in self.users.values().flatten() {
             is_used[entry.slot as usize] = true;
-            entry.count(&mut self.videos, scale, u64::wrapping_add);
+            entry.count_trend(&mut videos[entry.slot as usize], (tuning, epoch), 1);
         }
-        self.likes
-            .values()
-            .flatten()
-            .for_each(|slot| is_used[*slot as usize] = true);
-        self.slots.retain(|_, slot| is_used[*slot as usize]);
-        self.free_slots.clear();
-        for (slot, video) in self.videos.iter_mut().enumerate() {
+        for slot in self.likes.values().flatten() {
+            is_used[*slot as usize] = true;
+        }
+        for slot in 0..is_used.len() as u32 {
+            let video = &mut self.catalog[slot];
             video.links.retain_mut(|(other, strength)| {
                 *strength *= fading;
                 is_used[*other as usize]
             });
-            if !is_used[slot] {
-                video.links = Vec::new();
-                self.free_slots.push(slot);
+            if !is_used[slot as usize] {
+                (video.is_used, video.links) = (false, Vec::new());
+                self.catalog.free_if_unused(slot);
             }
         }
     }
@@ -372,26 +355,17 @@ impl Video {
     }
 }
 
-impl Entry {
-    /// Adds this signal to the trend of its video, or subtracts it.
-    fn count(self, videos: &mut [Video], (tuning, epoch): Scale, step: fn(u64, u64) -> u64) {
-        let factor = match self.signal {
-            _ if !self.has_weight => return,
-            Signal::Skipped => return,
-            Signal::Watched => 1,
-            Signal::Liked => tuning.like_weight,
-        };
-        let counters = videos[self.slot as usize].trend.iter_mut();
-        for (counter, half_life_s) in counters.zip(tuning.half_lives_s) {
-            let weight = (UNIT * growth(self.batch, epoch, half_life_s)) as u64;
-            *counter = step(*counter, weight * factor);
-        }
+/// Keeps the `count` highest scores, in descending order. The higher `key` wins a tie.
+fn keep_best<T>(scored: &mut Vec<(f64, T)>, count: usize, key: impl Fn(&T) -> u64) {
+    let order = |one: &(f64, T), other: &(f64, T)| {
+        let by_score = other.0.total_cmp(&one.0);
+        by_score.then_with(|| key(&other.1).cmp(&key(&one.1)))
+    };
+    if scored.len() > count {
+        scored.select_nth_unstable_by(count, order);
+        scored.truncate(count);
     }
-}
-
-fn position(entries: &[Entry], slot: u32, signal: Signal) -> Option<usize> {
-    let is_same = |it: &Entry| it.slot == slot && it.signal == signal;
-    entries.iter().rposition(is_same)
+    scored.sort_unstable_by(order);
 }
 
 /// Returns the weight of a signal at `time`, relative to one at `epoch`.

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 
 use harness::rng::Rng;
 use index::Index as _;
-use index::feed::{FeedIndex, VideoSet};
+use index::feed::{Description, FeedIndex, Reason, Request, VideoSet, Viewer};
 use model::cluster::setting::{ChangeSettings, SettingEdit};
 use model::engine::command::{Command, Operation, RequestId};
 use model::engine::memory::Memory;
@@ -11,6 +11,14 @@ use model::engine::sweep::Sweep;
 use model::id::{UserId, VideoId};
 use model::time::{self, Timestamp};
 use model::video::viewing::{self, Group, RecordViews, Signal};
+
+const SIGNALS: [Signal; 5] = [
+    Signal::Skipped,
+    Signal::Watched,
+    Signal::Liked,
+    Signal::LeftEarly,
+    Signal::Repeated,
+];
 
 fn set(name: &str, value: &str) -> Operation {
     let (name, value, seen) = (name.to_owned(), value.to_owned(), 0);
@@ -23,7 +31,7 @@ fn set(name: &str, value: &str) -> Operation {
 }
 
 #[test]
-fn a_rebuilt_index_has_the_same_trend_after_repeats_expiry_and_new_settings() {
+fn a_rebuilt_index_has_the_same_ranks_after_repeats_expiry_and_new_settings() {
     let (mut rng, mut state) = (Rng::new(harness::tier::seed()), Memory::default());
     let mut followed = FeedIndex::build(&state).unwrap();
     // The latest batch of each view that has not expired.
@@ -31,7 +39,7 @@ fn a_rebuilt_index_has_the_same_trend_after_repeats_expiry_and_new_settings() {
     for step in 0..2_000_u64 {
         // The popular videos change, so that their slots are freed and reused.
         let (user, video) = (UserId(rng.below(9)), VideoId(step / 50 + rng.below(6)));
-        let signal = [Signal::Watched, Signal::Skipped, Signal::Liked][rng.index(3)];
+        let signal = SIGNALS[rng.index(SIGNALS.len())];
         let groups = vec![Group::new(user, 0, vec![(video, signal)])];
         let operation = match step {
             0 => model::engine::level::raise(model::engine::level::LATEST),
@@ -45,7 +53,7 @@ fn a_rebuilt_index_has_the_same_trend_after_repeats_expiry_and_new_settings() {
             }
             .into(),
         };
-        let is_view = operation.name() == "RecordViews" && signal == Signal::Watched;
+        let is_view = matches!(operation, Operation::RecordViews(_)) && signal.is_view();
         let command = Command {
             request: RequestId(u128::from(step).to_be_bytes()),
             issued: time::request_time(&state).unwrap(),
@@ -56,8 +64,14 @@ fn a_rebuilt_index_has_the_same_trend_after_repeats_expiry_and_new_settings() {
         let outcome = model::engine::apply::apply(&state, command).unwrap();
         state.commit(outcome.changes);
         followed.update(&state, &outcome.events).unwrap();
-        let trend = |index: &FeedIndex| index.rank(None, &VideoSet::new());
-        assert_eq!(trend(&followed), trend(&FeedIndex::build(&state).unwrap()));
+        let rebuilt = FeedIndex::build(&state).unwrap();
+        assert!(followed.trending().eq(rebuilt.trending()));
+        let videos = Vec::from_iter(rebuilt.trending());
+        followed.refresh(time::last_stamp(&state).unwrap());
+        assert_eq!(
+            followed.scores(None, &videos),
+            rebuilt.scores(None, &videos)
+        );
 
         let progress = viewing::progress(&state).unwrap();
         stored.retain(|_, batch| *batch > progress.expired);
@@ -79,4 +93,87 @@ fn clearing_the_history_does_not_lift_the_limit_per_user() {
         index.add(Timestamp(generation.into()), &[group]);
     }
     assert_eq!(stored, 10_000);
+}
+
+/// Returns an index of the videos from 1 to `count`, one per second, each with its author and hashtag.
+fn site(count: u64, topics: impl Fn(u64) -> (u64, u64)) -> FeedIndex {
+    let mut index = FeedIndex::build(&Memory::default()).expect("memory can be read");
+    for video in 1..=count {
+        let tag = topics(video).1.to_string();
+        let description = Description {
+            author: UserId(topics(video).0),
+            published: Timestamp(1_000 * video),
+            duration_ms: 30_000,
+            tags: vec![&tag],
+            is_listed: true,
+        };
+        index.publish(VideoId(video), &description);
+    }
+    index.refresh(Timestamp(0));
+    index
+}
+
+fn page(index: &FeedIndex, viewer: Option<&Viewer>, seed: u64) -> Vec<(u64, Reason)> {
+    let (skip, shown, limit) = (&VideoSet::new(), &[], 10);
+    let ranked = index.recommend(Request {
+        viewer,
+        skip,
+        shown,
+        limit,
+        seed,
+    });
+    assert!(ranked.len() < 500);
+    ranked[..limit].iter().map(|it| (it.0.0, it.1)).collect()
+}
+
+#[test]
+fn fifty_uploads_get_no_more_exposure_than_one() {
+    let index = site(70, |video| (video.min(21), video));
+    let pages = Vec::from_iter((0..400).map(|seed| page(&index, None, seed)));
+    assert!(
+        pages
+            .iter()
+            .all(|it| it[0] == (70, Reason::Latest) && it[4].1 == Reason::New)
+    );
+    let shown = || pages.iter().flatten().map(|it| it.0);
+    assert!(shown().filter(|video| *video > 20).count() < 480);
+    assert!((1..=20).all(|video| shown().any(|it| it == video)));
+}
+
+#[test]
+fn lasting_signals_reach_videos_far_from_the_best() {
+    let index = site(2_000, |video| (video, (video - 1) / 2));
+    let (preferences, recent) = Default::default();
+    let (user, liked, followed) = (UserId(9_999), vec![VideoId(1)], vec![UserId(7)]);
+    let mut viewer = Viewer {
+        user,
+        preferences,
+        recent,
+        liked,
+        followed,
+    };
+    viewer.preferences.dismissed.push(VideoId(1_999));
+    let page = page(&index, Some(&viewer), 1);
+    assert!(
+        page.contains(&(2, Reason::Similar(VideoId(1)))) && page.contains(&(7, Reason::Following))
+    );
+    assert!(page.iter().all(|it| it.0 != 2_000), "{page:?}");
+}
+
+#[test]
+fn a_repeat_does_not_become_a_skip_when_the_long_view_expires() {
+    let mut index = site(2, |video| (video, video));
+    let score = |index: &mut FeedIndex| {
+        index.refresh(Timestamp(0));
+        index.scores(None, &[VideoId(1)])
+    };
+    let unwatched = score(&mut index);
+    for (batch, video) in [(1, 1), (2, 2), (3, 1)] {
+        let mut group = Group::new(UserId(9), 0, vec![(VideoId(video), Signal::Watched)]);
+        index.retain_new(&mut group);
+        index.add(Timestamp(batch), &[group]);
+    }
+    assert!(score(&mut index) > unwatched);
+    index.expire(Timestamp(2));
+    assert_eq!(score(&mut index), unwatched);
 }

@@ -11,4 +11,5 @@ pub mod preload;
 pub mod process;
 pub mod rng;
 pub mod tier;
+pub mod viewers;
 pub mod wait;

@@ -1,284 +1,313 @@
-//! Ranks videos for a viewer: (taste ÷ best taste + trend weight) × trend.
-use hashbrown::{HashMap, HashSet};
+//! Ranks a bounded set of candidates by quality + freshness + taste, and arranges a varied page with reserved slots.
+use hashbrown::HashSet;
 use model::id::{UserId, VideoId};
-use model::video::viewing::{Preferences, Signal};
+use smallvec::SmallVec;
 
-use super::topics::Topic;
-use super::{FeedIndex, UNIT, growth};
+use super::catalog::{Catalog, List, Video};
+use super::taste::{Taste, Viewer};
+use super::{FeedIndex, keep_best};
 
-const TRENDING_MAX: usize = 1_000;
-/// The number of videos that one query sorts by their score.
-const RANKED_MAX: usize = 200;
-/// The number of other videos between two trending ones of the same author.
-const AUTHOR_GAP: usize = 3;
-/// Taste derives from this many of the latest watched videos, and as many liked and dismissed ones. It also limits the
-/// topics of a taste, and the videos of each.
-pub const SOURCES_MAX: usize = 16;
-/// What the best match through topics adds to a taste, if that through links adds 1.
-const TOPIC_WEIGHT: f64 = 0.5;
-/// The weight of a source relative to the next later one.
-const SOURCE_FADING: f64 = 0.9;
+/// A ranking with fewer videos has all that the index can offer.
+pub const CANDIDATES_MIN: usize = 40;
+/// The most of the site's best videos that are scored to find that many varied ones.
+const BEST_MAX: usize = 400;
+/// Further candidates are the best videos of the viewer's favourite topics, and the most strongly linked ones.
+const TOPICS_MAX: usize = 8;
+const LINKED_MAX: usize = 24;
+/// A video with a lower taste gets no trial from this viewer, and is not moved up for variety.
+const DISLIKED: f64 = -0.05;
+/// What a video loses if its author has one of the previous [`AUTHOR_WINDOW`]. It outweighs freshness.
+const AUTHOR_PENALTY: f64 = 0.04;
+const AUTHOR_WINDOW: usize = 9;
+/// A reserved slot tries this many authors, and examines this many entries of a list.
+const TRIES: usize = 6;
+const SCANNED_MAX: usize = 100;
+/// Half of the first trials go to this many authors who began theirs last, so that a backlog delays nobody's start.
+const LATEST_AUTHORS: usize = 8;
+/// A second trial takes one in this many of its turns, until the video recovers.
+const RETRY_TURNS: usize = 8;
 
 pub type VideoSet = HashSet<VideoId>;
 
 /// Why a video is recommended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
-    /// Those who watched this other video also watched it, or both have an author or a hashtag in common.
+    /// The viewer liked this other video or gave it a long view. Both have viewers, an author or a hashtag in common.
     Similar(VideoId),
+    /// It gets more long views than is usual for its length.
     Trending,
+    /// It is in a trial.
     New,
     Following,
+    /// Neither its quality nor the viewer's taste recommends it.
     Latest,
     /// The viewer has seen all other videos, too.
     Seen,
 }
 
-/// The user for whom videos are ranked.
-#[derive(Clone, Debug)]
-pub struct Viewer {
-    pub user: UserId,
-    pub preferences: Preferences,
-    /// Signals that the index may not have yet, oldest first.
-    pub recent: Vec<(VideoId, Signal)>,
-    /// The latest likes and follows, latest first. Unlike signals, they do not expire.
-    pub liked: Vec<VideoId>,
-    pub followed: Vec<UserId>,
+/// A request for a page of the for-you feed.
+#[derive(Clone, Copy, Debug)]
+pub struct Request<'a> {
+    pub viewer: Option<&'a Viewer>,
+    /// The videos to omit.
+    pub skip: &'a VideoSet,
+    /// The videos of the previous pages, in order.
+    pub shown: &'a [VideoId],
+    pub limit: usize,
+    /// Determines the random choices.
+    pub seed: u64,
 }
 
-impl Viewer {
-    /// Returns the first of `latest` with falling weights, and the latest dismissed videos with negative ones.
-    fn sources(&self, latest: impl Iterator<Item = VideoId>) -> Vec<(VideoId, f64)> {
-        let weights = |first| {
-            std::iter::successors(Some(first), |it| Some(it * SOURCE_FADING)).take(SOURCES_MAX)
-        };
-        let dismissed = &self.preferences.dismissed;
-        let wanted = latest
-            .filter(|it| !dismissed.contains(it))
-            .zip(weights(1.0));
-        wanted
-            .chain(dismissed.iter().rev().copied().zip(weights(-1.0)))
-            .collect()
-    }
+#[derive(Clone, Copy)]
+struct Candidate<'a> {
+    video: &'a Video,
+    reason: Reason,
+    is_disliked: bool,
 }
 
-/// How well a video matches a taste in one respect, and the reason that contributes most.
-#[derive(Clone, Copy, Default)]
-struct Match {
-    sum: f64,
-    strongest: (f64, Option<Reason>),
-}
+type Scored<'a> = (f64, Candidate<'a>);
 
-/// By video: its match through links, and through topics.
-type Matches = HashMap<VideoId, [Match; 2]>;
-
-impl Match {
-    fn add(&mut self, part: f64, reason: Reason) {
-        self.sum += part;
-        if part > self.strongest.0 {
-            self.strongest = (part, Some(reason));
-        }
-    }
+struct Page<'a> {
+    index: &'a FeedIndex,
+    request: Request<'a>,
+    taste: Taste,
+    /// The end of the previous page, and then this one.
+    placed: Vec<&'a Video>,
 }
 
 impl FeedIndex {
-    /// Returns the videos that the viewer has seen and that are not in `skip`, most recently seen first, and adds them
-    /// to `skip`.
-    pub fn seen(&self, viewer: &Viewer, skip: &mut VideoSet) -> Vec<VideoId> {
-        self.signals(viewer)
-            .map(|it| it.0)
-            .filter(|it| skip.insert(*it))
-            .collect()
-    }
-
-    /// Returns the best 200 videos that are not in `skip`; without a viewer, by their trend. All trending videos
-    /// follow unfiltered, in case many are hidden.
-    pub fn rank(&self, viewer: Option<&Viewer>, skip: &VideoSet) -> Vec<(VideoId, Reason)> {
-        let mut matches = Matches::new();
-        if let Some(viewer) = viewer.filter(|it| !it.preferences.is_unpersonalized) {
-            self.match_links(viewer, &mut matches);
-            self.match_topics(viewer, skip, &mut matches);
-            matches.retain(|video, _| !skip.contains(video));
-        }
-        let best = |part: usize| {
-            matches
-                .values()
-                .map(|it| it[part].sum.abs())
-                .fold(f64::MIN_POSITIVE, f64::max)
+    /// Returns a page of `request.limit` videos, and then the other candidates by their score, to replace those that
+    /// the viewer may not see. The viewer's own videos are omitted.
+    #[must_use]
+    pub fn recommend(&self, request: Request<'_>) -> Vec<(VideoId, Reason)> {
+        let previous = &request.shown[request.shown.len().saturating_sub(AUTHOR_WINDOW)..];
+        let mut placed = Vec::with_capacity(previous.len() + request.limit);
+        placed.extend(previous.iter().filter_map(|it| self.catalog.get(*it)));
+        let mut page = Page {
+            index: self,
+            request,
+            taste: self.taste(request.viewer),
+            placed,
         };
-        let (best, factors) = ([best(0), best(1) / TOPIC_WEIGHT], self.factors());
-        let base = self.tuning.trend_percent as f64 / 100.0;
-        let half_view: f64 = self
-            .tuning
-            .half_lives_s
-            .iter()
-            .map(|it| UNIT / 2.0 / *it as f64)
-            .sum();
-        let mut scored = Vec::with_capacity(matches.len() + 2 * self.trending().len());
-        for (&video, found @ [links, topics]) in &matches {
-            let trend = self
-                .slots
-                .get(&video)
-                .map_or(0.0, |slot| self.trend(*slot, factors));
-            // A topic can recommend a video that nobody has watched.
-            let trend = trend + if topics.sum > 0.0 { half_view } else { 0.0 };
-            // The opposite of the taste is ranked low, but stays ahead of videos without any views.
-            let score =
-                (links.sum / best[0] + topics.sum / best[1] + base).max(base / 100.0) * trend;
-            let reason = found
-                .iter()
-                .find(|it| it.sum > 0.0)
-                .and_then(|it| it.strongest.1);
-            scored.extend(
-                (score > 0.0).then_some((score, (video, reason.unwrap_or(Reason::Trending)))),
-            );
-        }
-        let is_open = |video| !matches.contains_key(&video) && !skip.contains(&video);
-        let entry = |it: &(f64, (u32, VideoId))| (base * it.0, (it.1.1, Reason::Trending));
-        let trending = self
-            .trending()
-            .iter()
-            .filter(|it| is_open(it.1.1))
-            .map(entry);
-        scored.extend(trending.take(RANKED_MAX));
-        if !matches.is_empty() {
-            keep_best(&mut scored, RANKED_MAX, |it| it.0);
-        }
-        scored.extend(self.trending().iter().map(entry));
-        scored.into_iter().map(|it| it.1).collect()
-    }
-
-    /// Returns the viewer's signals, latest first.
-    fn signals(&self, viewer: &Viewer) -> impl Iterator<Item = (VideoId, Signal)> {
-        let entries = self.users.get(&viewer.user).into_iter().flatten();
-        let stored = entries.filter(|it| it.generation == viewer.preferences.generation);
-        let stored = stored.map(|it| (self.id(it.slot), it.signal));
-        stored.chain(viewer.recent.iter().copied()).rev()
-    }
-
-    fn match_links(&self, viewer: &Viewer, matches: &mut Matches) {
-        let watched = self
-            .signals(viewer)
-            .filter(|it| it.1 == Signal::Watched)
-            .map(|it| it.0);
-        let mut sources = viewer.sources(watched);
-        let recent = sources.len();
-        for liked in viewer.sources(viewer.liked.iter().copied()) {
-            if sources[..recent].iter().all(|it| it.0 != liked.0) {
-                sources.push(liked);
-            }
-        }
-        for (source, weight) in sources {
-            let Some(&slot) = self.slots.get(&source) else {
-                continue;
+        let mut rest = page.candidates();
+        let mut ranked = Vec::with_capacity(request.limit + rest.len());
+        for position in (request.shown.len() as u64 + 1..).take(request.limit) {
+            let Some((video, reason)) = page.reserved(position).or_else(|| page.best(&rest)) else {
+                break;
             };
-            let links = &self.videos[slot as usize].links;
-            let squares = links.iter().map(|it| f64::from(it.1).powi(2));
-            let length = squares.sum::<f64>().sqrt();
-            for &(other, strength) in links.iter().filter(|it| it.1 > 0.0) {
-                let part = weight * f64::from(strength) / length;
-                matches.entry(self.id(other)).or_default()[0].add(part, Reason::Similar(source));
+            if let Some(at) = rest.iter().position(|it| it.1.video.id == video.id) {
+                rest.remove(at);
             }
+            page.placed.push(video);
+            ranked.push((video.id, reason));
         }
+        ranked.extend(rest.iter().map(|it| (it.1.video.id, it.1.reason)));
+        ranked
     }
 
-    /// Matches the newest videos with the authors and hashtags of the viewer's likes, and those of followed users.
-    fn match_topics(&self, viewer: &Viewer, skip: &VideoSet, matches: &mut Matches) {
-        let mut interests =
-            HashMap::<Topic, Match>::with_capacity(SOURCES_MAX + viewer.followed.len());
-        for user in &viewer.followed {
-            interests
-                .entry(Topic::Author(*user))
-                .or_default()
-                .add(1.0, Reason::Following);
-        }
-        for (source, weight) in viewer.sources(viewer.liked.iter().copied()) {
-            for topic in self.topics.of(source) {
-                interests
-                    .entry(*topic)
-                    .or_default()
-                    .add(weight, Reason::Similar(source));
-            }
-        }
-        let weighted = interests.into_iter().filter_map(|(topic, interest)| {
-            let videos = self.topics.videos(topic);
-            let weight = interest.sum * self.topics.rarity(videos.len());
-            Some((
-                weight.abs(),
-                (*videos.last()?, topic, weight, interest.strongest.1),
-            ))
-        });
-        let mut weighted: Vec<_> = weighted.collect();
-        // The map's order must not decide a tie.
-        weighted.sort_unstable_by(|one, other| {
-            other
-                .0
-                .total_cmp(&one.0)
-                .then((other.1.0, other.1.1).cmp(&(one.1.0, one.1.1)))
-        });
-        for (_, (_, topic, weight, reason)) in weighted.into_iter().take(SOURCES_MAX) {
-            let newest = self.topics.videos(topic).iter().rev().take(RANKED_MAX);
-            for video in newest.filter(|it| !skip.contains(*it)).take(SOURCES_MAX) {
-                matches.entry(*video).or_default()[1]
-                    .add(weight, reason.unwrap_or(Reason::Trending));
-            }
-        }
-    }
-
-    fn trending(&self) -> &[(f64, (u32, VideoId))] {
-        self.trending.get_or_init(|| {
-            let (factors, slots) = (self.factors(), (0..).take(self.videos.len()));
-            let scored = slots.map(|slot| (self.trend(slot, factors), (slot, self.id(slot))));
-            let mut scored: Vec<_> = scored.filter(|it| it.0 > 0.0).collect();
-            keep_best(&mut scored, TRENDING_MAX, |it| it.1);
-            self.spread_authors(&mut scored);
-            scored
-        })
-    }
-
-    /// Defers videos until their author has none among the previous [`AUTHOR_GAP`], as long as other authors remain.
-    fn spread_authors(&self, ranked: &mut [(f64, (u32, VideoId))]) {
-        let author = |it: &(f64, (u32, VideoId))| self.videos[it.1.0 as usize].author;
-        for index in 1..ranked.len().min(RANKED_MAX) {
-            let (before, rest) = ranked.split_at_mut(index);
-            let first_with_gap = |gap| {
-                rest.iter().position(|it| {
-                    author(it) == super::UNKNOWN
-                        || before
-                            .iter()
-                            .rev()
-                            .take(gap)
-                            .all(|other| author(other) != author(it))
-                })
-            };
-            let Some(next) = (1..=AUTHOR_GAP).rev().find_map(first_with_gap) else {
-                return;
-            };
-            rest[..=next].rotate_right(1);
-        }
-    }
-
-    /// Returns what converts each counter to a rate of views at the time of the last batch.
-    fn factors(&self) -> [f64; 3] {
-        let factor = |half_life_s| growth(self.epoch, self.last, half_life_s) / half_life_s as f64;
-        self.tuning.half_lives_s.map(factor)
-    }
-
-    fn trend(&self, slot: u32, factors: [f64; 3]) -> f64 {
-        let counters = self.videos[slot as usize].trend.into_iter().zip(factors);
-        counters.map(|(count, factor)| count as f64 * factor).sum()
+    /// Returns the scores by which [`Self::recommend`] sorts these videos; 0 for one that is not indexed.
+    #[must_use]
+    pub fn scores(&self, viewer: Option<&Viewer>, videos: &[VideoId]) -> Vec<f64> {
+        let (catalog, taste) = (&self.catalog, self.taste(viewer));
+        let slots = videos.iter().map(|it| catalog.find(*it));
+        slots
+            .map(|it| it.map_or(0.0, |slot| score(catalog, &taste, slot).0))
+            .collect()
     }
 }
 
-/// Keeps the `count` highest scores, in descending order. The newer video wins a tie.
-fn keep_best<T>(scored: &mut Vec<(f64, T)>, count: usize, id: impl Fn(&T) -> VideoId) {
-    let order = |one: &(f64, T), other: &(f64, T)| {
-        let by_score = other.0.total_cmp(&one.0);
-        by_score.then_with(|| id(&other.1).cmp(&id(&one.1)))
-    };
-    if scored.len() > count {
-        scored.select_nth_unstable_by(count, order);
-        scored.truncate(count);
+impl<'a> Page<'a> {
+    /// Returns the candidates, best first.
+    fn candidates(&self) -> Vec<Scored<'a>> {
+        let (catalog, Request { limit, seed, .. }) = (&self.index.catalog, self.request);
+        let best_of = |list| catalog.list(list).filter_map(|it| self.candidate(it));
+        let mut missing = CANDIDATES_MIN.max(limit);
+        let mut found = Vec::<Scored<'a>>::with_capacity(4 * missing);
+        for next @ (_, Candidate { video, .. }) in best_of(List::ALL).take(BEST_MAX) {
+            let is_alike = |(_, last): &Scored<'_>| {
+                video.is_by(last.video.author) || share_tag(video, last.video, last.video)
+            };
+            missing -= usize::from(!next.1.is_disliked && !found.last().is_some_and(is_alike));
+            found.push(next);
+            if missing == 0 {
+                break;
+            }
+        }
+        // Otherwise, all videos are candidates already.
+        if missing == 0 || found.len() == BEST_MAX {
+            let topics = self
+                .taste
+                .topics
+                .iter()
+                .map(|(topic, it)| (it.affinity, *topic));
+            let mut topics = Vec::from_iter(topics.filter(|it| it.0 > 0.0));
+            // Followed authors often tie.
+            keep_best(&mut topics, TOPICS_MAX, |it| it.0.wrapping_mul(seed | 1));
+            for (rank, (_, topic)) in topics.into_iter().enumerate() {
+                found.extend(best_of(topic).take(2 + 2 * limit / (rank + 2)));
+            }
+            let linked = self
+                .taste
+                .links
+                .iter()
+                .map(|(slot, it)| (it.0, catalog[*slot].id));
+            let mut linked = Vec::from_iter(linked.filter(|it| !self.request.skip.contains(&it.1)));
+            keep_best(&mut linked, LINKED_MAX, |it| it.0);
+            found.extend(linked.iter().filter_map(|it| self.candidate(it.1)));
+        }
+        keep_best(&mut found, usize::MAX, |it| it.video.id.0);
+        found.dedup_by_key(|it| it.1.video.id);
+        found
     }
-    scored.sort_unstable_by(order);
+
+    fn candidate(&self, id: VideoId) -> Option<Scored<'a>> {
+        if self.request.skip.contains(&id) {
+            return None;
+        }
+        let catalog = &self.index.catalog;
+        let slot = catalog.find(id)?;
+        let is_own = self
+            .request
+            .viewer
+            .is_some_and(|it| catalog[slot].is_by(it.user));
+        (catalog[slot].is_listed && !is_own).then(|| score(catalog, &self.taste, slot))
+    }
+
+    /// Returns the best of the sorted candidates that keeps the page varied, as far as there is one.
+    fn best(&self, rest: &[Scored<'a>]) -> Option<(&'a Video, Reason)> {
+        let window = &self.placed[self.placed.len().saturating_sub(AUTHOR_WINDOW)..];
+        let is_varied = |it: &&Scored<'_>| !self.repeats_author(it.1.video);
+        let mut rest_varied = rest.iter().filter(is_varied).peekable();
+        let first = rest_varied.peek().copied().or(rest.first())?;
+        let mut allowed = rest_varied.filter(|it| {
+            (first.1.is_disliked || !it.1.is_disliked) && !self.repeats_tag(it.1.video)
+        });
+        let best = allowed.next().unwrap_or(first);
+        let close = allowed.take_while(|it| it.0 > best.0 - AUTHOR_PENALTY);
+        let is_other = |it: &&Scored<'_>| !window.iter().any(|old| old.is_by(it.1.video.author));
+        let (_, chosen) = std::iter::once(best)
+            .chain(close)
+            .find(is_other)
+            .unwrap_or(best);
+        Some((chosen.video, chosen.reason))
+    }
+
+    fn repeats_author(&self, video: &Video) -> bool {
+        self.placed.last().is_some_and(|it| it.is_by(video.author))
+    }
+
+    fn repeats_tag(&self, video: &Video) -> bool {
+        matches!(self.placed[..], [.., one, other] if share_tag(video, one, other))
+    }
+
+    /// Fills the slot at this position, counted from 1, if it is reserved.
+    fn reserved(&mut self, position: u64) -> Option<(&'a Video, Reason)> {
+        // With the default shares: the 5th of 10 videos is new, and the 3rd of 5 is by a followed user.
+        let is_slot = |percent, offset| (position + offset) * percent % 100 < percent;
+        if is_slot(self.index.tuning.new_percent, 5)
+            && let Some(video) = self.second_trial().or_else(|| self.first_trial())
+        {
+            return Some((video, Reason::New));
+        }
+        let viewer = self.request.viewer?;
+        if !is_slot(self.index.tuning.following_percent, 2) {
+            return None;
+        }
+        (0..TRIES).find_map(|_| {
+            let author = self.draw(&viewer.followed)?;
+            let found = self.for_slot(self.index.newest_by(author)?)?;
+            Some((found.video, Reason::Following))
+        })
+    }
+
+    /// Draws an author, so that more uploads get no more exposure.
+    fn first_trial(&mut self) -> Option<&'a Video> {
+        let catalog = &self.index.catalog;
+        let all = &catalog.trial_authors[..];
+        let latest = &all[all.len().saturating_sub(LATEST_AUTHORS)..];
+        (0..TRIES).find_map(|_| {
+            let authors = [all, latest][self.below(2)];
+            let list = List::first_trials(self.draw(authors)?);
+            catalog
+                .list(list)
+                .take(SCANNED_MAX)
+                .find_map(|it| self.for_trial(it))
+        })
+    }
+
+    /// Offers every other slot to the newest videos that began badly, one of each author.
+    fn second_trial(&mut self) -> Option<&'a Video> {
+        if self.below(2) == 0 {
+            return None;
+        }
+        let (catalog, mut authors) = (&self.index.catalog, SmallVec::<[UserId; 16]>::new());
+        for id in catalog.list(List::SECOND_TRIALS).take(SCANNED_MAX) {
+            if let Some(video) = self
+                .for_trial(id)
+                .filter(|it| !authors.contains(&it.author))
+            {
+                if video.outcomes.is_recovering() || self.below(RETRY_TURNS) == 0 {
+                    return Some(video);
+                }
+                authors.push(video.author);
+            }
+        }
+        None
+    }
+
+    fn for_trial(&self, id: VideoId) -> Option<&'a Video> {
+        self.for_slot(id)
+            .filter(|it| !it.is_disliked)
+            .map(|it| it.video)
+    }
+
+    fn for_slot(&self, id: VideoId) -> Option<Candidate<'a>> {
+        let (_, found) = self.candidate(id)?;
+        let fits = self.index.catalog.is_new(found.video)
+            && !self.repeats_author(found.video)
+            && (!self.repeats_tag(found.video) || self.is_uniform())
+            && self.placed.iter().all(|it| it.id != id);
+        fits.then_some(found)
+    }
+
+    /// Returns whether the last three videos share a hashtag, as on a site where all videos have it.
+    fn is_uniform(&self) -> bool {
+        matches!(self.placed[..], [.., first, second, third] if share_tag(first, second, third))
+    }
+
+    fn draw(&mut self, from: &[UserId]) -> Option<UserId> {
+        from.get(self.below(from.len())).copied()
+    }
+
+    /// Returns a random number below `end`, or 0. The generator is Knuth's, from MMIX.
+    fn below(&mut self, end: usize) -> usize {
+        let state = &mut self.request.seed;
+        *state = state
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
+        (((*state >> 32) * end as u64) >> 32) as usize
+    }
+}
+
+fn score<'a>(catalog: &'a Catalog, taste: &Taste, slot: u32) -> Scored<'a> {
+    let video = &catalog[slot];
+    let (quality, (affinity, reason)) = (catalog.quality(video), taste.of(catalog, slot));
+    let reason = match reason {
+        Some(reason) if affinity > quality.max(0.0) / 2.0 => reason,
+        _ if quality > 0.0 => Reason::Trending,
+        _ => Reason::Latest,
+    };
+    let candidate = Candidate {
+        video,
+        reason,
+        is_disliked: affinity < DISLIKED,
+    };
+    (quality + catalog.freshness(video) + affinity, candidate)
+}
+
+fn share_tag(first: &Video, second: &Video, third: &Video) -> bool {
+    first
+        .tags
+        .iter()
+        .any(|it| second.tags.contains(it) && third.tags.contains(it))
 }

@@ -4,15 +4,20 @@ use std::sync::OnceLock;
 use model::engine::event::Event;
 use model::engine::key;
 use model::engine::read::Read as _;
+use model::engine::record;
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::{SLOT_BITS, UserId, VideoId};
-use model::privacy::visibility::UserState;
+use model::privacy::visibility::{self, Context, Labels, UserState, Viewpoint};
 use model::social::marks;
+use model::time;
+use model::video::details;
+use model::video::media::Status;
 use model::video::viewing::{self, Group};
 
-use super::{FeedIndex, LINKED, Tuning, UNKNOWN, topics};
-use crate::Index;
+use super::entry::WEIGHT;
+use super::{Description, FeedIndex, LINKED, Tuning, catalog};
+use crate::{Index, search};
 
 impl Index for FeedIndex {
     fn build(view: &impl View) -> Result<Self, Fault> {
@@ -27,11 +32,12 @@ impl Index for FeedIndex {
         }
         let count = view.read(&key::Watermarks {})?.unwrap_or_default().videos;
         let id = |key: &key::VideoById| key.video.0;
-        let start = crate::newest::start(view, count, topics::VIDEOS_MAX as u64, id)?;
+        let start = crate::newest::start(view, count, catalog::NEWEST_MAX as u64, id)?;
         let after = VideoId((start << SLOT_BITS).saturating_sub(1));
         for entry in model::video::records(view, after) {
             let (video, record) = entry?;
-            index.topics.set(view, video, &record)?;
+            index.catalog.push_newest(video);
+            index.describe(view, video, &record)?;
         }
         index.update(view, &[Event::ViewsChanged])?;
         Ok(index)
@@ -43,6 +49,7 @@ impl Index for FeedIndex {
             .try_for_each(|event| self.follow(view, event))?;
         let is_relevant = |it| matches!(it, &Event::ViewsChanged | &Event::SettingsChanged);
         if !events.iter().any(is_relevant) {
+            self.catalog.sort_changed();
             return Ok(());
         }
         let progress = viewing::progress(view)?;
@@ -64,6 +71,7 @@ impl Index for FeedIndex {
         self.expire(progress.expired);
         let done = progress.counted.max(progress.expired);
         self.uncounted.retain(|(batch, _)| *batch > done);
+        self.refresh(time::last_stamp(view)?);
         Ok(())
     }
 
@@ -83,11 +91,12 @@ impl FeedIndex {
         match *event {
             Event::VideoPublished { video, author } => {
                 self.newest.insert(author, video);
-                self.read_topics(view, video)
+                self.catalog.push_newest(video);
+                self.read_video(view, video)
             }
             Event::VideoEdited { video }
             | Event::DetailsEdited { video }
-            | Event::VideoAccessChanged { video, .. } => self.read_topics(view, video),
+            | Event::VideoAccessChanged { video, .. } => self.read_video(view, video),
             Event::Reposted { user, position } => {
                 let bound = self.reposts.entry(user).or_default();
                 *bound = position.max(*bound);
@@ -100,26 +109,67 @@ impl FeedIndex {
             {
                 self.read_likes(view, user)
             }
-            Event::StandingChanged { user, .. } if self.users.contains_key(&user) => {
-                self.read_standing(view, user)
+            Event::StandingChanged { user, old, new } => {
+                if (old.state, old.privacy.is_private) != (new.state, new.privacy.is_private) {
+                    for entry in view.list::<key::PublishedBy>(user, None) {
+                        self.read_video(view, entry?.0.video.0)?;
+                    }
+                }
+                match self.users.contains_key(&user) {
+                    true => self.read_standing(view, user),
+                    false => Ok(()),
+                }
             }
             _ => Ok(()),
         }
     }
 
-    fn read_topics(&mut self, view: &impl View, video: VideoId) -> Result<(), Fault> {
-        let record = model::video::record(view, video)?;
-        record.map_or(Ok(()), |record| self.topics.set(view, video, &record))
+    /// Updates a video if it is indexed.
+    fn read_video(&mut self, view: &impl View, video: VideoId) -> Result<(), Fault> {
+        if self.catalog.find(video).is_some()
+            && let Some(record) = model::video::record(view, video)?
+        {
+            self.describe(view, video, &record)?;
+        }
+        Ok(())
+    }
+
+    fn describe(
+        &mut self,
+        view: &impl View,
+        video: VideoId,
+        record: &record::Video,
+    ) -> Result<(), Fault> {
+        let (author, media) = (
+            visibility::standing(view, record.author)?,
+            record.media.as_ref(),
+        );
+        let context = Context::Feed(Labels::default());
+        // A video that nobody can see would never end its trial.
+        let is_listed = Viewpoint::default().sees_video(&record.access, &author, context)
+            && media.is_none_or(|it| it.status == Status::Ready);
+        let text = details::get(view, video)?.description;
+        let tags = is_listed.then(|| search::video_tags(&record.title, &text));
+        let description = Description {
+            author: record.author,
+            published: record.published,
+            duration_ms: media.map_or(0, |it| it.original.duration_ms),
+            tags: tags.unwrap_or_default(),
+            is_listed,
+        };
+        self.catalog.describe(video, &description);
+        Ok(())
     }
 
     fn read_likes(&mut self, view: &impl View, user: UserId) -> Result<(), Fault> {
         let cleared = viewing::preferences(view, user)?.cleared;
         let latest = marks::latest::<key::FavoriteBy>(view, user, cleared, LINKED)?;
+        latest.iter().try_for_each(|it| self.hold(view, *it))?;
         self.set_likes(user, &latest);
-        latest.iter().try_for_each(|it| self.read_author(view, *it))
+        Ok(())
     }
 
-    /// Reads the standing and the likes of a new user, and the authors of new videos.
+    /// Reads the standing and the likes of a new user, and the videos that are not indexed.
     fn read_owners(&mut self, view: &impl View, group: &Group) -> Result<(), Fault> {
         if !self.users.contains_key(&group.user) {
             self.read_standing(view, group.user)?;
@@ -128,14 +178,13 @@ impl FeedIndex {
         group
             .signals
             .iter()
-            .try_for_each(|it| self.read_author(view, it.0))
+            .try_for_each(|it| self.hold(view, it.0))
     }
 
-    fn read_author(&mut self, view: &impl View, video: VideoId) -> Result<(), Fault> {
-        let slot = self.slot(video) as usize;
-        if self.videos[slot].author == UNKNOWN {
-            self.videos[slot].author =
-                model::video::record(view, video)?.map_or(UNKNOWN, |it| it.author);
+    fn hold(&mut self, view: &impl View, video: VideoId) -> Result<(), Fault> {
+        if self.catalog.find(video).is_none() {
+            self.catalog.hold(video);
+            self.read_video(view, video)?;
         }
         Ok(())
     }
@@ -150,11 +199,11 @@ impl FeedIndex {
             self.excluded.remove(&user)
         };
         if is_changed && let Some(mut entries) = self.users.remove(&user) {
-            self.weigh(user, &entries, u64::wrapping_sub, -1.0);
+            self.weigh(user, &entries, -1);
             for entry in &mut entries {
-                entry.has_weight = self.has_weight(user, entry.slot);
+                entry.flags = (entry.flags & !WEIGHT) | self.weight(user, entry.slot);
             }
-            self.weigh(user, &entries, u64::wrapping_add, 1.0);
+            self.weigh(user, &entries, 1);
             self.users.insert(user, entries);
             self.trending = OnceLock::new();
         }

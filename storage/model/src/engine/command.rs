@@ -295,6 +295,7 @@ commands! {
     108 RegisterIdentity of Register [since V0_10],
     113 RecordPlays of RecordViews [since V0_10],
     138 DecideExtended of Decide [since V0_11],
+    142 RecordImpressions of RecordViews [since V0_11],
 }
 
 impl Operation {

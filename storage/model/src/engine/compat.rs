@@ -233,6 +233,25 @@ impl Form for RecordPlays {
     }
 }
 
+/// A batch with signals that release 0.10.0 cannot decode.
+#[derive(Deserialize)]
+pub(super) struct RecordImpressions(RecordViews, Option<PlayList>);
+
+impl Form for RecordImpressions {
+    type Command = RecordViews;
+
+    fn encode(it: &RecordViews) -> Option<impl Serialize> {
+        let mut signals = it.groups.iter().flat_map(|group| &group.signals);
+        let is_needed = signals.any(|(_, signal)| *signal != signal.before_v0_11());
+        is_needed.then_some((it, &it.plays))
+    }
+
+    fn decode(self) -> RecordViews {
+        let Self(base, plays) = self;
+        RecordViews { plays, ..base }
+    }
+}
+
 /// An [`EditVideo`] that changes only the title. It is converted when it is applied, because its stored fingerprint
 /// differs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -21,6 +21,10 @@ use crate::video::{self, statistics};
 pub const BATCH_MAX: usize = 5_000;
 /// Above this many stored signals, batches expire early. It bounds the memory of the index.
 pub const STORED_MAX: u64 = 5_000_000;
+/// The watch time of a long view, as in the KuaiRand data set.
+pub const LONG_VIEW_MS: u64 = 18_000;
+/// A play is complete if it lacks at most one part in this many, because a player's clock stops before the end.
+const COMPLETE_PARTS: u64 = 50;
 const DISMISSED_MAX: usize = 1_000;
 const RETENTION_MS_MAX: u64 = 30 * 86_400_000;
 
@@ -29,8 +33,13 @@ const RETENTION_MS_MAX: u64 = 30 * 86_400_000;
 pub enum Signal {
     /// Seen, but too briefly to count as a view.
     Skipped,
+    /// A long view: it reached the end of the video or [`LONG_VIEW_MS`]. Before level 12: any view.
     Watched,
     Liked,
+    /// A view that is not long. Since level 12.
+    LeftEarly,
+    /// Seen again, with no better outcome than one that is stored. Since level 12.
+    Repeated,
 }
 
 /// The signals of one user in a batch, oldest first.
@@ -180,6 +189,37 @@ pub(crate) fn clear(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result
 fn store(tx: &mut Transaction<'_, impl View>, progress: Progress) {
     tx.db.put(&key::ViewProgress {}, &progress);
     tx.emit(Event::ViewsChanged);
+}
+
+impl Signal {
+    /// Classifies a play. A view takes `view_ms` or half of the duration, which is `None` if unknown.
+    #[must_use]
+    pub fn of_play(watched_ms: u64, duration_ms: Option<u64>, view_ms: u64) -> Self {
+        let end_ms = duration_ms.filter(|it| *it > 0).unwrap_or(u64::MAX);
+        if watched_ms < duration_ms.map_or(view_ms, |it| view_ms.min(it / 2)) {
+            Self::Skipped
+        } else if watched_ms < LONG_VIEW_MS.min(end_ms - end_ms / COMPLETE_PARTS) {
+            Self::LeftEarly
+        } else {
+            Self::Watched
+        }
+    }
+
+    /// Returns whether it counts in `view_count` and appears in the history.
+    #[must_use]
+    pub fn is_view(self) -> bool {
+        matches!(self, Self::Watched | Self::LeftEarly)
+    }
+
+    /// Returns the signal that is stored in its place before level 12.
+    #[must_use]
+    pub fn before_v0_11(self) -> Self {
+        match self {
+            Self::Skipped | Self::Repeated => Self::Skipped,
+            Self::Watched | Self::LeftEarly => Self::Watched,
+            Self::Liked => Self::Liked,
+        }
+    }
 }
 
 impl Group {

@@ -217,6 +217,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::provider::operations());
     operations.push(crate::abuse::lift_bar());
     operations.push(crate::admin::set_language("de"));
+    operations.push(crate::viewing::record_impressions(VideoId(2)));
     operations
 }
 

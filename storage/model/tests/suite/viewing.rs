@@ -37,6 +37,13 @@ pub(crate) fn record_plays(video: VideoId, user: UserId) -> Operation {
     RecordViews { groups, plays }.into()
 }
 
+pub(crate) fn record_impressions(video: VideoId) -> Operation {
+    let signals = [Signal::LeftEarly, Signal::Repeated].map(|it| (video, it));
+    let groups = vec![Group::new(UserId(999), 0, signals.into())];
+    let plays = Some(plays(video));
+    RecordViews { groups, plays }.into()
+}
+
 pub(crate) fn mute_words() -> Operation {
     let (words, personalize) = (vec!["w".to_owned()], None);
     MuteWords { words, personalize }.into()
@@ -56,6 +63,7 @@ pub(crate) fn operation(word: &str, args: &Args, video: VideoId) -> Option<Opera
     Some(match word {
         "record_views" => record(),
         "record_plays" => record_plays(video, UserId(999)),
+        "record_impressions" => record_impressions(video),
         "mute_words" => mute_words(),
         "count_views" => count(video, args.number("after")?, args.number("until")?),
         "tune_feed" if args.words.is_empty() => TuneFeed::ClearHistory.into(),
@@ -95,4 +103,26 @@ pub(crate) fn records(out: &mut String) {
     line(out, "crate::video::viewing::Progress", &progress);
     line(out, "crate::video::viewing::Batch", &batch.unwrap().1);
     line(out, "crate::video::viewing::Preferences", &preferences);
+}
+
+#[test]
+fn a_long_view_reaches_the_end_or_18_seconds() {
+    for (duration_ms, view_ms, long_ms) in [
+        (Some(5_000), 2_500, 4_900),
+        (Some(120_000), 3_000, 18_000),
+        (None, 3_000, 18_000),
+    ] {
+        let signals = [view_ms - 1, view_ms, long_ms - 1, long_ms]
+            .map(|it| Signal::of_play(it, duration_ms, 3_000));
+        assert_eq!(
+            signals,
+            [
+                Signal::Skipped,
+                Signal::LeftEarly,
+                Signal::LeftEarly,
+                Signal::Watched
+            ]
+        );
+    }
+    assert_eq!(record_impressions(VideoId(1)).level(), level::V0_11);
 }

@@ -11,11 +11,13 @@ impl Client {
         let Some(id) = self.rng.pick(&self.stage.videos).map(u64::to_string) else {
             return;
         };
+        // A skip, a view that ends early, and a long view.
+        let views = [0, 700, 9_000].map(|ms| json!({"video_id": id, "watched_ms": ms}));
         let mut request = Request {
             method: "POST",
             path: "/v1/views".to_owned(),
             token: Some(self.me.token.clone()),
-            body: json!({"views": [{"video_id": id, "watched_ms": 9_000}]}).to_string(),
+            body: json!({"views": views}).to_string(),
         };
         self.send(node, &request).await;
         let mut other = Request {

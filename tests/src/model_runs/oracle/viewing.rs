@@ -45,8 +45,15 @@ impl Oracle {
         let Batches(last, counted) = self.batches;
         let [after, until] = [counted, last].map(|it| Timestamp(it.0 + rng.below(5) / 4));
         let (batches, views) = ((after, until), vec![(video, 1)]);
-        let groups = vec![Group::new(UserId(1), 0, vec![(video, Signal::Watched)])];
-        match rng.below(6) {
+        let choice = rng.index(24);
+        let signal = [
+            Signal::Watched,
+            Signal::Skipped,
+            Signal::LeftEarly,
+            Signal::Repeated,
+        ][choice / 6];
+        let groups = vec![Group::new(UserId(1), 0, vec![(video, signal)])];
+        match choice % 6 {
             0 => RecordViews {
                 groups,
                 plays: None,

@@ -1,0 +1,68 @@
+//! A stored signal, and what it counts for.
+//!
+//! A user may have several signals for one video. Each *role* belongs to the latest signal that can have it. It thus
+//! counts once, and until the last such signal expires.
+use model::time::Timestamp;
+use model::video::viewing::Signal;
+
+use super::catalog::{Catalog, Video};
+use super::{Scale, UNIT, growth};
+
+pub(super) const IMPRESSION: u8 = 1;
+pub(super) const VIEW: u8 = 1 << 1;
+pub(super) const LONG_VIEW: u8 = 1 << 2;
+pub(super) const LIKE: u8 = 1 << 3;
+/// A long view or a like.
+pub(super) const APPROVAL: u8 = 1 << 4;
+/// Not a role: the user is active, and not the video's author.
+pub(super) const WEIGHT: u8 = 1 << 5;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Entry {
+    pub(super) batch: Timestamp,
+    pub(super) slot: u32,
+    pub(super) generation: u16,
+    pub(super) signal: Signal,
+    /// The roles that no later signal has taken, and [`WEIGHT`].
+    pub(super) flags: u8,
+}
+
+pub(super) fn roles(signal: Signal) -> u8 {
+    match signal {
+        Signal::Repeated => 0,
+        Signal::Skipped => IMPRESSION,
+        Signal::LeftEarly => IMPRESSION | VIEW,
+        Signal::Watched => IMPRESSION | VIEW | LONG_VIEW | APPROVAL,
+        Signal::Liked => IMPRESSION | LIKE | APPROVAL,
+    }
+}
+
+impl Entry {
+    pub(super) fn has(self, flags: u8) -> bool {
+        self.flags & flags == flags
+    }
+
+    /// Adds this signal to the counters of its video if `sign` is 1, and subtracts it if that is -1.
+    pub(super) fn count(self, catalog: &mut Catalog, scale: Scale, sign: i32) {
+        catalog.change(self.slot, |video| {
+            video.outcomes.impressions += sign * i32::from(self.has(WEIGHT | IMPRESSION));
+            video.outcomes.long += sign * i32::from(self.has(WEIGHT | APPROVAL));
+            video.outcomes.forget_removed();
+            self.count_trend(video, scale, sign);
+        });
+    }
+
+    pub(super) fn count_trend(self, video: &mut Video, (tuning, epoch): Scale, sign: i32) {
+        let factor = if self.has(WEIGHT | LONG_VIEW) {
+            1
+        } else if self.has(WEIGHT | LIKE) {
+            tuning.like_weight.cast_signed()
+        } else {
+            return;
+        };
+        for (counter, half_life_s) in video.trend.iter_mut().zip(tuning.half_lives_s) {
+            let weight = (UNIT * growth(self.batch, epoch, half_life_s)) as i64;
+            *counter = counter.wrapping_add_signed(weight * factor * i64::from(sign));
+        }
+    }
+}
