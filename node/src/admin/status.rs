@@ -52,11 +52,7 @@ pub(crate) async fn show(
     let status = admin.replica.status();
     let standing = if_readable(admin.observer.standing()).await;
     let members = present(&admin, &standing.retired);
-    let voters = status
-        .voters
-        .iter()
-        .filter(|it| !stalled(&members).any(|peer| peer.0 == it.0));
-    let voters_alive = voters.filter(|it| admin.is_alive(**it, &members)).count();
+    let voters_alive = count_working(&admin, &status.voters, &members);
     let majority = status.voters.len() / 2 + 1;
     let failures_left =
         i64::try_from(voters_alive).unwrap_or(0) - i64::try_from(majority).unwrap_or(0);
@@ -64,6 +60,7 @@ pub(crate) async fn show(
     let survey = admin.replica.survey();
     let options = admin.settings.used().backup.clone();
     let backups = if_readable(admin.backups.health(&admin.replica, &options)).await;
+    let staleness_ms = staleness_ms(&admin).await;
     let ffmpeg = admin.cover_worker.ffmpeg.as_ref();
     let mut shape = StatusResponse {
         cluster_id: admin.cluster_id.clone(),
@@ -77,7 +74,7 @@ pub(crate) async fn show(
         applied_index: status.applied_index,
         snapshot_index: status.snapshot_index,
         purged_index: status.purged_index,
-        staleness_ms: staleness_ms(&admin).await,
+        staleness_ms,
         voters: status.voters.iter().map(|id| id.0).collect(),
         learners: status.learners.iter().map(|id| id.0).collect(),
         roles: role_reason::explain(&standing)
@@ -138,12 +135,18 @@ fn automatic_captions(admin: &AdminContext) -> String {
     }
 }
 
+/// Counts the `nodes` that run, and whose disks respond.
+fn count_working(admin: &AdminContext, nodes: &[NodeId], members: &MemberList) -> usize {
+    let stalled = stalled(members);
+    let works = |node: &&NodeId| admin.is_alive(**node, members) && !stalled.contains(&node.0);
+    nodes.iter().filter(works).count()
+}
+
 /// Returns the running nodes whose disks do not respond.
-fn stalled(members: &MemberList) -> impl Iterator<Item = PeerId> {
-    let stalled = members
-        .values()
-        .filter(|it| it.is_alive && it.report.is_disk_stalled);
-    stalled.map(|it| it.peer)
+fn stalled(members: &MemberList) -> Vec<u64> {
+    let running = members.values().filter(|it| it.is_alive);
+    let stalled = running.filter(|it| it.report.is_disk_stalled);
+    stalled.map(|it| it.peer.0).collect()
 }
 
 fn warning_of_stall(node: u64) -> String {
@@ -155,8 +158,8 @@ fn warning_of_stall(node: u64) -> String {
 
 /// Returns the warnings about the cluster, most urgent first.
 fn warnings_of_cluster(status: &StatusResponse, members: &MemberList) -> Vec<String> {
-    let others = stalled(members).filter(|peer| peer.0 != status.node);
-    let mut warnings = Vec::from_iter(others.map(|peer| warning_of_stall(peer.0)));
+    let others = stalled(members).into_iter().filter(|it| *it != status.node);
+    let mut warnings = Vec::from_iter(others.map(warning_of_stall));
     if status.leader.is_none() {
         warnings.push(
             "no leader is known, so writes are blocked: `yin members` shows which nodes are down"

@@ -272,7 +272,7 @@ fn nodes(
     parts: &BTreeMap<u64, PageReport>,
 ) -> Vec<NodeOverview> {
     let living = members.iter().filter(|it| it.is_alive);
-    let staleness = status.staleness_ms.map(std::time::Duration::from_millis);
+    let staleness = status.staleness_ms.map(Duration::from_millis);
     let knows_lag = status.failures_left >= 0 && api::knows_lag(staleness);
     let furthest = living.map(|it| it.applied).max().unwrap_or(0);
     let nodes = members.iter().map(|it| {
