@@ -87,8 +87,8 @@ struct Site {
     min_password_length: u64,
     /// The available features. Known values: `accounts`, `admin`, `automatic_captions`, `bars`, `captions`, `conversations`,
     /// `conversion`, `deletion`, `discovery`, `email`, `everyday` (bookmarks, reposts, muted words, statistics, message
-    /// requests, and changes to comments and messages), `login_methods`, `moderation`, `notifications`, `privacy`, `push`,
-    /// `reach`, `reauthentication`, `replies`, `resumable_uploads`, `search`, `transcoding`, `video_editing`.
+    /// requests, and changes to comments and messages), `language`, `login_methods`, `moderation`, `notifications`, `privacy`,
+    /// `push`, `reach`, `reauthentication`, `replies`, `resumable_uploads`, `search`, `transcoding`, `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
     features: Vec<&'static str>,
 }
