@@ -230,7 +230,8 @@ impl Core {
 
     /// Returns the timeout of a small request to `node` that does not wait for its disk.
     pub(crate) fn request_timeout(&self, node: u64) -> Duration {
-        Duration::from_millis(self.options.timing.election_min_ms) + self.slack(node)
+        let usual = Duration::from_millis(self.options.timing.election_min_ms);
+        usual.max(self.heartbeat() * 3) + self.slack(node)
     }
 
     /// Runs `task` until the replica stops.

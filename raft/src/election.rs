@@ -33,7 +33,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         sleep(tick).await;
         let Ok(raft) = core.raft() else { continue };
         update_timer(&core, &raft);
-        let slack = quorum_slack(&core, &raft);
+        let slack = slack(&core, &raft);
         if !core.election_timer.lock().tick(tick, slack) || !may_stand(&core, &raft) {
             continue;
         }
@@ -54,7 +54,7 @@ pub(crate) async fn run(core: Arc<Core>) {
 pub(crate) fn is_active(core: &Core, raft: &Raft) -> bool {
     update_timer(core, raft);
     let is_within = |slack| core.election_timer.lock().is_active(slack);
-    is_within(Duration::ZERO) || is_within(quorum_slack(core, raft))
+    is_within(Duration::ZERO) || is_within(slack(core, raft))
 }
 
 /// Responds to a pre-vote. Terms are not compared: a candidate with an old term learns the current one from the vote.
@@ -78,13 +78,16 @@ pub(crate) fn respond(
     VoteResponse::new(vote, last, is_granted)
 }
 
-/// Returns the time to add to timeouts if the nearest quorum is further away than the network profile assumes.
-pub(crate) fn quorum_slack(core: &Core, raft: &Raft) -> Duration {
+/// Returns the time to add to timeouts for the distance to the leader or, without another leader, to the voters.
+pub(crate) fn slack(core: &Core, raft: &Raft) -> Duration {
+    if let Some(leader) = core.leader().leader.filter(|it| *it != core.me()) {
+        return core.slack(leader);
+    }
     let others = raft.voter_ids().filter(|node| *node != core.me());
-    let mut slacks = Vec::from_iter(others.map(|node| core.slack(node)));
-    slacks.sort_unstable();
-    let needed = slacks.get(slacks.len().saturating_sub(1) / 2);
-    needed.copied().unwrap_or_default()
+    others
+        .map(|node| core.slack(node))
+        .max()
+        .unwrap_or_default()
 }
 
 /// Passes openraft's state to the timer.
@@ -100,10 +103,9 @@ fn update_timer(core: &Core, raft: &Raft) {
             is_alone && metrics.state.is_leader(),
         )
     };
-    // openraft does not start on a vote that cannot be decoded.
-    let latest = core.vote().unwrap_or(synced);
+    let is_syncing = !core.applied.disk.age().is_zero() && core.vote().is_ok_and(|it| it != synced);
     let mut timer = core.election_timer.lock();
-    timer.on_vote(synced, latest.leader_id.term > synced.leader_id.term);
+    timer.on_vote(synced, is_syncing);
     if is_alone {
         timer.on_quorum(Duration::ZERO);
     } else if let Some(acked) = acked {

@@ -4,6 +4,7 @@
 //! Raft messages, internal requests and operator requests bypass it: see
 //! [`Replica::for_clients`](crate::replica::Replica::for_clients).
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use storage::breaker::CircuitBreaker;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -92,6 +93,12 @@ async fn late(core: &Core, breaker: &CircuitBreaker) {
     // Over long distances, a write takes two round trips when all is well, and a heartbeat is one.
     let slow_after = breaker.slow_after().max(core.heartbeat() * 4);
     sleep(slow_after).await;
+    // Rejecting requests would shorten neither the distance nor the syncs that they wait for.
+    let distance = core
+        .leader()
+        .leader
+        .map_or(Duration::ZERO, |it| core.slack(it));
+    sleep((distance + core.applied.disk.latency() * 3).min(slow_after * 2)).await;
     let interval = learner_pacing::heartbeat_interval(core, core.me());
     let heard_until = core.leader_contact.last() + interval + core.heartbeat() * 2;
     if core.leader().leader.is_none() || heard_until < Instant::now() {

@@ -93,12 +93,12 @@ impl Timing {
     /// | round trip | heartbeats | elections | failover |
     /// |---|---|---|---|
     /// | up to 80 ms | 100 ms | 400 and 800 ms | 1.2 to 1.4 s |
-    /// | 250 ms | 250 ms | 750 and 1,250 ms | 2 to 2.3 s, plus four round trips |
+    /// | 250 ms | 250 ms | 500 and 1,250 ms | 1.8 to 2.1 s, plus four round trips |
     pub fn for_round_trip(longest_ms: u64) -> Self {
         Self {
             heartbeat_ms: longest_ms.max(100),
-            // A vote takes two round trips, and one more after a lost packet.
-            election_min_ms: (3 * longest_ms).max(400),
+            // A vote takes two round trips.
+            election_min_ms: (2 * longest_ms).max(400),
             // Long enough for a heartbeat that is lost twice.
             election_max_ms: (5 * longest_ms).max(800),
             clock_skew_ms_max: 5_000,
@@ -217,7 +217,7 @@ mod tests {
         for longest_ms in [1, LAN_ROUND_TRIP_MS, WAN_ROUND_TRIP_MS, 600] {
             let timing = Timing::for_round_trip(longest_ms);
             assert!(timing.heartbeat_ms >= longest_ms, "{timing:?}");
-            assert!(timing.election_min_ms >= 3 * longest_ms, "{timing:?}");
+            assert!(timing.election_min_ms >= 2 * longest_ms, "{timing:?}");
             assert!(timing.election_max_ms >= 5 * longest_ms);
             // Leaders also wait for leases of nodes with another profile.
             assert_eq!(

@@ -403,6 +403,7 @@ impl Replica {
                 tracing::error!(%error, "a replica task failed");
             }
         }
+        self.shared.core.stopping.closed().await;
     }
 
     async fn change(&self, admin: Admin) -> Result<(), Error> {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use openraft::raft::{AppendError, TransferLeaderError, TransferLeaderRequest};
 use storage::state::SnapshotInfo;
 use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use transport::network::{
     Error, Handler, HandlerError, HandlerFuture, Handlers, PeerId, Receiver, Service,
@@ -39,6 +39,7 @@ pub(crate) fn handlers(core: &Arc<Core>) -> Handlers {
     let send = |service: Service| -> (Service, Arc<dyn Handler>) {
         let responding = ServiceHandler {
             core: Arc::downgrade(core),
+            stopping: core.stopping.clone(),
             service,
         };
         (service, Arc::new(responding))
@@ -77,12 +78,27 @@ pub(crate) fn handlers(core: &Arc<Core>) -> Handlers {
 /// Responds to one service. It does not keep the replica alive, because the network outlives that.
 struct ServiceHandler {
     core: Weak<Core>,
+    stopping: watch::Sender<bool>,
     service: Service,
 }
 
 impl Handler for ServiceHandler {
     fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
-        Box::pin(self.respond(from, body, left))
+        Box::pin(async move {
+            // `Replica::stop` waits for this receiver, so that no request keeps the stores open.
+            let mut stopping = self.stopping.subscribe();
+            if *stopping.borrow() {
+                return Err(HandlerError("this replica is stopping".to_owned()));
+            }
+            tokio::select! {
+                biased;
+                response = self.respond(from, body, left) => return response,
+                _ = stopping.changed() => {}
+            }
+            drop(stopping);
+            // A rejection would tell the sender that the request had no effect.
+            std::future::pending().await
+        })
     }
 }
 

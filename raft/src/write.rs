@@ -211,7 +211,13 @@ impl RetriedWrite<'_> {
         }
         let until = self.deadline.min(Instant::now() + self.pause);
         self.pause = (self.pause * 2).min(self.core.heartbeat());
-        let _ = tokio::time::timeout_at(until, self.leadership.changed()).await;
+        if tokio::time::timeout_at(until, self.leadership.changed())
+            .await
+            .is_ok()
+        {
+            // A new leader accepts writes after one round trip.
+            self.pause = PAUSE_MIN;
+        }
         Instant::now() < self.deadline
     }
 

@@ -9,7 +9,7 @@ pub(crate) enum Election {
     Fast,
     /// Three times that, for a busy machine.
     Slow,
-    /// The network profile `wan`: 1 to 2.5 s.
+    /// The network profile `wan`: 500 to 1,250 ms.
     Wan,
 }
 
@@ -20,7 +20,7 @@ impl Election {
             Self::Fast => (50, 200, 400),
             Self::Normal => (100, 400, 800),
             Self::Slow => (200, 1_200, 2_400),
-            Self::Wan => (250, 1_000, 2_500),
+            Self::Wan => (250, 500, 1_250),
         }
     }
 }

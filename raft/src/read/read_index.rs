@@ -172,7 +172,7 @@ pub(crate) async fn confirm(
 ) -> Result<ConfirmedIndex, Option<ReadIndex>> {
     // No earlier acknowledgement counts: a follower that restarts forgets the lease it gave.
     let option = LinearizerOption::new(Some(Duration::ZERO), is_urgent);
-    let option = option.with_wait_timeout(core.election() / 2 + election::quorum_slack(core, raft));
+    let option = option.with_wait_timeout(core.election() / 2 + election::slack(core, raft));
     match raft.get_read_linearizer(option).await {
         Ok(linearizer) => {
             let id = linearizer.read_log_id();
