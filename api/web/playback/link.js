@@ -54,13 +54,16 @@ export class Link {
   }
 
   end(now) {
-    if (--this.#requests === 0 && (this.#sample.bytes >= SAMPLE_BYTES || !this.#sample.wasIdle)) this.#close(now);
+    // The last bytes of a longer response may arrive at once, such as one TLS record.
+    const isTelling = this.#sample.wasIdle ? this.#sample.bytes >= SAMPLE_BYTES : this.#elapsed(now) >= SAMPLE_S / 2;
+    if (--this.#requests === 0 && isTelling) this.#close(now);
   }
 
   /** Records a finished measurement. */
   add(bytes, seconds) {
     const rate = Math.max(bytes / Math.max(seconds, 0.001), RATE_MIN);
-    if (this.rivals > 0 && rate < this.rate) return;
+    // Beside other downloads, data comes in bursts. Ignoring only the pauses would overestimate the rate.
+    if (this.rivals > 0) return;
     for (const average of this.#averages) {
       // A fast link is rarely busy, and must still forget.
       const kept = 0.5 ** (Math.max(seconds, bytes >= SAMPLE_BYTES ? SAMPLE_S : 0) / average.halfLife);
