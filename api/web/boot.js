@@ -7,13 +7,15 @@
     feed/captions.js feed/feed.js feed/keys.js feed/players.js feed/slide.js feed/tabs.js feed/timeline.js
     feed/videos.js feed/views.js
     lib/account.js lib/keys.js lib/reactions.js lib/records.js lib/route.js lib/server.js lib/site.js lib/store.js
-    lib/texts.js lib/times.js lib/video.js
+    lib/changes.js lib/list.js lib/outage.js lib/texts.js lib/times.js lib/video.js
     playback/link.js playback/policy.js playback/scheduler.js playback/stream.js
     ui/cover.js ui/html.js ui/icon.js ui/later.js ui/linked.js ui/modal.js ui/navigation.js ui/notice.js ui/share.js
     ui/theme.js
   `.trim().split(/\s+/);
   /** The app loads after this time, even if no video has begun. */
   const TIMEOUT_MS = 3_000;
+  /** If a request with a token takes this long, the node may be cut off. The limit is that of lib/server.js. */
+  const [LATE_MS, STALENESS_MAX_MS] = [600, 3_000];
 
   const kept = (name) => {
     try {
@@ -35,29 +37,36 @@
   let scheduler;
   const startApp = () => {
     if (modules.length === 0) return;
-    // Fills the browser's cache, which saves the app a round trip. The app repeats a failed request.
+    // Saves the app a round trip. The app repeats a failed request.
     const language = matchLanguage([kept("language"), ...navigator.languages]);
-    fetch(`app/{version}/locales/${language}.json`).then((response) => response.blob()).catch(() => {});
+    const texts = fetch(`app/{version}/locales/${language}.json`).then((it) => it.ok && it.json());
+    globalThis.firstTexts = { [language]: texts.catch(() => null) };
     const loading = Promise.all(modules.splice(0).map(importModule));
     scheduler?.shareLink(loading);
     if (isFeed) globalThis.firstRequest ??= requestFirst();
-    // They must follow the page's own style sheets.
-    const parsed = new Promise((resolve) => (document.body ? resolve(null) : addEventListener("DOMContentLoaded", resolve)));
-    globalThis.stylesLoaded = parsed.then(() => Promise.all(["pages", "community", "discovery"].map(addStyle)));
   };
-  const addStyle = (name) => new Promise((done) => {
-    const link = { rel: "stylesheet", href: `app/{version}/style/${name}.css`, onload: done, onerror: done };
-    document.head.append(Object.assign(document.createElement("link"), link));
-  });
-  const load = async (path) => {
-    const token = kept("account")?.token;
+  const load = async (path, token) => {
     const headers = token ? { Authorization: `Bearer ${token}` } : {};
     const response = await fetch(`v1/${path}`, { cache: "no-store", headers });
     if (!response.ok) throw new Error(`status ${response.status}`);
     return response.json();
   };
   // After a failure, the app repeats the request with failover.
-  const requestFirst = () => ({ path, body: load(path + query).catch(() => null) });
+  const requestFirst = () => ({ path, body: load(path + query, kept("account")?.token).catch(() => null) });
+  /** Returns the first response or, at a node that is cut off, that for a guest. */
+  const loadFirst = async () => {
+    globalThis.firstRequest = requestFirst();
+    const { body } = globalThis.firstRequest;
+    while (kept("account") && modules.length > 0) {
+      const loaded = await Promise.race([body, new Promise((resolve) => setTimeout(resolve, LATE_MS))]);
+      if (loaded) break;
+      const staleness = (await fetch("v1/site", { method: "HEAD", cache: "no-store" })).headers.get("X-Yin-Staleness-Ms");
+      if (staleness === "unknown" || Number(staleness) > STALENESS_MAX_MS) return load(path + query);
+      if (loaded === null) break;
+    }
+    return body;
+  };
+
   const play = async (found) => {
     const loading = modules.filter((name) => name.startsWith("playback/")).map(importModule);
     const first = await found;
@@ -65,7 +74,7 @@
     // The scheduler begins with this request, but is a round trip away.
     const smallest = first.sources.findLast(({ kind, index_range }) => kind === "rendition" && index_range);
     if (smallest) {
-      const headers = { Range: `bytes=${parseInt(smallest.init_range)}-${smallest.index_range.split("-")[1]}` };
+      const headers = { Range: `bytes=${parseInt(smallest.init_range, 10)}-${smallest.index_range.split("-")[1]}` };
       const response = fetch(smallest.url, { headers, cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS) });
       globalThis.firstIndex = { url: smallest.url, response: response.catch(() => null) };
     }
@@ -117,5 +126,5 @@
   setTimeout(startApp, TIMEOUT_MS);
   if (!isFeed || !isPlaying || document.hidden) startApp();
   else if (named) play(JSON.parse(named)).catch(startApp);
-  else play((globalThis.firstRequest = requestFirst()).body.then((body) => (video ? body : body.items[0]))).catch(startApp);
+  else play(loadFirst().then((body) => (video ? body : body.items[0]))).catch(startApp);
 }

@@ -1,48 +1,54 @@
 // Starts the app: the navigation, and the page that the route selects.
 import { render } from "preact";
-import { useEffect } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 
 import { Feed } from "./feed/feed.js";
 import { pauseAll } from "./feed/players.js";
 import { Tabs } from "./feed/tabs.js";
 import { FEEDS, startingWith } from "./feed/videos.js";
+import { account, confirmationRequest, departures, loginRequest } from "./lib/account.js";
+import { isCutOff } from "./lib/outage.js";
 import { knownUser, knownVideo, nameOf, useRecords } from "./lib/records.js";
-import { confirmationRequest, loginRequest } from "./lib/account.js";
 import { decoded, query, route } from "./lib/route.js";
 import { siteName } from "./lib/site.js";
 import { useStore } from "./lib/store.js";
 import { language, locale, t, textsLoaded } from "./lib/texts.js";
-import { shareLink, untilBuffered } from "./playback/scheduler.js";
+import { untilBuffered } from "./playback/scheduler.js";
 import { html } from "./ui/html.js";
-import { Later, loadPages } from "./ui/later.js";
-import { Modal } from "./ui/modal.js";
+import { Icon } from "./ui/icon.js";
+import { Boundary, Later } from "./ui/later.js";
+import { closeModal, modal } from "./ui/modal.js";
 import { Navigation, unread } from "./ui/navigation.js";
 import { Notice } from "./ui/notice.js";
 import "./ui/theme.js";
 
-/** The other pages load after this time, once the first videos have filled their buffers. */
-const PAGES_AFTER_MS = 2_000;
+/** Other code is loaded in advance after this time, once the first videos have filled their buffers. */
+const PREFETCH_AFTER_MS = 2_000;
+/** The account's events and the choice of a nearer node wait at most this long for the video. */
+const BACKGROUND_AFTER_S = 10;
+/** These pages lead to a login, and must outlive the previous session. */
+const ENTRANCES = ["oidc", "reset-password", "verify-email"];
 
 /** The component and the title of each page, by the first part of its route. */
 const PAGES = new Map([
-  ["upload", ["Upload", "upload"]],
-  ["captions", ["EditCaptions", "captions"]],
-  ["statistics", ["Statistics", "statistics"]],
-  ["messages", ["Messages", "inbox"]],
-  ["inbox", ["Notifications", "activity"]],
-  ["search", ["Search", "search"]],
-  ["tag", ["Tag"]],
-  ["settings", ["Settings", "settings"]],
-  ["me", ["Me", "me"]],
-  ["user", ["Profile"]],
-  ["name", ["NamedProfile"]],
-  ["reset-password", ["ResetPassword", "resetPassword"]],
-  ["verify-email", ["VerifyEmail", "verifyEmail"]],
-  ["signup", ["SignUp", "register"]],
-  ["oidc", ["ProviderReturn", "logIn"]],
-  ["about", ["About", "about"]],
-  ["moderation", ["Moderation", "moderation"]],
-  ["admin", ["Admin", "administration"]],
+  ["upload", ["pages/upload#Upload", "upload"]],
+  ["captions", ["pages/edit_captions#EditCaptions", "captions"]],
+  ["statistics", ["pages/statistics#Statistics", "statistics"]],
+  ["messages", ["pages/messages#Messages", "inbox"]],
+  ["inbox", ["pages/messages#Notifications", "activity"]],
+  ["search", ["pages/search#Search", "search"]],
+  ["tag", ["pages/search#Tag"]],
+  ["settings", ["pages/settings#Settings", "settings"]],
+  ["me", ["pages/me#Me", "me"]],
+  ["user", ["pages/profile#Profile"]],
+  ["name", ["pages/profile#NamedProfile"]],
+  ["reset-password", ["pages/recovery#ResetPassword", "resetPassword"]],
+  ["verify-email", ["pages/recovery#VerifyEmail", "verifyEmail"]],
+  ["signup", ["pages/login#SignUp", "register"]],
+  ["oidc", ["pages/oidc#ProviderReturn", "logIn"]],
+  ["about", ["pages/about#About", "about"]],
+  ["moderation", ["pages/staff#Moderation", "moderation"]],
+  ["admin", ["pages/staff#Admin", "administration"]],
 ]);
 
 function App() {
@@ -50,6 +56,8 @@ function App() {
   const isLoggingIn = useStore(loginRequest) !== null;
   const isConfirming = useStore(confirmationRequest) !== null;
   useStore(locale);
+  useStore(departures);
+  const scope = ENTRANCES.includes(parts[0]) ? "entrance" : departures.value;
   // The route may have changed since boot.js started a video.
   useEffect(() => { if (PAGES.has(parts[0])) pauseAll(); }, []);
   useEffect(() => { document.documentElement.lang = language(); });
@@ -57,12 +65,30 @@ function App() {
     <${Title} parts=${parts} />
     <a class="skip" href="#main" onClick=${skipToMain}>${t("skip")}</a>
     <${Navigation} />
-    <main id="main" tabindex="-1"><${Page} parts=${parts} /></main>
+    <main id="main" tabindex="-1">
+      <div class="outage" role="status">${useStore(isCutOff) && html`<p><${Icon} name="info" />${t("cutOff")}</p>`}</div>
+      <div class="content"><${Boundary} key=${scope}><${Page} parts=${parts} /><//></div>
+    </main>
     <${Notice} />
-    <${Modal} />
-    ${isLoggingIn && html`<${Later} page="Login" />`}
-    ${isConfirming && html`<${Later} page="ConfirmLogin" />`}
+    <${Dialogs} />
+    ${useStore(account) && html`<${Background} />`}
+    ${isLoggingIn && html`<${Later} page="pages/login#Login" onClose=${loginRequest.value} />`}
+    ${isConfirming && html`<${Later} page="pages/login#ConfirmLogin" onClose=${() => confirmationRequest.value(false)} />`}
   `;
+}
+
+function Dialogs() {
+  const dialog = useStore(modal);
+  return dialog && html`<${Boundary} onClose=${closeModal}>${dialog}<//>`;
+}
+
+/** Starts what an account needs on every page. It shows something only if that fails. */
+function Background() {
+  const [hasFailed, setFailed] = useState(false);
+  useEffect(() => {
+    untilBuffered(BACKGROUND_AFTER_S).then(() => import("./pages/background.js")).catch(() => setFailed(true));
+  }, []);
+  return hasFailed && html`<${Later} page="pages/background#Background" onClose=${() => setFailed(false)} />`;
 }
 
 /** Names the page in the browser's tab. */
@@ -87,7 +113,7 @@ function Page({ parts: [page, id, kind, video] }) {
     return html`<${Feed} list=${startingWith(id, key)} key="${id} ${key}" />`;
   }
   if (page === "user" && video) {
-    return html`<${Later} page="VideosOf" user=${id} kind=${kind} start=${video} key=${`${id} ${kind}`} />`;
+    return html`<${Later} page="pages/profile#VideosOf" user=${id} kind=${kind} start=${video} key=${`${id} ${kind}`} />`;
   }
   if (!PAGES.has(page)) {
     const name = FEEDS.has(page) ? page : "";
@@ -103,6 +129,6 @@ function skipToMain(event) {
   document.getElementById("main").focus();
 }
 
-Promise.all([textsLoaded, stylesLoaded]).then(() => render(html`<${App} />`, document.getElementById("app")));
+textsLoaded.then(() => render(html`<${App} />`, document.getElementById("app")));
 
-setTimeout(() => untilBuffered().then(() => shareLink(loadPages())), PAGES_AFTER_MS);
+setTimeout(() => untilBuffered(BACKGROUND_AFTER_S).then(() => import("./ui/prefetch.js")).catch(console.warn), PREFETCH_AFTER_MS);

@@ -1,21 +1,70 @@
 // Global types for the JSDoc comments. "openapi" is generated from docs/reference/openapi.json.
 import type { components, paths } from "openapi";
 
-type IsSegment<Pattern, Segment> = Pattern extends `{${string}}` ? true : Segment extends Pattern ? true : false;
-type IsRoute<Pattern, Path> = Pattern extends `${infer First}/${infer Rest}`
-  ? Path extends `${infer Head}/${infer Tail}` ? (IsSegment<First, Head> extends true ? IsRoute<Rest, Tail> : false) : false
-  : Path extends `${string}/${string}` ? false : IsSegment<Pattern, Path>;
-type Route<Path> = { [Pattern in keyof paths]: IsRoute<Pattern, Path> extends true ? paths[Pattern] : never }[keyof paths];
+/** "/a/{id}" becomes `/a/${string}`. */
+type Template<Pattern> = Pattern extends `${infer Head}{${string}}${infer Tail}` ? `${Head}${string}${Template<Tail>}` : Pattern;
+/** Any path with more segments. */
+type Deeper<Pattern> = Pattern extends `${string}/${infer Tail}` ? `${string}/${Deeper<Tail>}` : `${string}/${string}`;
+type Routes = paths & { "/edge/nearest": { get: { responses: { 200: Json<{ nodes: { url: string }[] }> } } } };
+type Table = { [Pattern in keyof Routes]: [Template<Pattern>, Deeper<Pattern>, Routes[Pattern]] }[keyof Routes];
+type Route<Path, Row extends Table = Table> = Row extends unknown ? Path extends Row[0] ? Path extends Row[1] ? never : Row[2] : never : never;
 type Json<T> = { content: { "application/json": T } };
 type Body<Item, Method extends string> =
   Item extends Record<Method, { responses: { 200: Json<infer T> } }> ? T
   : Item extends Record<Method, { responses: { 201: Json<infer T> } }> ? T : never;
-type OrAny<T> = [T] extends [never] ? any : T;
+/** The path is known only at run time. */
+type IsDynamic<Path> = string extends Path ? true : false;
+type Operation<Method extends string, Path> = Route<Path> extends infer Item
+  ? Item extends Record<Lowercase<Method>, infer Found extends object> ? Found : never : never;
+/** `Path` if the API has this route. A dynamic path is not checked. */
+type Known<Method extends string, Prefix extends string, Path extends string> = IsDynamic<Path> extends true ? any
+  : Path extends unknown ? [Operation<Method, `${Prefix}${Path}`>] extends [never] ? "an unknown route" : Path : never;
+type RequestBody<Found> = Found extends { requestBody?: infer Given }
+  ? [Given] extends [never] ? never : Given extends Json<infer T> ? T : Blob : never;
+type Result<Method extends string, Prefix extends string, Path extends string> = IsDynamic<Path> extends true ? any
+  : OrEmpty<Body<Route<`${Prefix}${Path}`>, Lowercase<Method>>>;
+type OrEmpty<T> = [T] extends [never] ? object : T;
+type Options<Sent> = {
+  body?: Sent; query?: object; key?: string; token?: string; signal?: AbortSignal;
+  keepalive?: boolean; isFresh?: boolean; isSlow?: boolean; isOnce?: boolean;
+};
 
 declare global {
   type Schemas = components["schemas"];
-  /** The response to a request such as "GET", `v1/videos/${id}`; `any` if the path is only known at run time. */
-  type ApiResponse<Method extends string, Path extends string> = OrAny<Body<Route<`/${Path}`>, Lowercase<Method>>>;
+  /** A function that sends a request to a path below `Prefix`. The route, the body and the response are typed. */
+  type Send<Prefix extends string> = <M extends string, P extends string>(
+    method: M,
+    path: P & Known<M, Prefix, P>,
+    options?: Options<IsDynamic<P> extends true ? any : RequestBody<Operation<M, `${Prefix}${P}`>>>,
+  ) => Promise<Result<M, Prefix, P>>;
+  type Readable<P extends string> = P & Known<"GET", "/v1/", P>;
+  type Writable<P extends string> = P & Known<"PUT", "/v1/", P>;
+  type Resource<P extends string> = Result<"GET", "/v1/", P>;
+  type Entry<P extends string> = Resource<P> extends { items: (infer T)[] } ? T : any;
+
+  /** How a list follows changes. Patterns are those of `match` in lib/changes.js; `id` is the last `*` of the path. */
+  type ListRules<Listed = any, Item = any> = {
+    /** Converts an entry of the API to an item. */
+    keep?: (entry: Listed) => Item;
+    /** Identifies an item. Default: its `id`. */
+    key?: (item: any) => string;
+    /** Returns false for a change that the other rules must ignore. */
+    concerns?: (change: any) => boolean;
+    /** By pattern: whether the change removes an item. It also makes the list stale. */
+    removes?: Record<string, (item: any, id: string, entry: any) => boolean>;
+    /** By pattern: the items after this tab's write has returned `result`. It also makes the list stale. */
+    edits?: Record<string, (items: any[], result: any, id: string) => any[]>;
+    /** These changes make all loaded pages stale. */
+    staleAfter?: string[];
+    /** These make only the beginning stale, whatever other rules match. */
+    growsAfter?: string[];
+    /** These empty the list at once. */
+    restartsAfter?: string[];
+    /** Each load has another order, so the list is never reloaded. */
+    isRanked?: boolean;
+    /** Nothing is loaded before the first call of `more`. */
+    isLazy?: boolean;
+  };
   /** The properties or the state of a component. Those that hold API objects have the same name everywhere. */
   type Props = {
     video?: Schemas["Video"] & { ratio?: number };
@@ -36,7 +85,7 @@ declare global {
   // Set by boot.js.
   var firstVideo: { id: string; element: HTMLVideoElement; stream: any; source: any } | undefined;
   var firstIndex: { url: string; response: Promise<Response | null> } | undefined;
-  var stylesLoaded: Promise<unknown>;
+  var firstTexts: Record<string, Promise<object | null>> | undefined;
   var firstRequest: { path: string; body: Promise<any> } | undefined;
   var matchLanguage: (preferred: string[]) => string;
 }

@@ -11,9 +11,10 @@ function t(name, values = {}) {
   return text.replace(/\{(\w+)\}/g, (_, value) => values[value] ?? HOME.host);
 }
 
-function show({ kind, actor_name, actor_count = 1, text, url, tag }) {
+function show({ kind, role, action_kind, actor_name, actor_count = 1, text, url, tag }) {
   const actor = actor_name ?? t("someone");
-  const title = t(kind, { name: actor_count > 1 ? t("group", { name: actor, count: actor_count - 1 }) : actor });
+  const precise = [`role.${role}`, `decision.${action_kind}`].find((name) => `pushed.${name}` in TEXTS);
+  const title = t(precise ?? kind, { name: actor_count > 1 ? t("group", { name: actor, count: actor_count - 1 }) : actor });
   const body = text || (kind === "message" ? t("video") : "");
   const route = new URL(url, HOME).hash;
   // Otherwise only the first message of a conversation would alert.

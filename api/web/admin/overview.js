@@ -2,20 +2,16 @@
 import { useEffect } from "preact/hooks";
 
 import { SettingHistory, SiteSettings } from "./settings.js";
-import { account, call } from "../lib/account.js";
+import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
-import { useEvents } from "../lib/live.js";
-import { useMe } from "../lib/me.js";
 import { loadSite, site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, sizeOf, t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
-import { VideoLink } from "../moderation/action.js";
-import { SecondFactorNeeded } from "../pages/login_methods.js";
+import { VideoLink } from "../pages/action.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { Invitation } from "../ui/invitation.js";
-import { Empty, ListEnd, useResource } from "../ui/lists.js";
+import { ListEnd, useResource } from "../ui/lists.js";
 import { LinkRow, attempt } from "../ui/menu.js";
 import { showNotice } from "../ui/notice.js";
 import { Subpage } from "../ui/subpage.js";
@@ -29,17 +25,8 @@ const TOOLS = [
   ["moderation/log", "list", "auditLog"],
 ];
 
-export function Admin({ id, tab }) {
-  const own = useStore(account);
-  if (!own) return html`<${Invitation} icon="shield" text=${t("logInToAdminister")} />`;
-  return html`<${Area} page=${id} setting=${tab} key=${own.token} />`;
-}
-
-function Area({ page, setting }) {
-  const { me, failure, reload } = useMe();
-  if (!me) return html`<div class="page"><${ListEnd} failure=${failure} more=${reload} /></div>`;
-  if (me.role !== "admin") return html`<div class="page"><${Empty} icon="lock" title=${t("adminsOnly")} /></div>`;
-  if (me.needs_second_factor) return html`<${SecondFactorNeeded} />`;
+/** @param {Props} props */
+export function Area({ id: page, tab: setting, me }) {
   if (page === "settings") return html`<${Subpage} title=${t("siteSettings")} parent="/admin"><${SiteSettings} opened=${setting} /><//>`;
   if (page === "history") return html`<${Subpage} title=${t("settingHistory")} parent="/admin"><${SettingHistory} /><//>`;
   return html`<${Subpage} title=${t("administration")} parent="/moderation/manage"><${Overview} me=${me} /><//>`;
@@ -47,10 +34,9 @@ function Area({ page, setting }) {
 
 /** @param {Props} props */
 function Overview({ me }) {
-  const health = useResource("admin/health");
+  const health = useResource("admin/health", { staleAfter: ["notification", "POST admin/videos/*/retry"] });
   const stats = useResource("moderation/stats");
   useEffect(() => { loadSite(); }, []);
-  useEvents(["notification", "reset"], health.more);
   const [{ value }, { value: counts }] = [health, stats];
   const tile = (text, name) => html`<li><b>${text}</b>${t(`count.${name}`)}</li>`;
   const failed = [health, stats].find((it) => it.failure);
@@ -59,7 +45,7 @@ function Overview({ me }) {
     <div class="admin">
       <h2>${t("health")}</h2>
       ${value && counts ? html`<${Health} health=${value} counts=${counts} />` : html`<${ListEnd} ...${failed ?? health} />`}
-      ${value?.failed_jobs.length > 0 && html`<${FailedJobs} jobs=${value.failed_jobs} onDone=${health.more} />`}
+      ${value?.failed_jobs.length > 0 && html`<${FailedJobs} jobs=${value.failed_jobs} />`}
       ${counts && html`<${Checklist} me=${me} counts=${counts} />`}
       <h2>${t("tab.manage")}</h2>
       <ul class="sheet menu">${TOOLS.map(([to, icon, text]) => html`<${LinkRow} to=${to} icon=${icon} text=${t(text)} />`)}</ul>
@@ -93,11 +79,10 @@ function Health({ health: { warnings, transcoding_problem, last_backup_at }, cou
   `;
 }
 
-function FailedJobs({ jobs, onDone }) {
+function FailedJobs({ jobs }) {
   const retry = (id) => attempt(async () => {
     await call("POST", `admin/videos/${id}/retry`, { key: newKey() });
     showNotice(t("done.retry_jobs"));
-    await onDone();
   });
   return html`
     <h2>${t("failedJobs")}</h2>

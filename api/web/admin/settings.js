@@ -9,7 +9,7 @@ import { loadSite, siteIcon } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { language, locale, sizeOf, t, term } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
-import { UserLink } from "../moderation/action.js";
+import { UserLink } from "../pages/action.js";
 import { Dialog } from "../ui/dialog.js";
 import { Field, Form, Select, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
@@ -31,7 +31,7 @@ const hintOf = ({ name, purpose }) => (`settingHint.${name}` in locale.value.tex
 export function SiteSettings({ opened }) {
   const settings = useResource("admin/settings");
   const items = settings.value?.items;
-  const edit = (setting) => { modal.value = html`<${Editor} setting=${setting} onChange=${settings.more} />`; };
+  const edit = (setting) => { modal.value = html`<${Editor} setting=${setting} onChange=${settings.refresh} />`; };
   useEffect(() => {
     const setting = items?.find(({ name }) => name === opened);
     if (!setting) return;
@@ -41,7 +41,7 @@ export function SiteSettings({ opened }) {
   if (!items) return html`<${ListEnd} ...${settings} />`;
   const row = (setting) => (setting.kind === "switch" ? html`
     <${Switch} label=${labelOf(setting)} hint=${hintOf(setting)} isOn=${setting.value === "true"}
-      onChange=${(isOn) => attempt(() => save(setting.name, `${isOn}`)).then(settings.more)} />
+      onChange=${(isOn) => attempt(() => save(setting.name, `${isOn}`)).then(settings.refresh)} />
   ` : html`
     <button onClick=${() => edit(setting)}>
       <span><b>${labelOf(setting)}</b><small>${summary(setting, setting.value)}</small></span>
@@ -129,19 +129,14 @@ function IconEditor() {
 }
 
 export function SettingHistory() {
-  const [undone, setUndone] = useState(0);
-  return html`<${Changes} key=${undone} onUndo=${() => setUndone(undone + 1)} />`;
-}
-
-function Changes({ onUndo }) {
   const settings = useResource("admin/settings");
-  const changes = usePages("admin/setting-changes");
+  const changes = usePages("admin/setting-changes", { staleAfter: ["PUT admin/settings/*"] });
   if (!settings.value) return html`<${ListEnd} ...${settings} />`;
   if (changes.isEmpty) return html`<${Empty} icon="clock" title=${t("noSettingChanges")} />`;
   const card = ({ id, name, old_value, value, admin_id, created_at }) => {
     // During an upgrade, another node may know more settings.
     const setting = settings.value.items.find((it) => it.name === name) ?? { name, default: "", revision: 0 };
-    const undo = () => attempt(() => save(name, old_value, setting.revision)).then(onUndo);
+    const undo = () => attempt(() => save(name, old_value, setting.revision)).then(settings.refresh).then(changes.refresh);
     return html`
       <li class="card change" key=${id}>
         <header><h2>${labelOf(setting)}</h2><small><time datetime=${created_at}>${moment(created_at)}</time></small></header>

@@ -7,6 +7,7 @@ import { expect, isLoud, pauseAll, playerAt, setSound, watch } from "./players.j
 import { Slide } from "./slide.js";
 import { following, forYou, newest } from "./videos.js";
 import { account, isLoggedIn } from "../lib/account.js";
+import { isCutOff } from "../lib/outage.js";
 import { like } from "../lib/reactions.js";
 import { useRecords } from "../lib/records.js";
 import { closePanel, openPanel, panel } from "../lib/route.js";
@@ -21,7 +22,6 @@ import { showNotice } from "../ui/notice.js";
 const LEFT_MIN = 5;
 /** Only the videos next to the current one are drawn. */
 const DRAWN = 1;
-const RETRY_MS = 5_000;
 
 /** The account that was told during this visit that no unseen videos are left. */
 let caughtUp = null;
@@ -30,12 +30,13 @@ let caughtUp = null;
 export function Feed({ list, onWatch, children }) {
   useStore(list.changes);
   useRecords();
-  const [place, setPlace] = useState(list.place);
+  const { place } = list;
   const { ratio: size, box } = useSize();
   const opened = useStore(panel);
   const isTalking = opened === "comments";
-  const { videos } = list;
+  const videos = list.items;
   const video = videos[place];
+  const isAwaited = videos.length === 0 && !list.failure && !list.isComplete;
 
   const scrollTo = useCallback((place) => {
     const article = box.current.children[place];
@@ -47,41 +48,38 @@ export function Feed({ list, onWatch, children }) {
   // Back to where this list was left, also after it was loaded again.
   useLayoutEffect(() => {
     jumpTo(box.current, list.place);
-    setPlace(list.place);
-  }, [list, videos[0], list.removals]);
+  }, [list, videos[0], list.moves]);
 
   useLayoutEffect(() => {
-    list.place = place;
     if (video) {
       watch(videos, place);
       onWatch?.(video);
-    } else if (videos.length > 0 || !list.isLoading) {
+    } else if (!isAwaited || !playerAt(0).firstId) {
+      // The video of boot.js plays on while its list loads.
       pauseAll();
     }
-  }, [list, place, video]);
+  }, [list, place, video, isAwaited]);
   useEffect(() => { if (video) expect(videos, place); }, [videos]);
   useEffect(() => {
-    if (list.origins.get(video?.id)?.reason?.kind !== "seen" || caughtUp === account.value?.id) return;
+    if (list.entries.get(video?.id)?.reason?.kind !== "seen" || caughtUp === account.value?.id) return;
     caughtUp = account.value?.id;
     showNotice(t("caughtUp"));
   }, [video]);
   // Pages can be short, so one may not be enough.
-  useEffect(() => { if (videos.length - place <= LEFT_MIN) list.more(); }, [list, place, videos]);
+  useEffect(() => { if (videos.length - place <= LEFT_MIN && !list.failure) list.more(); }, [list, place, videos]);
   useEffect(() => {
-    if (!list.failure || list.failure.isRejection) return;
-    const retry = () => document.hidden || list.more();
-    const timer = setInterval(retry, RETRY_MS);
-    addEventListener("online", retry);
-    return () => {
-      clearInterval(timer);
-      removeEventListener("online", retry);
-    };
+    if (!list.failure) return;
+    addEventListener("online", list.more);
+    return () => removeEventListener("online", list.more);
   }, [list, list.failure]);
-  // Someone may have posted since, or the user may have followed someone.
-  useEffect(() => { if (list.isEmpty) list.refresh(); }, [list]);
+  useEffect(() => {
+    // Someone may have posted since.
+    if (list.isEmpty || (list.isStale && place === 0 && !onWatch)) list.showNewest();
+    return list.watch({ isPlaying: true });
+  }, [list]);
   // Before the next page starts a video or loads the watch history.
   useLayoutEffect(() => pauseAll, []);
-  useEffect(() => followVisibility(box.current, setPlace), [videos]);
+  useEffect(() => followVisibility(box.current, (place) => list.moveTo(place)), [videos]);
 
   useFeedKeys({
     move: (step) => scrollTo(Math.max(0, Math.min(videos.length, place + step))),
@@ -102,7 +100,7 @@ export function Feed({ list, onWatch, children }) {
               aria-label=${t("videoBy", { name: video.author.name, title: video.title })}>
               ${Math.abs(at - place) <= DRAWN && html`
                 <${Slide} video=${video} player=${playerAt(at)} screen=${size} isCurrent=${at === place}
-                  ...${list.origins.get(video.id)} />
+                  reason=${list.entries.get(video.id)?.reason} reposted_by=${list.entries.get(video.id)?.reposted_by} />
               `}
             </article>
           `)}
@@ -113,7 +111,7 @@ export function Feed({ list, onWatch, children }) {
           <${Steps} isFirst=${place === 0} isLast=${place >= videos.length} move=${(step) => scrollTo(place + step)} />
         `}
       </div>
-      ${isTalking && video && html`<${Later} page="Comments" video=${video} key=${video.id} />`}
+      ${isTalking && video && html`<${Later} page="pages/comments#Comments" onClose=${closePanel} video=${video} key=${video.id} />`}
     </div>
   `;
 }
@@ -123,13 +121,13 @@ function End({ list, isDistant }) {
   // Without recommendations, only the newest videos tell whether the site has any.
   useStore(newest.changes);
   useEffect(() => {
-    if (list === forYou && list.isEmpty && newest.videos.length === 0) newest.refresh();
-  }, [list, list.videos]);
+    if (list === forYou && list.isEmpty && newest.items.length === 0) newest.refresh();
+  }, [list, list.items]);
   // From far above, the Tab key would jump to its buttons.
   if (isDistant || (!list.isComplete && !list.failure)) {
     return html`<article class="end" aria-label=${t("loading")}><div class="spinner"></div></article>`;
   }
-  if (list.failure?.isNotFound && list.videos.length === 0) {
+  if (list.failure?.isNotFound && list.items.length === 0) {
     return html`
       <article class="end" aria-label=${t("videoGone")}>
         <h2>${t("videoGone")}</h2>
@@ -154,13 +152,13 @@ function End({ list, isDistant }) {
   const hasSeenAll = list === forYou && !list.failure && account.value;
   if (list.isEmpty && !list.failure && (!hasSeenAll || newest.isEmpty)) return html`<${NoVideos} />`;
   const [title, hint] = list.failure ? [t("noConnection"), explain(list.failure)] : [t("caughtUp"), t("caughtUpHint")];
-  const isMissingPage = list.failure && list.videos.length > 0;
+  const isMissingPage = list.failure && list.items.length > 0;
   return html`
     <article class="end" aria-label=${title}>
       <h2>${title}</h2>
       <p>${hint}</p>
-      ${hasSeenAll && html`<a class="button main" href="#/latest">${t("watchLatest")}</a>`}
-      <button class="button" onClick=${() => (isMissingPage ? list.more() : list.refresh())}>
+      ${(hasSeenAll || (list !== newest && isCutOff.value)) && html`<a class="button main" href="#/latest">${t("watchLatest")}</a>`}
+      <button class="button" onClick=${() => (isMissingPage ? list.more() : list.showNewest())}>
         ${t(list.failure ? "retry" : "lookForMore")}
       </button>
     </article>

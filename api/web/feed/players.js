@@ -1,8 +1,9 @@
 // The three <video> elements that all feeds share: the previous, current and next video. More would cost memory,
 // and phones limit their number. Phones also allow sound only in elements that a tap has started, so they are reused.
 import { beginView, measureView } from "./views.js";
+import { onChanges } from "../lib/changes.js";
 import { change } from "../lib/records.js";
-import { withFailover, currentNode, leaveNode, nodes, reachable } from "../lib/server.js";
+import { currentNode, leaveNode, nodes, reachable, withFailover } from "../lib/server.js";
 import { Store, keep, persistentStore, readStored } from "../lib/store.js";
 import * as scheduler from "../playback/scheduler.js";
 
@@ -379,13 +380,20 @@ document.addEventListener("visibilitychange", () => {
   interrupted?.stop();
 });
 
-let probe = null;
+onChanges(["left"], () => {
+  pauseAll();
+  for (const player of players) player.load(null);
+  current = upcoming = globalThis.firstVideo = null;
+});
+
+let isProbing = false;
 setInterval(() => {
   if (!isActive || document.hidden) return;
   current.check();
-  if (!players.some((it) => it.isStarving && (it === current || it.stream)) || nodes.length === 1) return;
+  if (!players.some((it) => it.isStarving && (it === current || it.stream)) || nodes.length === 1 || isProbing) return;
   // A stopped node rejects connections, but an unreachable host sends no response. This probe then fails over.
-  probe ??= withFailover((node, signal) => fetch(`${node}healthz`, { signal, cache: "no-store" }))
+  isProbing = true;
+  withFailover((node, signal) => fetch(`${node}healthz`, { signal, cache: "no-store" }))
     .catch(() => {})
-    .then(() => { probe = null; });
+    .then(() => { isProbing = false; });
 }, HEDGE_MS / 4);

@@ -19,9 +19,8 @@ import { MediaSourceClass } from "../playback/stream.js";
 import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { Later } from "../ui/later.js";
+import { showDialog } from "../ui/later.js";
 import { Linked } from "../ui/linked.js";
-import { modal } from "../ui/modal.js";
 import { share } from "../ui/share.js";
 
 /** Two taps within this time like the video; a single one pauses it. */
@@ -207,7 +206,7 @@ function Caption({ video, reason, reposter, children }) {
     <div class="caption">
       ${children}
       ${REASONS[reason?.kind] && html`
-        <button class="reason" title=${t("whyThisVideo")} onClick=${() => showDialog("WhyThisVideo", { video, reason })}>
+        <button class="reason" title=${t("whyThisVideo")} onClick=${() => showDialog("pages/recommendations#WhyThisVideo", { video, reason })}>
           <${Icon} name=${REASONS[reason.kind]} />
           <span>${t(reason.title ? "becauseYouWatched" : `recommended.${reason.kind}`, reason)}</span>
         </button>
@@ -253,8 +252,8 @@ export function Badges({ video }) {
 /** @param {Props} props */
 function Actions({ video, reason }) {
   const { author } = video;
-  const openMenu = () => showDialog("VideoMenu", { video, reason });
-  const openShare = () => (account.value ? showDialog("ShareVideo", { video }) : share(video.title, video.share_url));
+  const openMenu = () => showDialog("pages/video_menu#VideoMenu", { video, reason });
+  const openShare = () => (account.value ? showDialog("pages/share_video#ShareVideo", { video }) : share(video.title, video.share_url));
   return html`
     <div class="actions">
       <div class="portrait">
@@ -284,10 +283,6 @@ function Actions({ video, reason }) {
       <button class="action" onClick=${openMenu}><${Icon} name="dots" />${t("moreActions")}</button>
     </div>
   `;
-}
-
-function showDialog(page, properties) {
-  modal.value = html`<${Later} page=${page} ...${properties} />`;
 }
 
 /** Tells single taps from quick ones, of which each but the first is double. Taps on links and buttons are neither. */

@@ -6,7 +6,7 @@ import { html } from "../ui/html.js";
 /** `current` is a key of `FEEDS`. */
 export function Tabs({ current }) {
   // Each load of the recommendations differs, so returning to them keeps the position.
-  const open = (name, list) => (list === forYou ? name === current && list.restart() : list.refresh());
+  const open = (name, list) => (list === forYou ? name === current && list.restart() : list.showNewest());
   return html`
     <div class="feeds" role="group" aria-label=${t("feeds")}>
       ${[...FEEDS].map(([name, list]) => html`

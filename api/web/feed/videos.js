@@ -1,149 +1,61 @@
 // Paginated lists of videos. A list outlives its page, so Back returns to the same position.
 import { reportViews } from "./views.js";
-import { account, linkKeys, read, readPage } from "../lib/account.js";
-import { cacheVideo } from "../lib/records.js";
-import { HEDGE_MS } from "../lib/server.js";
-import { Store } from "../lib/store.js";
-import { isPublic, reloadVideo } from "../lib/video.js";
+import { account, departures, linkKeys, read, readPage } from "../lib/account.js";
+import { onAnyChange } from "../lib/changes.js";
+import { List } from "../lib/list.js";
+import { cutOffNodes, isCutOff, watchingNode } from "../lib/outage.js";
+import { cacheVideo, knownUser, knownVideo, revalidate } from "../lib/records.js";
+import { HEDGE_MS, home } from "../lib/server.js";
+import { isPublic } from "../lib/video.js";
 
 /** Short pages let the recommendations follow what was just watched. boot.js has the same limit. */
 const RECOMMENDED = { limit: 10 };
 
-class VideoList {
-  videos = [];
-  /** The video on the screen. */
-  place = 0;
-  /** Grows when videos are removed or put back, which can move the one on the screen. */
-  removals = 0;
-  isComplete = false;
-  failure = null;
-  /** Grows with each change, for `useStore`. */
-  changes = new Store(0);
-  /** The `reason` and `reposted_by` of each video, by its id. A later page that repeats the video does not change them. */
-  origins = new Map();
-  #first;
-  #next;
-  #loading = null;
+/** The cursor after a shared video. */
+const LATEST = "latest";
 
-  /** `first()` returns a page: its `videos`, their `origins` and, unless it is the last, `next()` for the next page. */
-  constructor(first) {
-    this.#first = first;
-    this.#next = first;
-  }
+const isSame = (video, id) => video.id === id;
+const isBy = (video, user) => video.author.id === user;
+const isFrom = (video, user, entry) => isBy(video, user) || entry?.reposted_by?.id === user;
 
-  get isLoading() {
-    return this.#loading !== null;
-  }
+const EVERYWHERE = {
+  keep: cacheVideo,
+  removes: { "DELETE videos/*": isSame, "PUT users/*/block": isFrom },
+  staleAfter: ["POST videos", "PATCH videos/*", "* users/*/block", "* users/*/follow", "POST moderation/*", "video"],
+};
+const IN_FEEDS = {
+  ...EVERYWHERE,
+  removes: {
+    ...EVERYWHERE.removes,
+    "PUT users/*/mute": isFrom,
+    "video_withdrawn *": isSame,
+    "users_suspended *": (video, ids) => ids.split(",").includes(video.author.id),
+    "DELETE users/*/follow": (video, user) => isBy(video, user) && !isPublic(video),
+  },
+  restartsAfter: ["DELETE users/*/mute", "DELETE users/*/block", "PATCH me/privacy", "PATCH me/feed-preferences"],
+};
+/** The further writes that change a list, by the end of its path. */
+const WRITES = {
+  likes: ["* videos/*/like"],
+  bookmarks: ["* videos/*/bookmark"],
+  reposts: ["* videos/*/repost"],
+  history: ["DELETE me/history"],
+};
 
-  get isEmpty() {
-    return this.isComplete && this.videos.length === 0;
-  }
-
-  /** Loads the next page. */
-  more() {
-    if (this.isComplete) return Promise.resolve();
-    return this.#load(this.#next, (page) => {
-      this.videos = [...new Set([...this.videos, ...page.videos])];
-      this.origins = new Map([...(page.origins ?? []), ...this.origins]);
-    });
-  }
-
-  /** Loads the list again. The old one stays until then. */
-  refresh() {
-    return this.#load(this.#first, (page) => {
-      // If there are more pages, the rest of the old list stays, too.
-      const before = page.next ? this.videos.slice(0, page.videos.length) : this.videos;
-      const isSame = before.length === page.videos.length && before.every((video, at) => video === page.videos[at]);
-      this.origins = new Map([...this.origins, ...(page.origins ?? [])]);
-      if (isSame && this.videos.length > 0) return false;
-      this.videos = page.videos;
-      this.place = 0;
-    });
-  }
-
-  /** Loads the same videos for another viewer, and removes those that are hidden from them. The place stays. */
-  async renew() {
-    const before = this.videos;
-    const visible = new Set();
-    let next = this.#first;
-    try {
-      while (next && visible.size < before.length) {
-        const page = await next();
-        next = page.next;
-        for (const video of page.videos) visible.add(video);
-      }
-    } catch {
-      // The list then shows the previous viewer's likes until it is refreshed.
-      return;
-    }
-    const compared = next ? before.slice(0, before.findLastIndex((video) => visible.has(video)) + 1) : before;
-    this.remove((video) => !visible.has(video) && compared.includes(video));
-  }
-
-  /** Forgets all videos but those in `kept`. The list continues with its first page when it is next shown. */
-  restart(kept = []) {
-    this.videos = kept;
-    this.origins = new Map(kept.map(({ id }) => [id, this.origins.get(id)]));
-    this.place = 0;
-    this.isComplete = false;
-    this.failure = null;
-    this.#next = this.#first;
-    this.#loading = null;
-    this.removals += 1;
-    this.changes.value += 1;
-  }
-
-  /** Puts a removed video back on the screen. */
-  putBack(video) {
-    if (this.videos.includes(video)) return;
-    this.videos = this.videos.toSpliced(this.place, 0, video);
-    this.removals += 1;
-    this.changes.value += 1;
-  }
-
-  /** Removes the videos that pass `test`. If the one on the screen is among them, the next takes its place. */
-  remove(test) {
-    if (!this.videos.some(test)) return;
-    this.place -= this.videos.slice(0, this.place).filter(test).length;
-    this.videos = this.videos.filter((video) => !test(video));
-    this.removals += 1;
-    this.changes.value += 1;
-  }
-
-  /** Loads pages until the list has this video. Returns its place, or -1. */
-  async find(id) {
-    for (;;) {
-      const place = this.videos.findIndex((video) => video.id === id);
-      if (place >= 0 || this.isComplete || this.failure) return place;
-      await this.more();
-    }
-  }
-
-  #load(fetchPage, add) {
-    if (this.#loading) return this.#loading;
-    const accept = (page) => {
-      this.failure = null;
-      if (add(page) === false) return;
-      this.#next = page.next;
-      this.isComplete = !page.next;
-    };
-    const end = (apply) => (result) => {
-      // The list was restarted meanwhile.
-      if (this.#loading !== loading) return;
-      apply(result);
-      this.#loading = null;
-      this.changes.value += 1;
-    };
-    const loading = fetchPage().then(end(accept), end((failure) => { this.failure = failure; }));
-    this.#loading = loading;
-    return loading;
-  }
-}
-
-export const forYou = new VideoList(recommended);
-export const following = new VideoList(async () => (account.value ? pageOf("feeds/following") : { videos: [] }));
+export const forYou = new List((cursor) => pageOf("feeds/for-you", cursor, RECOMMENDED), {
+  ...IN_FEEDS,
+  isRanked: true,
+  removes: { ...IN_FEEDS.removes, "PUT videos/*/not-interested": isSame },
+  edits: { "DELETE videos/*/not-interested": (videos, _, id) => videos.toSpliced(forYou.place, 0, knownVideo(id)).filter(Boolean) },
+  restartsAfter: [...IN_FEEDS.restartsAfter, "DELETE me/history"],
+});
+export const following = new List(async (cursor) => (account.value ? pageOf("feeds/following", cursor) : { items: [] }), {
+  ...IN_FEEDS,
+  removes: { ...IN_FEEDS.removes, "DELETE users/*/follow": (video, user, entry) => (entry.reposted_by ?? video.author).id === user },
+  staleAfter: [...IN_FEEDS.staleAfter, "reset"],
+});
 /** The videos of all users, newest first. */
-export const newest = new VideoList(latest);
+export const newest = new List((cursor) => pageOf("feeds/latest", cursor), IN_FEEDS);
 /** The tabs of the home page, by their route. */
 export const FEEDS = new Map([["following", following], ["", forYou], ["latest", newest]]);
 
@@ -152,10 +64,15 @@ const LISTS_MAX = 20;
 const lists = new Map();
 let shared = null;
 
-/** Returns the videos at a path of the API. */
+/**
+ * Returns the videos at a path of the API.
+ * @type {<P extends string>(path: Readable<P>, query?: Record<string, string>) => List<Props["video"]>}
+ */
 export function videosAt(path, query) {
   const name = `${path}?${new URLSearchParams(query)}`;
-  const list = lists.get(name) ?? new VideoList(() => pageOf(path, query));
+  const rules = path.startsWith("feeds/") ? IN_FEEDS : EVERYWHERE;
+  const staleAfter = [...rules.staleAfter, ...(WRITES[path.split("/").pop()] ?? [])];
+  const list = lists.get(name) ?? new List((cursor) => pageOf(path, cursor, query), { ...rules, staleAfter });
   lists.delete(name);
   lists.set(name, list);
   if (lists.size > LISTS_MAX) lists.delete(lists.keys().next().value);
@@ -164,83 +81,59 @@ export function videosAt(path, query) {
 
 /** The video with this id, followed by the newest videos. `key` is the link key of an unlisted video, or `null`. */
 export function startingWith(id, key) {
-  const first = async () => {
+  const fetchPage = async (cursor) => {
+    if (cursor) return pageOf("feeds/latest", cursor === LATEST ? undefined : cursor);
     const video = (await takeFirst(`videos/${id}`)) ?? (await read(`videos/${id}`));
-    return { videos: [cacheVideo(video)], next: latest };
+    return { items: [video], next_cursor: LATEST };
   };
   if (shared?.id !== id || shared.key !== key) {
     if (key) linkKeys.set(id, key);
-    shared = { id, key, list: new VideoList(first) };
+    // What only hides a video from the feeds does not apply to the one that the link names.
+    const others = Object.entries(IN_FEEDS.removes).map(([pattern, test]) => [pattern, (video, value, entry) => video.id !== id && test(video, value, entry)]);
+    const removes = { ...Object.fromEntries(others), ...EVERYWHERE.removes };
+    shared = { id, key, list: new List(fetchPage, { ...EVERYWHERE, removes }) };
   }
   return shared.list;
 }
 
-/** Call this after a change of what the feeds may show. */
-export function restartFeeds() {
-  for (const list of FEEDS.values()) list.restart();
-}
-
-/** Removes the videos that pass `test` from all lists. */
-export function removeVideos(test) {
-  for (const list of [...FEEDS.values(), shared?.list, ...lists.values()]) list?.remove(test);
-}
-
-/** Removes the videos that pass `test` from the feeds, but not from profiles. */
-export function removeFromFeeds(test) {
-  for (const list of FEEDS.values()) list.remove(test);
-  shared?.list.remove((video) => video.id !== shared.id && test(video));
-}
-
-/** Removes the videos that are in the feed `following` because `user` has reposted them. */
-export function removeRepostsBy(user) {
-  following.remove(({ id }) => following.origins.get(id)?.reposted_by?.id === user.id);
-}
-
-function latest() {
-  return pageOf("feeds/latest");
-}
-
-function recommended() {
-  return pageOf("feeds/for-you", RECOMMENDED);
-}
-
-async function pageOf(path, query, cursor) {
+async function pageOf(path, cursor, query) {
+  const departed = departures.value;
   // These lists depend on the views.
-  if (account.value && (path === "feeds/for-you" || path === "me/history")) await reportViews();
+  if (account.value && (path === "feeds/for-you" || path === "me/history")) await unlessCutOff(reportViews());
+  const isFirstLoad = globalThis.firstRequest?.path === path;
   const first = cursor ? null : await takeFirst(path);
-  const { items, next_cursor: after } = first?.items.length ? first : await readPage(path, cursor, query);
+  if (departed !== departures.value) return { items: [] };
+  const { items, next_cursor } = first?.items.length ? first : await readPage(path, cursor, query);
   // The page may have named a video that is no longer the first.
   const isPlaying = ({ id }) => Number(id === globalThis.firstVideo?.id);
-  if (first) items.sort((one, other) => isPlaying(other) - isPlaying(one));
-  // Several people may have reposted a video. The first entry counts.
-  const origins = items.map(({ id, reason, reposted_by }) => [id, { reason, reposted_by }]).reverse();
-  return { videos: [...new Set(items.map(cacheVideo))], origins, next: after && (() => pageOf(path, query, after)) };
+  if (isFirstLoad) items.sort((one, other) => isPlaying(other) - isPlaying(one));
+  // A guest's page includes the people whom the account has hidden.
+  const isHidden = ({ author: { id } }) => knownUser(id)?.blocked || (knownUser(id)?.muted && path.startsWith("feeds/"));
+  return { items: isCutOff.value ? items.filter((video) => !isHidden(video)) : items, next_cursor };
 }
 
 /** boot.js sends the first request while the modules load. Returns its body once, if it succeeds in time. */
 function takeFirst(path) {
   const first = globalThis.firstRequest;
   globalThis.firstRequest = null;
-  if (first?.path !== path) return null;
-  return Promise.race([first.body, new Promise((resolve) => setTimeout(resolve, HEDGE_MS))]);
+  if (first?.path !== path || cutOffNodes.has(home)) return null;
+  return unlessCutOff(Promise.race([first.body, new Promise((resolve) => setTimeout(resolve, HEDGE_MS))]));
 }
 
-let viewer = account.value?.id;
-account.subscribe((own) => {
-  // The next person at this browser must not see what was restricted to the previous one.
-  if (viewer && viewer !== own?.id) {
-    removeVideos((video) => !isPublic(video));
-    for (const name of ["history", "bookmarks", "reposts"]) videosAt(`me/${name}`).restart();
-  }
+/** Returns the result of `promise`, or `null` as soon as the node turns out to be cut off. */
+function unlessCutOff(promise) {
+  return watchingNode((signal) => new Promise((resolve) => {
+    const end = () => resolve(null);
+    signal.addEventListener("abort", end);
+    promise.then(resolve).finally(() => signal.removeEventListener("abort", end));
+  }));
+}
+
+onAnyChange((change) => {
+  for (const list of [...FEEDS.values(), shared?.list, ...lists.values()]) list?.apply(change);
   // A guest who logs in to like a video stays on it.
-  const kept = viewer ? [] : forYou.videos.slice(forYou.place, forYou.place + 1);
-  viewer = own?.id;
-  forYou.restart(kept);
-  kept.forEach(reloadVideo);
-  following.restart();
-  newest.renew();
-  if (!shared) return;
-  // A shared video may be visible only after a login.
-  if (shared.list.videos[0]?.id === shared.id) shared.list.renew();
-  else shared.list.refresh();
+  if (change.kind === "viewer") for (const { id } of forYou.items) revalidate(`videos/${id}`);
+  if (change.kind !== "left") return;
+  lists.clear();
+  shared = globalThis.firstRequest = null;
 });

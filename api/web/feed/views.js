@@ -1,5 +1,6 @@
 // Measures how long each video is watched, and reports that in batches.
 import { account, call, linkKeys } from "../lib/account.js";
+import { isCutOff } from "../lib/outage.js";
 import { hasFeature } from "../lib/site.js";
 
 const REPORT_AFTER_MS = 5_000;
@@ -36,6 +37,7 @@ export function measureView(video, { currentTime: position, duration, paused }) 
 export async function reportViews() {
   clearTimeout(timer);
   timer = null;
+  if (isCutOff.value) return queue([]);
   const views = waiting.splice(0);
   const own = account.value;
   if (views.length === 0 || !(own || hasFeature("everyday"))) return;

@@ -1,6 +1,8 @@
 // The account that is logged in at this browser, and requests to /v1 in its name.
+import { announce, logicalTime, setReadTime } from "./changes.js";
+import { isCutOff, watchingNode } from "./outage.js";
 import { Failure, request } from "./server.js";
-import { Store, removeStored, persistentStore } from "./store.js";
+import { Store, persistentStore, readStored, removeStored } from "./store.js";
 import { t, textsLoaded } from "./texts.js";
 import { showNotice } from "../ui/notice.js";
 
@@ -18,7 +20,6 @@ export const loginRequest = new Store(null);
 
 /** While the user is asked to log in again for a sensitive change: the function that ends this, with its success. */
 export const confirmationRequest = new Store(null);
-export const SECOND_FACTOR_REQUIRED = 2014;
 const LOGIN_TOO_OLD = 2015;
 
 /** The name of the account whose session has ended without a logout here, until the next login. */
@@ -30,6 +31,21 @@ export const linkKeys = new Map();
 /** What live events announce. The node that serves a read may lag the one that sent the event. */
 const ANNOUNCED = /^(conversations|notifications|me)\b/;
 const LAG_MAX_MS = 10_000;
+/** What a guest can read. At a node that is cut off, it is read without the token: the node may have missed a logout. */
+const PUBLIC = /^(feeds\/(?!following)|videos\/(?!.*stats)|users|tags|search)/;
+/** The stored values that belong to the browser. All others belong to the account. */
+const OF_BROWSER = [
+  "account", "autoplay", "captionLanguage", "captions", "language", "pushPaused", "quality", "reauthenticate",
+  "receipts", "sound", "theme",
+];
+
+/** Counts the accounts that have left. Components below a key with this value lose their state. */
+export const departures = new Store(0);
+/** The last task of each queue of `inOrder`. */
+const queues = new Map();
+let presence = new AbortController();
+let currentToken = account.value?.token;
+let hasReadAsGuest = false;
 let announcedAt = -Infinity;
 
 /** Makes the next reads of what events announce linearizable. Other reads need no leader, and stay available. */
@@ -46,7 +62,9 @@ export async function withToken(send) {
   try {
     return await send(token);
   } catch (failure) {
-    if (failure.code === LOGIN_TOO_OLD && (await isConfirmed())) return withToken(send);
+    if (failure.code === LOGIN_TOO_OLD && account.value?.token === token && (await isConfirmed())) return withToken(send);
+    // The node may have missed the login.
+    if (failure.status === 401 && token && isCutOff.value) throw unavailable();
     if (failure.status === 401 && token && account.value?.token === token) {
       endedName.value = account.value.name;
       account.value = null;
@@ -57,26 +75,34 @@ export async function withToken(send) {
 }
 
 /**
- * Sends a request to `/v1/{path}`, with the token if there is one. The options are those of `request`.
- * @type {<M extends string, P extends string>(method: M, path: P, options?: object) => Promise<ApiResponse<M, `v1/${P}`>>}
+ * Sends a request to `/v1/{path}`, with the token if there is one, and announces it if it is a write. The options are
+ * those of `request`. It fails if the account leaves before the response arrives.
+ * @type {Send<"/v1/">}
  */
-export function call(method, path, options) {
-  const query = { key: linkKeys.get(path.match(/^videos\/(\d+)/)?.[1]), ...options?.query };
-  const isFresh = method === "GET" && ANNOUNCED.test(path) && performance.now() - announcedAt < LAG_MAX_MS;
-  return withToken((token) => request(method, `v1/${path}`, { ...options, query, token, isFresh }));
+export async function call(method, path, given) {
+  const { signal } = presence;
+  const query = { key: linkKeys.get(path.match(/^videos\/(\d+)/)?.[1]), ...given?.query };
+  const options = { ...given, query, signal };
+  try {
+    const result = await (method === "GET" ? get(path, options) : write(method, path, options));
+    if (!signal.aborted) return result;
+  } catch (failure) {
+    if (!signal.aborted || failure.status === 401) throw failure;
+  }
+  throw accountLeft();
+}
+
+/** @type {<P extends string>(path: Readable<P>, query?: object) => Promise<Resource<P>>} */
+export function read(path, query) {
+  return call("GET", /** @type {any} */ (path), { query });
 }
 
 /**
- * Reads a resource. If the session has ended, reads it again without a login.
- * @type {<P extends string>(path: P, query?: object) => Promise<ApiResponse<"GET", `v1/${P}`>>}
+ * Reads the next page of a list. Skips empty pages, which the API may return before the end.
+ * @type {<P extends string>(path: Readable<P>, cursor?: string, query?: object) => Promise<Resource<P>>}
  */
-export function read(path, query) {
-  const send = () => call("GET", path, { query });
-  return send().catch((failure) => (failure.status === 401 ? send() : Promise.reject(failure)));
-}
-
-/** Reads the next page of a list. Skips empty pages, which the API may return before the end. */
 export async function readPage(path, cursor, query) {
+  /** @type {any} */
   let page = { next_cursor: cursor };
   do page = await read(path, { ...query, cursor: page.next_cursor });
   while (page.items.length === 0 && page.next_cursor);
@@ -97,7 +123,11 @@ export async function isLoggedIn() {
 
 /** Returns `send()`. If there is no valid session, asks the user to log in first; returns `undefined` if they don't. */
 export async function asUser(send) {
+  let user;
   while (await isLoggedIn()) {
+    user ??= account.value.id;
+    // What one person began is not repeated for another.
+    if (user !== account.value.id) return;
     try {
       return await send();
     } catch (failure) {
@@ -106,16 +136,67 @@ export async function asUser(send) {
   }
 }
 
-/** Returns a new session for `begin` or `confirmSession`. `code` is the second factor. */
-export function createSession(name, password, code) {
-  return request("POST", "v1/sessions", { body: { name, password, code }, ...SLOW });
+/** Returns `send()`, after the earlier calls with this `name` have ended. Fails if the account leaves until then. */
+export function inOrder(name, send) {
+  const { signal } = presence;
+  const run = () => (signal.aborted ? Promise.reject(accountLeft()) : send());
+  const task = (queues.get(name) ?? Promise.resolve()).then(run, run);
+  queues.set(name, task);
+  return task.finally(() => queues.get(name) === task && queues.delete(name));
 }
 
-/** Makes the current session count as recent, at the cost of a new one. */
-export async function confirmSession({ user, token }) {
-  if (user.id === account.value?.id) return call("POST", "me/session-confirmations", { body: { token }, ...SLOW });
-  await request("DELETE", "v1/me/sessions/current", { token });
-  throw Object.assign(new Failure({}), { text: "otherAccount" });
+async function get(path, options) {
+  if (account.value && isCutOff.value) return getAsGuest(path, options);
+  const isFresh = ANNOUNCED.test(path) && performance.now() - announcedAt < LAG_MAX_MS;
+  if (!account.value) return exchange("GET", path, options);
+  return watchingNode((cutOff) => {
+    const signal = AbortSignal.any([options.signal, cutOff]);
+    const retry = (failure) => (cutOff.aborted && !options.signal.aborted ? get(path, options) : Promise.reject(failure));
+    return exchange("GET", path, { ...options, signal, isFresh }).catch(retry);
+  });
+}
+
+async function getAsGuest(path, options) {
+  if (!PUBLIC.test(path)) throw unavailable();
+  hasReadAsGuest = true;
+  const { cursor, ...query } = options.query;
+  try {
+    // The earliest time, so that it does not replace what is known about the account's likes and follows.
+    return setReadTime(await request("GET", /** @type {any} */ (`v1/${path}`), { ...options, isOnce: Boolean(cursor) }), 0);
+  } catch (failure) {
+    // A cursor may be valid only for the account, or at a node that is ahead.
+    if (cursor && failure.code) return getAsGuest(path, { ...options, query });
+    // What a guest cannot see may still exist.
+    throw failure.isRejection ? unavailable() : failure;
+  }
+}
+
+async function write(method, path, options) {
+  const tell = (change) => options.signal.aborted || announce({ kind: `${method} ${path}`, isOwn: true, ...change });
+  const send = () => exchange(method, path, options);
+  try {
+    const result = await (options.isSlow ? send() : watchingNode(send));
+    tell({ result });
+    return result;
+  } catch (failure) {
+    // What was to be deleted may be gone already, or an earlier attempt may have been applied.
+    if (!failure.isRejection || failure.isRepeated || failure.status === 404) tell({ isUncertain: true });
+    throw failure;
+  }
+}
+
+async function exchange(method, path, options) {
+  const time = logicalTime();
+  const send = (token) => request(method, /** @type {any} */ (`v1/${path}`), { ...options, token });
+  return setReadTime(await withToken(send), time);
+}
+
+function unavailable() {
+  return new Failure({ status: 503, code: 5001 });
+}
+
+function accountLeft() {
+  return Object.assign(new Failure({ status: 409 }), { text: "sessionEnded" });
 }
 
 function isConfirmed() {
@@ -128,111 +209,30 @@ function isConfirmed() {
   });
 }
 
-async function logIn(name, password) {
-  begin(await createSession(name, password));
+/** Discards all that belongs to the account. Every way of leaving, in every tab, ends here. */
+function discardState() {
+  presence.abort();
+  presence = new AbortController();
+  queues.clear();
+  linkKeys.clear();
+  confirmationRequest.value?.(false);
+  removeStored((name) => !OF_BROWSER.includes(name));
+  announce({ kind: "left" });
+  departures.value += 1;
 }
 
-/** Creates an account and logs in. Returns its recovery codes. */
-export async function register(name, password, invite) {
-  try {
-    const body = await request("POST", "v1/users", { body: { name, password, invite }, ...SLOW });
-    begin(body);
-    return body.recovery_codes;
-  } catch (failure) {
-    // The first attempt may have taken the name, or used up the invitation.
-    if (!failure.isRejection || !failure.isRepeated) throw failure;
-    await logInAfterLostResponse(name, password, failure);
-    // The codes were in the lost response. If this fails too, the settings show that the user can create some.
-    return newRecoveryCodes(password).catch(() => []);
-  }
-}
-
-/** Replaces the recovery codes. It has no idempotency key, because each attempt generates different codes. */
-export async function newRecoveryCodes(password) {
-  return (await call("POST", "me/recovery-codes", { body: { password }, ...SLOW })).recovery_codes;
-}
-
-export async function changePassword(old_password, new_password) {
-  const send = (old_password) => call("PUT", "me/password", { body: { old_password, new_password }, ...SLOW });
-  try {
-    await send(old_password);
-  } catch (failure) {
-    if (failure.status !== 403 || !failure.isRepeated) throw failure;
-    // An attempt whose response was lost may have changed it.
-    await send(new_password);
-  }
-}
-
-/** Replaces the password and the recovery codes, ends all sessions, and logs in again. Passes the codes to `show`. */
-export async function secureAccount(body, show) {
-  const { name } = account.value;
-  try {
-    show((await call("POST", "me/security-reset", { body, ...SLOW })).recovery_codes);
-  } catch (failure) {
-    if (!failure.isRejection || !failure.isRepeated) throw failure;
-    await logInAfterLostResponse(name, body.new_password, failure);
-    return show(await newRecoveryCodes(body.new_password));
-  }
-  await logIn(name, body.new_password);
-}
-
-/** Like `secureAccount`, on a site without passwords. The API requires one, but ignores it. The user must log in again. */
-export async function secureProviderAccount(keep_email, show) {
-  const body = { old_password: "", new_password: crypto.getRandomValues(new Uint32Array(8)).join(), keep_email };
-  show((await call("POST", "me/security-reset", { body, ...SLOW })).recovery_codes);
-  account.value = null;
-}
-
-/** Sets a new password with a one-time code, and logs in. For an account with a second factor, the login fails. */
-export async function resetPassword(name, code, new_password) {
-  try {
-    await request("POST", "v1/password-resets", { body: { name, code, new_password }, ...SLOW });
-  } catch (failure) {
-    if (!failure.isRejection || !failure.isRepeated) throw failure;
-    return logInAfterLostResponse(name, new_password, failure);
-  }
-  await logIn(name, new_password);
-}
-
-/** Ends the session. This browser forgets it even if the cluster is unreachable, and then reports it. */
-export async function logOut() {
-  const { token } = account.value;
-  needsReauthentication.value = true;
-  account.value = null;
-  try {
-    await request("DELETE", "v1/me/sessions/current", { token });
-  } catch (failure) {
-    if (failure.status !== 401) return showNotice(t("loggedOutHere"));
-  }
-  showNotice(t("loggedOut"));
-}
-
-/** Deletes the account, and what this browser has kept of it. */
-export async function deleteAccount(password) {
-  const { id } = account.value;
-  await withToken(async (token) => {
-    try {
-      await request("POST", "v1/me/deletion", { body: { password }, token, ...SLOW });
-    } catch (failure) {
-      if (failure.status !== 401 || !failure.isRepeated) throw failure;
-      // An attempt whose response was lost may have ended the session. Then the profile is gone.
-      if (!(await request("GET", `v1/users/${id}`).then(() => false, (error) => error.isNotFound))) throw failure;
-    }
-  });
-  account.value = null;
-  needsReauthentication.value = true;
-  removeStored("draft.");
-}
-
-/** A retry was rejected with `failure`, perhaps because the first attempt succeeded. Then the password works. */
-function logInAfterLostResponse(name, password, failure) {
-  return logIn(name, password).catch((rejection) => {
-    throw rejection.isRejection && rejection.code !== SECOND_FACTOR_REQUIRED ? failure : rejection;
-  });
-}
-
-/** Makes a new session the one of this browser. */
-export function begin({ user, token }) {
-  endedName.value = undefined;
-  account.value = { id: user.id, name: user.name, token };
-}
+account.subscribe((own) => {
+  const before = currentToken;
+  currentToken = own?.token;
+  if (before === currentToken) return;
+  if (before) discardState();
+  if (own) endedName.value = undefined;
+  if (own) announce({ kind: "viewer" });
+});
+isCutOff.subscribe((isOn) => {
+  if (!isOn && hasReadAsGuest) announce({ kind: "viewer" });
+  hasReadAsGuest = false;
+});
+// Release 0.10.0 kept drafts after a logout. A guest's own comments have no `writer`.
+const isGuestDraft = (name) => name.startsWith("draft.comment.") && !readStored(name)?.writer;
+if (!account.value) removeStored((name) => !OF_BROWSER.includes(name) && !isGuestDraft(name));

@@ -1,84 +1,45 @@
-// The conversations of the account.
-import { account, call, readPage } from "./account.js";
-import { coalesced } from "./live.js";
+// The lists of the account's conversations and of their messages.
+import { readPage } from "./account.js";
+import { onAnyChange } from "./changes.js";
+import { List } from "./list.js";
 import { cacheUser } from "./records.js";
-import { hasFeature } from "./site.js";
-import { Store } from "./store.js";
+import { hasFeature, site } from "./site.js";
 
-const PAGE = { limit: 50 };
-const EMPTY = { items: null, cursor: undefined, failure: null };
+/** These can move a conversation to another folder. Release 0.10.0 sends no "folder", but often "unread". */
+const MOVES = ["folder", "unread", "* me/message-requests/*", "* users/*/follow", "* users/*/block"];
+/** Messages may have been deleted, also while there was no connection. */
+const DELETIONS = ["message_deleted", "reset", "resumed"];
 
-/** The value has `items` (most recent first; `null` until loaded), the next page's `cursor`, and the last `failure`. */
-class Folder extends Store {
-  constructor(name) {
-    super(EMPTY);
-    this.name = name;
-    account.subscribe(() => this.show(EMPTY));
-  }
-
-  /** Reloads the first page. */
-  refresh = coalesced(async () => {
-    const own = account.value;
-    if (!own) return;
-    const changes = await this.#read().then((page) => withFirstPage(page, this.value.items ?? []), (failure) => ({ failure }));
-    if (account.value === own) this.show(changes);
-  });
-
-  more = async () => {
-    const { cursor } = this.value;
-    const append = (page) => ({ items: merged(this.value.items ?? [], kept(page)), cursor: page.next_cursor });
-    const changes = await this.#read(cursor).then(append, (failure) => ({ failure }));
-    if (this.value.cursor === cursor) this.show(changes);
-  };
-
-  show(changes) {
-    this.value = { ...this.value, failure: null, ...changes };
-  }
-
-  #read(cursor) {
-    return readPage("conversations", cursor, { ...PAGE, ...folderQuery(this.name) });
-  }
-}
-
-export const inbox = new Folder("accepted");
-export const refreshInbox = inbox.refresh;
+export const inbox = folderOf("accepted");
 /** The conversations that strangers began, by the name of their folder. */
-export const REQUESTS = new Map(["requests", "declined"].map((name) => [name, new Folder(name)]));
+export const REQUESTS = new Map(["requests", "declined"].map((name) => [name, folderOf(name)]));
 
 export function folderQuery(folder) {
-  return hasFeature("everyday") ? { folder } : {};
+  return !site.value || hasFeature("everyday") ? { folder } : {};
 }
 
-/** Marks the messages from `peer` as read, up to and including `message_id`. */
-export async function markRead(peer, message_id) {
-  await call("PUT", `conversations/${peer}/read`, { body: { message_id } });
-  // The conversation may be beyond the first page.
-  const isRead = (item) => item.user.id === peer && item.last_message.id === message_id;
-  inbox.show({ items: inbox.value.items?.map((item) => (isRead(item) ? { ...item, unread_count: 0 } : item)) ?? null });
-  await refreshInbox();
+/** Returns the messages to and from the user with the id `peer`, newest first. */
+export function messagesWith(peer) {
+  const path = /** @type {const} */ (`conversations/${peer}/messages`);
+  const erased = ({ id, sender_id, created_at }) => ({ id, sender_id, created_at, deleted: true });
+  return new List((cursor) => readPage(path, cursor, { limit: 30 }), {
+    concerns: ({ user_id = peer }) => user_id === peer,
+    edits: {
+      [`POST ${path}`]: (items, sent) => [...items, sent].sort((one, other) => other.id - one.id),
+      [`DELETE ${path}/*`]: (items, _, id) => items.map((it) => (it.id === id ? erased(it) : it)),
+    },
+    growsAfter: [...MOVES, "message", "read", `POST ${path}`],
+    staleAfter: DELETIONS,
+  });
 }
 
-/** Removes a conversation from the loaded requests, after it was accepted or declined. */
-export function forgetRequest(peer) {
-  for (const folder of REQUESTS.values()) {
-    folder.show({ items: folder.value.items?.filter((item) => item.user.id !== peer) ?? null });
-  }
-}
-
-/** Later pages stay if the new first page reaches them, that is, if its last conversation is unchanged. */
-function withFirstPage(page, known) {
-  const items = kept(page);
-  const last = items.at(-1);
-  const isSame = (item) => item.user === last.user && item.last_message.id === last.last_message.id;
-  const isJoined = page.next_cursor && known.some(isSame);
-  return isJoined ? { items: merged(items, known) } : { items, cursor: page.next_cursor };
-}
-
-function kept(page) {
-  return page.items.map((item) => ({ ...item, user: cacheUser(item.user) }));
-}
-
-function merged(first, second) {
-  const users = new Set(first.map((item) => item.user));
-  return [...first, ...second.filter((item) => !users.has(item.user))];
+function folderOf(name) {
+  const list = new List((cursor) => readPage("conversations", cursor, { limit: 50, ...folderQuery(name) }), {
+    keep: (item) => ({ ...item, user: cacheUser(item.user) }),
+    key: (item) => item.user.id,
+    removes: name === "accepted" ? {} : { "* me/message-requests/*": (item, peer) => item.user.id === peer },
+    staleAfter: [...MOVES, ...DELETIONS, "message", "* conversations/*/*", "DELETE conversations/*/messages/*"],
+  });
+  onAnyChange(list.apply);
+  return list;
 }

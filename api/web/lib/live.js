@@ -4,13 +4,12 @@
 //
 // After `reset`, events may have been missed, so listeners reload what they show. After `resumed`, this applies only
 // to the kinds that the server does not send again, such as `message_deleted`.
-import { useEffect, useRef } from "preact/hooks";
-
 import { account, expectChanges } from "./account.js";
-import { Store } from "./store.js";
+import { announce, onAnyChange } from "./changes.js";
+import { cutOffNodes, isCutOff } from "./outage.js";
+import { currentNode } from "./server.js";
 import { followStream } from "./stream.js";
 
-const latest = new Store(null);
 const channel = new BroadcastChannel("yin.events");
 /** The id of the last event. */
 let position;
@@ -18,34 +17,12 @@ let position;
 let attempt = new AbortController();
 let isReading = false;
 
-/** Calls `listener` with each event of these `kinds`. Returns a function that cancels it. */
-export function onEvents(kinds, listener) {
-  return latest.subscribe((event) => kinds.includes(event.kind) && listener(event));
-}
-
-/** Like `onEvents`, while a component is shown. */
-export function useEvents(kinds, listener) {
-  const current = useRef(null);
-  current.current = listener;
-  useEffect(() => onEvents(kinds, (event) => current.current(event)), []);
-}
-
-/** Returns a function that calls `load`. Calls during a load cause one more load after it, so bursts are cheap. */
-export function coalesced(load) {
-  let [running, queued] = [null, null];
-  const start = () => {
-    queued = null;
-    running = load().finally(() => { running = null; });
-    return running;
-  };
-  return () => queued ?? (running ? (queued = running.then(start, start)) : start());
-}
-
 function receive({ user, event, id }) {
   if (user !== account.value?.id) return;
   position = id ?? position;
-  if (!["ping", "resumed"].includes(event.kind)) expectChanges();
-  latest.value = event;
+  // Tabs share their token, so they read each other's writes anyway.
+  if (!/^(ping|resumed|[A-Z]+ .*)$/.test(event.kind)) expectChanges();
+  announce(event);
 }
 
 async function read(user, signal) {
@@ -82,13 +59,19 @@ function reconnect() {
 }
 
 channel.addEventListener("message", ({ data }) => receive(data));
+// The other tabs learn of this one's writes, without the results, which may be secret.
+onAnyChange(({ kind, isOwn, isUncertain }) => {
+  if (isOwn && account.value) channel.postMessage({ user: account.value.id, event: { kind, isUncertain } });
+});
+isCutOff.subscribe((isOn) => isOn || reconnect());
+currentNode.subscribe(() => isReading && cutOffNodes.size > 0 && reconnect());
 account.subscribe(() => {
   position = undefined;
   reconnect();
 });
 document.addEventListener("visibilitychange", () => {
   if (document.hidden ? !navigator.locks : !isReading) reconnect();
-  if (!document.hidden && account.value) latest.value = { kind: "reset" };
+  if (!document.hidden && account.value) announce({ kind: "reset" });
 });
 addEventListener("online", reconnect);
 reconnect();

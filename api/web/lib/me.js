@@ -2,12 +2,13 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { account, call } from "./account.js";
+import { accountStore } from "./changes.js";
 import { cacheUser } from "./records.js";
-import { Store, useStore } from "./store.js";
+import { useStore } from "./store.js";
 import { isModerator } from "../ui/navigation.js";
 
 /** `null` until it is loaded. */
-export const me = new Store(null);
+export const me = accountStore(null);
 
 /** Stores a response that has the whole private profile. */
 export function cacheMe(loaded) {
@@ -28,5 +29,4 @@ export function useMe() {
   return { me: useStore(me), failure, reload };
 }
 
-account.subscribe(() => { me.value = null; });
 me.subscribe((loaded) => { isModerator.value = ["moderator", "admin"].includes(loaded?.role); });

@@ -1,5 +1,6 @@
 // Selects the nearest node. Latency is measured after the first video has started, when the network changes, and
 // when a response names a nearer node.
+import { cutOffNodes } from "./outage.js";
 import { currentNode, nearerNode, nodes, request } from "./server.js";
 
 /** Another node must be nearer by so much, and by a quarter, to be worth a change. */
@@ -22,7 +23,7 @@ async function lookForNearest() {
   lookedAt = performance.now();
   const reply = await request("GET", "edge/nearest", { query: { limit: CANDIDATES } });
   // The policy of this page forbids nodes that have joined since.
-  const known = reply.nodes.map(({ url }) => `${url}/`).filter((url) => nodes.includes(url));
+  const known = reply.nodes.map(({ url }) => `${url}/`).filter((url) => nodes.includes(url) && !cutOffNodes.has(url));
   const current = currentNode.value;
   const ways = await Promise.all([...new Set([current, ...known])].map(measure));
   const measured = ways.filter(({ time }) => time < Infinity).sort((one, other) => one.time - other.time);

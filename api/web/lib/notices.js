@@ -1,17 +1,17 @@
 // What awaits the account's attention: follow requests and moderation decisions. They are loaded together with the
 // profile, so a new role or a suspension also appears without a reload.
 import { account, call, readPage } from "./account.js";
-import { coalesced, onEvents } from "./live.js";
+import { accountStore, onChanges } from "./changes.js";
 import { loadMe, me } from "./me.js";
 import { site } from "./site.js";
-import { Store, keep, readStored } from "./store.js";
+import { keep, readStored } from "./store.js";
 
 /** The notifications that announce a change. */
 const KINDS = ["follow_request", "moderation"];
 const NONE = { requests: 0, decisions: [], unseen: 0 };
 
 /** The number of follow `requests`, the newest `decisions`, and how many of those are `unseen` in this browser. */
-export const notices = new Store(NONE);
+export const notices = accountStore(NONE);
 
 export const refreshNotices = coalesced(async () => {
   const own = account.value;
@@ -23,6 +23,7 @@ export const refreshNotices = coalesced(async () => {
       firstPage(me.value?.privacy?.private, "me/follow-requests"),
       firstPage(true, "me/actions"),
     ]);
+    if (decisions.length > 0 && !readStored(`seen.${own.id}`)) await recallSeen(decisions);
     if (account.value === own) show({ requests: requests.length, decisions });
   } catch {
     // The previous counts stay until the next refresh.
@@ -35,6 +36,14 @@ export function markSeen(decisions) {
   show({ decisions });
   // After a failure, they stay unread.
   markAnnouncementsRead().catch(() => {});
+}
+
+/** The browser forgets what was seen at each logout. Decisions count as seen if no unread notification announces one. */
+async function recallSeen(decisions) {
+  const { items, next_cursor } = await readPage("notifications");
+  const mayBeUnread = items.some((it) => !it.read && it.kind === "moderation") || (next_cursor && !items.at(-1).read);
+  const name = `seen.${account.value.id}`;
+  keep(name, readStored(name) ?? (mayBeUnread ? [] : decisions.map(versionOf)));
 }
 
 /** A read mark also covers all older notifications, so it stops before the oldest unread one of another kind. */
@@ -51,6 +60,17 @@ function versionOf({ id, appeal }) {
   return appeal && appeal.status !== "open" ? `${id} ${appeal.status}` : id;
 }
 
+/** Returns a function that calls `load`. Calls during a load cause one more load after it, so bursts are cheap. */
+function coalesced(load) {
+  let [running, queued] = [null, null];
+  const start = () => {
+    queued = null;
+    running = load().finally(() => { running = null; });
+    return running;
+  };
+  return () => queued ?? (running ? (queued = running.then(start, start)) : start());
+}
+
 function show(changes) {
   const next = { ...notices.value, ...changes };
   const seen = readStored(`seen.${account.value?.id}`) ?? [];
@@ -58,11 +78,7 @@ function show(changes) {
   notices.value = next;
 }
 
-account.subscribe(() => {
-  show(NONE);
-  refreshNotices();
-});
 site.subscribe(refreshNotices);
-onEvents(["reset"], refreshNotices);
-onEvents(["notification"], ({ notification }) => KINDS.includes(notification.kind) && refreshNotices());
+onChanges(["reset", "viewer", "* me/follow-requests/*", "* users/*/block", "POST appeals"], refreshNotices);
+onChanges(["notification"], ({ notification }) => KINDS.includes(notification.kind) && refreshNotices());
 refreshNotices();

@@ -15,10 +15,11 @@ const isSupported = Boolean(navigator.serviceWorker && globalThis.PushManager &&
 
 /** The endpoint that the cluster knows, or `null` if push is off. */
 export const pushEndpoint = persistentStore("push", null);
-/** The user whose session ended with push on. Under `provider_only` that happens daily, so their next login resumes it. */
+/** The id of the user whose session ended with push on, if that happens daily (`provider_only`). Their login resumes it. */
 const pausedFor = persistentStore("pushPaused", null);
 /** The cluster may have dropped the subscription, for example in a restore, so each start sends it again. */
 let isConfirmed = false;
+let owner = account.value?.id;
 
 /** Returns the name of the text that reports why push cannot be turned on, if it cannot. */
 export function pushObstacle() {
@@ -43,7 +44,7 @@ async function subscribe() {
   });
   const { endpoint, keys } = subscription.toJSON();
   if (isConfirmed && endpoint === pushEndpoint.value) return;
-  await call("POST", "me/push-subscriptions", { body: { endpoint, keys }, key: newKey() });
+  await call("POST", "me/push-subscriptions", { body: { endpoint, keys: { p256dh: keys.p256dh, auth: keys.auth } }, key: newKey() });
   isConfirmed = true;
   pushEndpoint.value = endpoint;
   pausedFor.value = null;
@@ -75,7 +76,7 @@ function workerLocale() {
 
 /** Gives the worker the language, and replaces a subscription that has expired. The next start repeats a failure. */
 function renew() {
-  const resumes = site.value?.provider_only && pausedFor.value === account.value?.name;
+  const resumes = site.value?.provider_only && pausedFor.value === account.value?.id;
   const isOn = (pushEndpoint.value || resumes) && account.value && Notification.permission === "granted";
   if (isOn && site.value?.push_public_key) subscribe().catch(() => {});
 }
@@ -84,9 +85,11 @@ if (isSupported) {
   for (const store of [site, locale]) store.subscribe(renew);
   renew();
   // The cluster has dropped the subscription together with the session, even if this fails.
-  account.subscribe(() => {
-    if (!pushEndpoint.value) return renew();
-    pausedFor.value = endedName.value ?? null;
+  account.subscribe((own) => {
+    const before = owner;
+    owner = own?.id;
+    if (!before) return renew();
+    if (pushEndpoint.value) pausedFor.value = site.value?.provider_only && endedName.value ? before : null;
     unsubscribe().catch(() => {});
   });
   if (!account.value) pushEndpoint.value = null;

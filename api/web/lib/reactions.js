@@ -1,56 +1,63 @@
 // Likes, bookmarks, reposts and follows. They are shown at once, and reverted if the cluster rejects them.
-import { asUser, call, isLoggedIn } from "./account.js";
+import { asUser, call, inOrder, isLoggedIn } from "./account.js";
+import { announce } from "./changes.js";
 import { newKey } from "./keys.js";
-import { change } from "./records.js";
+import { change, revalidate } from "./records.js";
 import { explain } from "./texts.js";
 import { showNotice } from "../ui/notice.js";
 
 export function like(video, isLiked) {
-  const counts = [[video, "like_count"], [video.author, "received_like_count"]];
-  return react(video, "liked", isLiked, counts, `videos/${video.id}/like`);
+  return react(video, "liked", isLiked, "like_count", `videos/${video.id}/like`);
 }
 
 export function likeComment(video, comment, isLiked) {
-  return react(comment, "liked", isLiked, [[comment, "like_count"]], `videos/${video.id}/comments/${comment.id}/like`);
+  return react(comment, "liked", isLiked, "like_count", `videos/${video.id}/comments/${comment.id}/like`);
 }
 
 export function bookmark(video, isOn) {
-  return react(video, "bookmarked", isOn, [], `videos/${video.id}/bookmark`);
+  return react(video, "bookmarked", isOn, null, `videos/${video.id}/bookmark`);
 }
 
 export function repost(video, isOn) {
-  return react(video, "reposted", isOn, [], `videos/${video.id}/repost`);
+  return react(video, "reposted", isOn, null, `videos/${video.id}/repost`);
 }
 
 /** Follows or unfollows a user. For a private account, sends or withdraws a follow request. */
 export function follow(user, isFollowed) {
-  const path = `users/${user.id}/follow`;
+  const path = /** @type {const} */ (`users/${user.id}/follow`);
   const isRequest = isFollowed ? user.private : user.requested;
-  if (!isRequest) return react(user, "followed", isFollowed, [[user, "follower_count"]], path);
-  return react(user, "requested", isFollowed, [], path);
+  if (!isRequest) return react(user, "followed", isFollowed, "follower_count", path);
+  return react(user, "requested", isFollowed, null, path);
 }
 
-/** The last request for each record while it runs. The next one waits for it, so that they arrive in order. */
-const lastRequests = new WeakMap();
+/** For each record and flag with requests in progress: their number, and the fields as the cluster has them. */
+const pending = new WeakMap();
 
-async function react(record, flag, isOn, counts, path) {
+/**
+ * `count` names the field that counts the flag, if there is one.
+ * @type {<P extends string>(record: any, flag: string, isOn: boolean, count: string, path: Writable<P>) => Promise<void>}
+ */
+async function react(record, flag, isOn, count, path) {
   if (!(await isLoggedIn()) || record[flag] === isOn) return;
-  const show = (isShown) => {
-    change(record, { [flag]: isShown });
-    for (const [owner, count] of counts) change(owner, { [count]: Math.max(0, owner[count] + (isShown ? 1 : -1)) });
-  };
-  show(isOn);
-  // Each request returns what the cluster has after it.
-  const before = lastRequests.get(record) ?? Promise.resolve(!isOn);
-  const request = before.then(async (was) => {
-    // The key prevents a delayed attempt from restoring a like that was removed since.
-    const send = () => call(isOn ? "PUT" : "DELETE", path, { key: newKey() });
-    const response = await asUser(send).catch((error) => showNotice(explain(error)));
-    return response ? isOn : was;
+  const withFlag = (fields, value) => ({
+    [flag]: value,
+    ...(count && { [count]: Math.max(0, fields[count] + value - fields[flag]) }),
   });
-  lastRequests.set(record, request);
-  const isStored = await request;
-  if (lastRequests.get(record) !== request) return;
-  lastRequests.delete(record);
-  if (record[flag] !== isStored) show(isStored);
+  if (!pending.has(record)) pending.set(record, {});
+  const flags = pending.get(record);
+  flags[flag] ??= { requests: 0, stored: withFlag(record, record[flag]) };
+  const state = flags[flag];
+  state.requests += 1;
+  change(record, withFlag(record, isOn), { isPending: true });
+  // The key prevents a delayed attempt from restoring a like that was removed since.
+  const send = () => call(isOn ? "PUT" : "DELETE", /** @type {any} */ (path), { key: newKey() });
+  const response = await inOrder(path, () => asUser(send)).catch((failure) => showNotice(explain(failure)));
+  if (response) state.stored = withFlag(state.stored, isOn);
+  else state.hasFailed = true;
+  if (--state.requests > 0) return;
+  delete flags[flag];
+  change(record, state.stored);
+  if (!state.hasFailed) return;
+  if (path.includes("/comments/")) announce({ kind: "comment_like_failed" });
+  else revalidate(path.replace(/\/\w+$/, ""));
 }

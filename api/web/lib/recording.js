@@ -1,6 +1,7 @@
 // Records from the camera. MediaRecorder cannot change its track or its size, so it records a canvas of fixed size,
 // and the camera is switched during a pause.
-import { account } from "./account.js";
+import { departures } from "./account.js";
+import { accountStore } from "./changes.js";
 import { site } from "./site.js";
 import { Store } from "./store.js";
 import { upload } from "./uploads.js";
@@ -18,10 +19,8 @@ export const DURATION_MIN_MS = 1_000;
 const PROBLEMS = { NotAllowedError: "denied", SecurityError: "denied", NotFoundError: "noCamera" };
 
 /** The finished recording until it is used or discarded: its `file`, `ms`, `ratio`, and whether it `isAtLimit`. */
-export const take = new Store(null);
+export const take = accountStore(null);
 const files = new WeakSet();
-/** The id of the person who records, also after their session has ended. */
-let owner = account.value?.id;
 
 export function canRecord() {
   return Boolean(navigator.mediaDevices?.getUserMedia && globalThis.MediaRecorder);
@@ -38,7 +37,8 @@ export function isRecorded(file) {
  */
 export class Camera extends Store {
   #canvas = document.createElement("canvas");
-  #owner = owner;
+  /** The recording is kept only while this equals `departures`. */
+  #owner = departures.value;
   #closed = new AbortController();
   #isAtLimit = false;
   /** Whether the recording continues after a switch of cameras. A pause during the switch cancels that. */
@@ -152,7 +152,7 @@ export class Camera extends Store {
     this.#recorder.addEventListener("stop", () => {
       this.finish();
       const { ms, ratio } = this.value;
-      if (this.#owner !== owner) return;
+      if (this.#owner !== departures.value) return;
       if (bytes === 0 || ms < DURATION_MIN_MS) return this.#set({ problem: "failed" });
       const file = new File(chunks, mimeType.replace("video/", "recording."), { type: mimeType });
       files.add(file);
@@ -204,10 +204,6 @@ async function listCameras() {
   return devices.filter(({ kind }) => kind === "videoinput").map(({ deviceId }) => deviceId);
 }
 
-// The next person at this browser must not get it.
-account.subscribe((own) => {
-  if (own && own.id !== owner) [owner, take.value] = [own.id, null];
-});
 addEventListener("beforeunload", (event) => {
   if (take.value || (isRecorded(upload.value.file) && upload.value.step !== "done")) event.preventDefault();
 });

@@ -1,10 +1,12 @@
-// The latest state of every loaded user and video. All pages share these objects, so a like in the feed also shows
-// in the profile.
-import { linkKeys } from "./account.js";
+// The latest state of every loaded user, video and comment. All pages share these objects, so a like in the feed
+// also shows in the profile.
+import { linkKeys, read } from "./account.js";
+import { logicalTime, onChanges, readTimeOf } from "./changes.js";
 import { Store, useStore } from "./store.js";
 
 const users = new Map();
 const videos = new Map();
+const comments = new Map();
 const changes = new Store(0);
 const UNRELATED = {
   followed: false, follows_you: false, requested: false, blocked: false, muted: false, suspended: false,
@@ -15,16 +17,33 @@ const PLAIN_VIDEO = {
   description: "", language: "", captions: [], spoken: null, bookmarked: false, reposted: false,
 };
 
-/** For this long, a change made here wins over what is loaded: that request may have begun before. */
-const OWN_MS = 5_000;
-/** The changes made here, by record. */
-const own = new WeakMap();
+/** For each record, the logical time of each field. A response to an earlier request does not replace the field. */
+const times = new WeakMap();
+/** The paths of the records that a write has changed, and that could not be read again yet. */
+const unconfirmed = new Set();
+const RETRY_MS = 10_000;
+let timer;
 
-/** Changes fields of a record. It is drawn again wherever it is shown. */
-export function change(record, fields) {
-  own.set(record, { fields: { ...ownFields(record), ...fields }, until: performance.now() + OWN_MS });
+/** Changes fields of a record, wherever it is shown. If `isPending`, no response replaces them until their next change. */
+export function change(record, fields, { isPending = false } = {}) {
+  for (const name in fields) times.get(record)[name] = isPending ? Infinity : logicalTime();
   Object.assign(record, fields);
   changes.value += 1;
+}
+
+/** Reads the user or video at `path` again, if it is loaded. After a failure, tries again later. */
+export async function revalidate(path) {
+  const [kind, id] = path.split("/");
+  unconfirmed.delete(path);
+  if (!{ users, videos }[kind].has(id)) return;
+  try {
+    (kind === "users" ? cacheUser : cacheVideo)(await read(path));
+  } catch (failure) {
+    if (failure.isRejection && failure.status !== 429) return;
+    unconfirmed.add(path);
+    clearTimeout(timer);
+    timer = setTimeout(() => [...unconfirmed].forEach(revalidate), RETRY_MS);
+  }
 }
 
 /** Draws the component again when a record changes. */
@@ -49,24 +68,38 @@ export function nameOf(user) {
 
 /** Stores a loaded user and returns the shared record. Without a login, responses omit the relations to the viewer. */
 export function cacheUser(user) {
-  return merged(users, { ...UNRELATED, ...user });
+  return merged(users, { ...UNRELATED, ...user }, readTimeOf(user));
 }
 
 export function cacheVideo(video) {
   const key = new URL(video.share_url).searchParams.get("key");
   if (key) linkKeys.set(video.id, key);
-  return merged(videos, { ...PLAIN_VIDEO, thumbnail_url: null, ...video, author: cacheUser(video.author) });
+  return merged(videos, { ...PLAIN_VIDEO, thumbnail_url: null, ...video, author: cacheUser(video.author) }, readTimeOf(video));
 }
 
-function merged(records, loaded) {
+/** @returns {Schemas["Comment"]} */
+export function cacheComment(comment) {
+  const defaults = { liked: false, like_count: 0, pinned: false, mentions: [] };
+  return merged(comments, { ...defaults, ...comment, author: cacheUser(comment.author) }, readTimeOf(comment));
+}
+
+function merged(records, loaded, time) {
   const record = records.get(loaded.id) ?? {};
-  Object.assign(record, loaded, ownFields(record));
+  const known = times.get(record) ?? {};
+  for (const name in loaded) {
+    if (time >= (known[name] ?? 0)) [record[name], known[name]] = [loaded[name], time];
+  }
+  times.set(record, known);
   records.set(loaded.id, record);
   changes.value += 1;
   return record;
 }
 
-function ownFields(record) {
-  const kept = own.get(record);
-  return kept && performance.now() < kept.until ? kept.fields : {};
-}
+// In a later task, so that the read follows the writer's own changes of the record.
+onChanges(["* users/*/*", "* me/followers/*", "* me/follow-requests/*"], (_, id) => setTimeout(revalidate, 0, `users/${id}`));
+onChanges(["PATCH videos/*", "* videos/*/*", "DELETE videos/*/comments/*"], (_, id) => setTimeout(revalidate, 0, `videos/${id}`));
+onChanges(["video"], ({ video }) => revalidate(`videos/${video.id}`));
+onChanges(["left"], () => {
+  for (const collection of [users, videos, comments, unconfirmed]) collection.clear();
+  changes.value += 1;
+});

@@ -21,7 +21,13 @@
 //   #/about                /about leads here; also /terms and /privacy
 //   #/upload               also /record
 //   #/me
-import { Store } from "./store.js";
+import { onChanges } from "./changes.js";
+import { Store, readStored } from "./store.js";
+
+/** The end of such a route tells what a user has searched for, saved or watched, or with whom they talk. */
+const PRIVATE = /^(#\/(?:search|messages|moderation|settings\/history|user\/\d+\/(?:liked|bookmarks|reposts)|video\/\d+))[/?].*/;
+
+hideForeignRoute();
 
 /** The parts of the address, such as `["user", "5"]`. */
 export const route = new Store(readRoute());
@@ -40,7 +46,7 @@ let isGoingBack = false;
 let address = location.hash;
 
 export function go(path, { isReplacing = false } = {}) {
-  if (isReplacing) history.replaceState({ depth }, "", `#${path}`);
+  if (isReplacing) history.replaceState({ depth, owner: ownerId() }, "", `#${path}`);
   else history.pushState(null, "", `#${path}`);
   update();
 }
@@ -84,6 +90,16 @@ function readQuery() {
   return location.hash.replace(/^[^?]*\??/, "");
 }
 
+function ownerId() {
+  return readStored("account")?.id;
+}
+
+/** A page cannot delete entries of the history, so it shortens those of an account that has left when they are shown. */
+function hideForeignRoute() {
+  const { owner, depth } = history.state ?? {};
+  if (owner && owner !== ownerId()) history.replaceState({ depth }, "", location.hash.replace(PRIVATE, "$1") || undefined);
+}
+
 function update() {
   isGoingBack = false;
   // Back from a panel, the same page continues. It may have got another address meanwhile.
@@ -92,8 +108,9 @@ function update() {
   }
   // A link makes an entry without a state.
   if (history.state?.depth === undefined) {
-    history.replaceState({ ...history.state, depth: depth + 1 }, "");
+    history.replaceState({ ...history.state, depth: depth + 1, owner: ownerId() }, "");
   }
+  hideForeignRoute();
   depth = history.state.depth;
   const parts = readRoute();
   if (parts.join("/") !== route.value.join("/")) route.value = parts;
@@ -104,7 +121,8 @@ function update() {
 }
 
 // After a reload, panels are closed.
-history.replaceState({ depth: history.state?.depth ?? 0 }, "");
+history.replaceState({ depth: history.state?.depth ?? 0, owner: history.state?.owner }, "");
 depth = history.state.depth;
 addEventListener("popstate", update);
 addEventListener("hashchange", update);
+onChanges(["left"], update);

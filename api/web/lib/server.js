@@ -11,10 +11,14 @@ const TIMEOUT_MS = 3_600_000;
 /** How often each node is asked before a request fails. After a node's death the others elect a leader. */
 const ROUNDS = 3;
 const PAUSE_MS = 700;
+/** How long the last attempt may take. */
+const SILENCE_MAX_MS = 60_000;
 /** After each node was asked, those that live are asked so many more times in all: they may be overloaded. */
 const REPEATS_MAX = 2;
 /** A node reports when to ask it again (`Retry-After`). That is respected up to this time. */
 const BACKOFF_MAX_MS = 5_000;
+/** A node whose data may be older than this counts as cut off. An ordinary election is shorter. */
+const STALENESS_MAX_MS = 3_000;
 const PATH_UNKNOWN = 4001;
 /** All nodes use the same mail server, and each attempt counts against the account's limit of codes. */
 const MAIL_FAILED = 5009;
@@ -28,6 +32,8 @@ export const nodes = [home, ...otherNodes()];
 export const currentNode = new Store(home);
 /** The node that the last response called nearer, or null. */
 export const nearerNode = new Store(null);
+/** Counts the responses that pass `isLagging`: see lib/outage.js. */
+export const laggingResponses = new Store(0);
 
 /** A failed request, with the members of the API's problem object. `status` and `code` are 0 if there was none. */
 export class Failure extends Error {
@@ -67,14 +73,16 @@ export class Failure extends Error {
  *
  * `body` is a Blob or is sent as JSON. `key` is the idempotency key. With `keepalive`, the request outlives the page.
  * With `isFresh`, a read sees every committed write. The other options are those of [withFailover].
- * @type {<M extends string, P extends string>(method: M, path: P, options?: object) => Promise<ApiResponse<M, P>>}
+ * @type {Send<"/">}
  */
-export function request(method, path, { query = {}, body, token, key, keepalive, isFresh, ...options } = {}) {
+export function request(method, path, { query = {}, body, token, key, keepalive, isFresh, ...options } = /** @type {any} */ ({})) {
   const search = new URLSearchParams(given(query)).toString();
   const isJson = body !== undefined && !(body instanceof Blob);
   const headers = given({
     Authorization: token && `Bearer ${token}`,
     "Idempotency-Key": key,
+    // For the mails that a write causes.
+    "Accept-Language": method !== "GET" && document.documentElement.lang,
     "X-Yin-Consistency": isFresh && "linearizable",
     "Content-Type": isJson && "application/json",
   });
@@ -105,7 +113,12 @@ export function withFailover(send, { isSlow = false, isOnce = false, signal = un
   const reply = new Promise((resolve, reject) => {
     const isEnough = () => attempts >= (isOnce ? 1 : ring.length * ROUNDS) || attempts - lost >= ring.length + REPEATS_MAX;
     const tryNext = () => {
-      if (isEnough()) return;
+      // Nodes that never respond must not block what waits for this request.
+      if (isEnough()) {
+        const failure = Object.assign(new Failure({ detail: "no response" }), { isRepeated: attempts > 1 });
+        timer = setTimeout(() => reject(failure), SILENCE_MAX_MS);
+        return;
+      }
       const node = ring[(first + attempts) % ring.length];
       const rest = (backoffUntil.get(node) ?? 0) - performance.now();
       if (rest > 0) {
@@ -171,6 +184,12 @@ export function leaveNode() {
   currentNode.value = nodes[(nodes.indexOf(currentNode.value) + 1) % nodes.length];
 }
 
+/** Returns whether a response comes from a node that has not heard from a leader recently. */
+export function isLagging({ headers }) {
+  const staleness = headers.get("X-Yin-Staleness-Ms");
+  return staleness === "unknown" || Number(staleness) > STALENESS_MAX_MS;
+}
+
 async function bodyOf(url, options) {
   let response;
   try {
@@ -179,6 +198,7 @@ async function bodyOf(url, options) {
     throw new Failure({ detail: error.message });
   }
   nearerNode.value = response.headers.get("X-Yin-Nearest");
+  if (isLagging(response)) laggingResponses.value += 1;
   if (response.status === 201 && response.headers.get("Content-Length") === "0") return {};
   return checked(response.status, await response.json().catch(() => null), response.headers.get("Retry-After"));
 }

@@ -45,9 +45,13 @@ export function useStore(store) {
 export function persistentStore(name, fallback) {
   const store = new Store(readStored(name) ?? fallback);
   store.subscribe((value) => keep(name, value));
-  addEventListener("storage", (event) => {
-    if (event.key === PREFIX + name) store.value = readStored(name) ?? fallback;
-  });
+  const load = () => {
+    const value = readStored(name) ?? fallback;
+    if (JSON.stringify(value) !== JSON.stringify(store.value)) store.value = value;
+  };
+  // There is no key if all was cleared. A page in the back/forward cache gets no such events.
+  addEventListener("storage", ({ key }) => (key === null || key === PREFIX + name) && load());
+  addEventListener("pageshow", ({ persisted }) => persisted && load());
   return store;
 }
 
@@ -71,10 +75,12 @@ export function keep(name, value) {
   }
 }
 
-/** Deletes the kept values whose names begin with `start`. */
-export function removeStored(start) {
+/** Deletes the kept values whose names pass `test`. */
+export function removeStored(test) {
   try {
-    for (const key of Object.keys(localStorage)) if (key.startsWith(PREFIX + start)) localStorage.removeItem(key);
+    for (const key of Object.keys(localStorage)) {
+      if (key.startsWith(PREFIX) && test(key.slice(PREFIX.length))) localStorage.removeItem(key);
+    }
   } catch {
     // A browser that forbids this has kept nothing.
   }

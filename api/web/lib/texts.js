@@ -85,7 +85,7 @@ async function loadLocale() {
   const wanted = () => matchLanguage([chosenLanguage.value, ...navigator.languages]);
   const tag = wanted();
   const path = new URL(`../locales/${tag}.json`, import.meta.url).href.slice(home.length);
-  const texts = await withFailover(async (node, signal) => {
+  const texts = await globalThis.firstTexts?.[tag] || await withFailover(async (node, signal) => {
     const response = await fetch(node + path, { signal });
     if (!response.ok) throw new Error(`status ${response.status}`);
     return response.json();

@@ -1,11 +1,11 @@
 // Keeps the numbers of unread messages and notifications up to date.
 import { account, call } from "./account.js";
-import { onEvents } from "./live.js";
+import { announce, onChanges } from "./changes.js";
 import { unread } from "../ui/navigation.js";
 
-const NONE = { messages: 0, notifications: 0 };
-
 function show({ messages: all, request_messages: requests = 0, notifications }) {
+  // This is the only sign of a notification that was withdrawn, such as a mention that was edited away.
+  if (notifications < unread.value.notifications) announce({ kind: "fewer_notifications" });
   const messages = all - requests;
   unread.value = { messages, requests, notifications, total: messages + notifications };
 }
@@ -19,10 +19,6 @@ async function load() {
   if (loaded && unread.value === before) show(loaded);
 }
 
-onEvents(["unread"], (event) => show(event.unread));
-onEvents(["reset"], load);
-account.subscribe(() => {
-  show(NONE);
-  load();
-});
+onChanges(["unread"], (event) => show(event.unread));
+onChanges(["reset", "viewer"], load);
 load();

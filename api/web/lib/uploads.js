@@ -1,6 +1,7 @@
 // The current upload. It begins when a file is chosen, continues while other pages are open, and resumes after a
 // reload when the same file is chosen again.
-import { account, asUser, endedName } from "./account.js";
+import { account } from "./account.js";
+import { announce, onChanges } from "./changes.js";
 import { cacheVideo } from "./records.js";
 import { site } from "./site.js";
 import { Store, keep, readStored } from "./store.js";
@@ -12,7 +13,7 @@ import { showNotice } from "../ui/notice.js";
 const CHECK_MS = 60_000;
 export const NOT_A_VIDEO = 3008;
 
-/** The id of the person that the upload belongs to, also while they are logged out. */
+/** The id of the person that the upload belongs to. */
 let owner = account.value?.id;
 
 /**
@@ -62,17 +63,17 @@ export async function publish(defaults) {
   set({ step: "sending", failure: null });
   try {
     const fields = { title: title.trim(), ...defaults, ...access, ...trim };
-    const posted = await asUser(() => postUpload(fields, signal));
-    if (!posted) return set({ step: "editing" });
+    const posted = await postUpload(fields, signal);
     transferring = null;
     store(null);
     for (const draft of ["title", "access", "trim"]) keep(`draft.${draft}.${owner}`, null);
     set({ step: "done", video: cacheVideo(posted.response) });
-    announce(t("uploaded"));
+    announce({ kind: "POST videos", isOwn: true });
+    tell(t("uploaded"));
   } catch (failure) {
     if (signal.aborted) return;
     set({ step: "editing", isWaiting: false, failure });
-    announce(t("upload.failed"));
+    tell(t("upload.failed"));
   }
 }
 
@@ -184,7 +185,7 @@ async function forgetStored() {
 }
 
 /** Tells the outcome to a user who has left the upload page. */
-function announce(text) {
+function tell(text) {
   if (!location.hash.startsWith("#/upload")) showNotice(text);
 }
 
@@ -192,11 +193,9 @@ function isBusy() {
   return upload.value.isMoving || ["sending", "checking"].includes(upload.value.step);
 }
 
-account.subscribe((own) => {
-  // After a logout. If the session has only ended, the upload waits for the next login.
-  if (!own && !endedName.value && upload.value.step !== "done") stop();
-  if (!own || own.id === owner) return;
-  owner = own.id;
+onChanges(["left", "viewer"], ({ kind }) => {
+  if (kind === "viewer" && owner === account.value?.id) return;
+  owner = account.value?.id;
   stop();
   resetUpload();
 });

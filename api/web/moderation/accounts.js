@@ -2,8 +2,8 @@
 import { useState } from "preact/hooks";
 
 import { suggestReason } from "./decision.js";
-import { removeFromFeeds } from "../feed/videos.js";
-import { call, readPage } from "../lib/account.js";
+import { call } from "../lib/account.js";
+import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
 import { cacheUser } from "../lib/records.js";
 import { short, t } from "../lib/texts.js";
@@ -27,7 +27,6 @@ const isRemovable = ({ role, user }) => role === "user" && !user.suspended;
 export function Accounts() {
   const [invites, setInvites] = useState([]);
   const [invite, setInvite] = useState("");
-  const [loads, setLoads] = useState(0);
   const keep = (item) => {
     if (item.invite) setInvites((known) => joined(known, [item.invite]));
     return { ...item, user: cacheUser(item.user) };
@@ -38,30 +37,27 @@ export function Accounts() {
         <${Select} label=${t("invitation")} value=${invite} onChange=${setInvite}
           options=${[["", t("allAccounts")], ...invites.map((it) => [it.id, nameOfInvite(it)])]} />
       `}
-      <${List} key="${invite}/${loads}" invite=${invite} keep=${keep} onDone=${() => setLoads(loads + 1)} />
+      <${List} key=${invite} invite=${invite} keep=${keep} />
     </div>
   `;
 }
 
-function List({ invite, keep, onDone }) {
+function List({ invite, keep }) {
   const query = { limit: 100, ...(invite && { invite_id: invite }) };
-  const accounts = usePages("moderation/users", keep, query);
+  const accounts = usePages("moderation/users", { keep, staleAfter: ["users_suspended *"] }, query);
   const [selected, setSelected] = useState([]);
   const select = (items) => setSelected(items.filter(isRemovable).slice(0, SELECTED_MAX).map(({ id }) => id));
   const toggle = (id) => setSelected(selected.includes(id) ? selected.filter((other) => other !== id) : [...selected, id]);
   const selectAll = async () => {
-    let [items, cursor] = [[], null];
-    do {
-      const page = await readPage("moderation/users", cursor, query);
-      [items, cursor] = [[...items, ...page.items.map(keep)], page.next_cursor];
-    } while (cursor && items.filter(isRemovable).length < SELECTED_MAX);
-    accounts.setItems(items);
-    select(items);
+    do await accounts.more();
+    while (!accounts.isComplete && !accounts.failure && accounts.items.filter(isRemovable).length < SELECTED_MAX);
+    if (accounts.failure) throw accounts.failure;
+    select(accounts.items);
   };
   const preview = async () => {
     const body = { user_ids: selected, reason: suggestReason("suspend", "spam") };
     const counts = await call("POST", "moderation/bulk-actions", { body: { ...body, dry_run: true } });
-    modal.value = html`<${Removal} body=${body} counts=${counts} invite=${invite} onDone=${onDone} />`;
+    modal.value = html`<${Removal} body=${body} counts=${counts} invite=${invite} onDone=${() => setSelected([])} />`;
   };
   // Without an invitation, a wave is a run of neighbouring accounts.
   const places = selected.map((id) => accounts.items.findIndex((item) => item.id === id));
@@ -100,7 +96,7 @@ function Removal({ body, counts, invite, onDone }) {
   const remove = async ({ reason }) => {
     if (revokes) await call("DELETE", `invites/${invite}`).catch((failure) => failure.isNotFound || Promise.reject(failure));
     await call("POST", "moderation/bulk-actions", { body: { ...body, reason }, key: newKey() });
-    removeFromFeeds((video) => body.user_ids.includes(video.author.id));
+    announce({ kind: `users_suspended ${body.user_ids}`, isOwn: true });
     closeModal();
     showNotice(t("spamRemoved", { count: counts.users }));
     onDone();

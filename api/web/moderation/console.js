@@ -6,17 +6,11 @@ import { Invites } from "./invites.js";
 import { Log } from "./log.js";
 import { Queue } from "./queue.js";
 import { FindUser, UserPage } from "./users.js";
-import { account, call } from "../lib/account.js";
-import { useMe } from "../lib/me.js";
-import { Store, useStore } from "../lib/store.js";
 import { explain, short, sizeOf, t } from "../lib/texts.js";
-import { SecondFactorNeeded } from "../pages/login_methods.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { Invitation } from "../ui/invitation.js";
-import { Empty, ListEnd } from "../ui/lists.js";
+import { useResource } from "../ui/lists.js";
 import { LinkRow } from "../ui/menu.js";
-import { isModerator } from "../ui/navigation.js";
 import { Subpage } from "../ui/subpage.js";
 
 /** The field of the counts that has the length of each queue. */
@@ -29,28 +23,8 @@ const TOOLS = new Map([
   ["invites", [Invites, "invitations", "mail"]],
 ]);
 
-/** The response of /v1/moderation/stats as `counts`, or the `failure`. It outlives a change of the tab. */
-const stats = new Store({});
-
-function loadStats() {
-  call("GET", "moderation/stats").then((counts) => ({ counts }), (failure) => ({ failure })).then((loaded) => {
-    stats.value = loaded;
-  });
-}
-
-export function Moderation({ id = "reports", tab }) {
-  const own = useStore(account);
-  if (!own) return html`<${Invitation} icon="shield" text=${t("logInToModerate")} />`;
-  return html`<${Console} page=${id} user=${tab} key=${own.token} />`;
-}
-
 /** @param {Props} props */
-function Console({ page, user }) {
-  const { me, failure, reload } = useMe();
-  const isAllowed = useStore(isModerator);
-  if (!me) return html`<div class="page"><${ListEnd} failure=${failure} more=${reload} /></div>`;
-  if (!isAllowed) return html`<div class="page"><${Empty} icon="lock" title=${t("moderatorsOnly")} /></div>`;
-  if (me.needs_second_factor) return html`<${SecondFactorNeeded} />`;
+export function Console({ id: page, tab: user, me }) {
   if (page === "user" && user) {
     return html`
       <${Subpage} title=${t("target.user")} parent="/moderation"><${UserPage} id=${user} me=${me} key=${user} /><//>
@@ -62,11 +36,10 @@ function Console({ page, user }) {
 }
 
 function Tabs({ page, isAdmin }) {
-  const { counts, failure } = useStore(stats);
-  useEffect(loadStats, []);
+  const { value: counts, failure, refresh } = useResource("moderation/stats", { staleAfter: ["POST moderation/*", "notification"] });
   // Deleted videos free their space a few seconds later.
   useEffect(() => {
-    const timer = counts?.disk === "full" && setTimeout(loadStats, 3_000);
+    const timer = counts?.disk === "full" && setTimeout(refresh, 3_000);
     return () => clearTimeout(timer);
   }, [counts]);
   const tab = (name, sign) => html`
@@ -84,7 +57,7 @@ function Tabs({ page, isAdmin }) {
         ${tab("manage", html`<${Icon} name="settings" />`)}
       </div>
       ${QUEUES.has(page)
-        ? html`<${Queue} queue=${page} onChange=${loadStats} />`
+        ? html`<${Queue} queue=${page} />`
         : html`<${Overview} counts=${counts} failure=${failure} isAdmin=${isAdmin} />`}
     </div>
   `;

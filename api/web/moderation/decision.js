@@ -1,8 +1,8 @@
 // A moderator's decision: the request, and the dialog for decisions that need more than one tap.
 import { useMemo, useState } from "preact/hooks";
 
-import { removeFromFeeds } from "../feed/videos.js";
 import { call } from "../lib/account.js";
+import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
 import { nameOf } from "../lib/records.js";
 import { hasFeature } from "../lib/site.js";
@@ -45,24 +45,27 @@ export function suggestReason(kind, category = "other") {
 /** Records a decision. `body` is that of POST /v1/moderation/actions; `video` is the loaded target, if any. */
 export async function decide(body, key, video) {
   const action = await call("POST", "moderation/actions", { body, key });
+  if (body.kind === "take_down" && body.comment_id) {
+    announce({ kind: `DELETE videos/${body.video_id}/comments/${body.comment_id}`, isOwn: true });
+  }
+  if (body.kind === "suspend") announce({ kind: `users_suspended ${action.target.user_id}`, isOwn: true });
   if (video && !body.comment_id) {
-    if (["take_down", "hold"].includes(body.kind)) removeFromFeeds((other) => other === video);
+    if (["take_down", "hold"].includes(body.kind)) announce({ kind: `video_withdrawn ${video.id}`, isOwn: true });
     reloadVideo(video);
   }
   showNotice(body.action_id && body.kind === "restore" && !video ? t("done.overturn") : term("done", body.kind));
-  return action;
 }
 
 /**
  * Opens the dialog. `target` has the ids for the API, and `kinds` are the choices. Without the affected `user`, the
- * title names the video. Optional: the `video`, the `category` of the report, and `onDone(action)`.
+ * title names the video. Optional: the `video`, and the `category` of the report.
  */
 export function showDecision(properties) {
   modal.value = html`<${Decision} ...${properties} />`;
 }
 
 /** @param {Props} props */
-function Decision({ target, user, video, kinds, category: reported = "other", onDone }) {
+export function Decision({ target, user, video, kinds = videoKinds(video), category: reported = "other" }) {
   const [form, setForm] = useState(/** @type {Props} */ ({ kind: kinds[0], category: reported, days: "7", labels: video?.labels ?? [] }));
   const set = (changes) => setForm({ ...form, ...changes });
   const { kind, category, days, labels, reason = suggestReason(kind, category) } = form;
@@ -72,9 +75,8 @@ function Decision({ target, user, video, kinds, category: reported = "other", on
   const send = async () => {
     const duration_ms = kind === "suspend" && days ? Number(days) * DAY_MS : undefined;
     const body = { ...target, kind, reason: reason.trim(), duration_ms, labels: kind === "label" ? labels : undefined };
-    const action = await decide({ ...body, scope: hasScope && !bars ? "post" : undefined }, key, video);
+    await decide({ ...body, scope: hasScope && !bars ? "post" : undefined }, key, video);
     closeModal();
-    onDone?.(action);
   };
   const durations = [...SUSPENSION_DAYS.map((count) => [`${count}`, t("days", { count })]), ["", t("indefinitely")]];
   const label = (name) => html`

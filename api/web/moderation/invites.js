@@ -12,7 +12,7 @@ import { Dialog } from "../ui/dialog.js";
 import { Field, Form, Select } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { Empty, ListEnd, joined, usePages } from "../ui/lists.js";
+import { Empty, ListEnd, usePages } from "../ui/lists.js";
 import { confirmFirst } from "../ui/menu.js";
 import { modal } from "../ui/modal.js";
 
@@ -24,13 +24,12 @@ export function Invites() {
   const invites = usePages("invites");
   const registration = useStore(site)?.registration;
   const create = () => {
-    modal.value = html`<${NewInvite} onCreated=${(invite) => invites.setItems((items) => joined([invite], items))} />`;
+    modal.value = html`<${NewInvite} />`;
   };
   const revoke = (invite) => confirmFirst({
     title: t("confirmRevoke"), text: t("revokeHint"), action: t("revoke"),
     run: async () => {
       await call("DELETE", `invites/${invite.id}`).catch((failure) => failure.isNotFound || Promise.reject(failure));
-      invites.remove(invite);
     },
   });
   return html`
@@ -58,7 +57,7 @@ export function Invites() {
   `;
 }
 
-function NewInvite({ onCreated }) {
+function NewInvite() {
   const [uses, setUses] = useState("1");
   const [days, setDays] = useState("7");
   const [url, setUrl] = useState(null);
@@ -66,7 +65,6 @@ function NewInvite({ onCreated }) {
   const create = async ({ note }) => {
     const body = { uses: Number(uses), expires_in_ms: Number(days) * DAY_MS, note: note.trim() || undefined };
     const invite = await call("POST", "invites", { body });
-    onCreated(invite);
     setUrl(invite.url);
   };
   if (url) return html`<${CopyDialog} title=${t("inviteReady")} icon="mail" hint=${t("inviteOnce")} text=${url} />`;

@@ -1,7 +1,6 @@
 // The audit log, and one user's part of it.
 import { useState } from "preact/hooks";
 
-import { ActionCard, UserLink } from "./action.js";
 import { showDecision } from "./decision.js";
 import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
@@ -10,6 +9,7 @@ import { knownVideo, useRecords } from "../lib/records.js";
 import { useFeature } from "../lib/site.js";
 import { t, term } from "../lib/texts.js";
 import { day } from "../lib/times.js";
+import { ActionCard, UserLink } from "../pages/action.js";
 import { Field } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
@@ -22,7 +22,6 @@ import { showNotice } from "../ui/notice.js";
  */
 export function Log({ user }) {
   const [typed, setTyped] = useState("");
-  const [loads, setLoads] = useState(0);
   const video = typed.match(/[1-9]\d*/)?.[0];
   return html`
     ${useFeature("bars") && !user && html`
@@ -31,12 +30,12 @@ export function Log({ user }) {
           onInput=${(event) => setTyped(event.target.value)} />
       </div>
     `}
-    <${Entries} query=${{ user_id: user, video_id: video }} reload=${() => setLoads(loads + 1)} key="${video}/${loads}" />
+    <${Entries} query=${{ user_id: user, video_id: video }} />
   `;
 }
 
-function Entries({ query, reload }) {
-  const actions = usePages("moderation/actions", undefined, query);
+function Entries({ query }) {
+  const actions = usePages("moderation/actions", { staleAfter: ["PUT users/*/role", "POST admin/users/*/reset-link"] }, query);
   const isAdmin = useMe().me?.role === "admin";
   if (actions.isEmpty) return html`<${Empty} icon="list" title=${t("noDecisions")} />`;
   return html`
@@ -54,7 +53,7 @@ function Entries({ query, reload }) {
           </p>
         `}>
           ${action.kind === "take_down" && action.target.kind === "video" && html`
-            <${TakedownButtons} id=${action.target.video_id} isBarred=${action.barred} isAdmin=${isAdmin} onDone=${reload} />
+            <${TakedownButtons} id=${action.target.video_id} isBarred=${action.barred} isAdmin=${isAdmin} />
           `}
         <//>
       `)}
@@ -64,12 +63,12 @@ function Entries({ query, reload }) {
 }
 
 /** A takedown keeps the files, in case of an appeal. Its bar outlives them. */
-function TakedownButtons({ id, isBarred, isAdmin, onDone }) {
+function TakedownButtons({ id, isBarred, isAdmin }) {
   const [isDeleted, setDeleted] = useState(false);
   useRecords();
   const hasBars = useFeature("bars");
   const hasFiles = !isDeleted && knownVideo(id)?.status === "taken_down";
-  const open = (kind) => () => showDecision({ target: { video_id: id }, kinds: [kind], onDone });
+  const open = (kind) => () => showDecision({ target: { video_id: id }, kinds: [kind] });
   const run = async () => {
     await call("DELETE", `videos/${id}`, { key: newKey() });
     setDeleted(true);
@@ -112,6 +111,7 @@ function withoutSetting(action) {
   return action.kind === "change_setting" ? { ...action, reason: "" } : action;
 }
 
+/** @param {Schemas["Action"]} action */
 function titleOf({ kind, role, target, action_id }) {
   if (kind === "set_role") return t("roleSet", { role: term("role", role) });
   if (kind === "dismiss" && action_id) return t("appealStatus.upheld");

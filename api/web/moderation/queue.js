@@ -1,10 +1,10 @@
 // A queue of cases: urgent ones first, then the oldest. Each shows the content in place, and takes one tap to decide.
 import { useMemo, useState } from "preact/hooks";
 
-import { VideoLink } from "./action.js";
 import { DAY_MS, POST_CATEGORIES, accountKinds, decide, showDecision, suggestReason, videoKinds } from "./decision.js";
 import { History } from "./log.js";
 import { Badges } from "../feed/slide.js";
+import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
 import { cacheUser, cacheVideo, useRecords } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
@@ -12,10 +12,11 @@ import { hasFeature } from "../lib/site.js";
 import { explain, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { reloadVideo } from "../lib/video.js";
+import { VideoLink } from "../pages/action.js";
+import { Transcript } from "../pages/details.js";
 import { CATEGORIES, TEXT_MAX } from "../pages/report.js";
 import { Cover } from "../ui/cover.js";
 import { Field, Select } from "../ui/form.js";
-import { Transcript } from "../pages/details.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, usePages, useResource } from "../ui/lists.js";
@@ -25,14 +26,9 @@ import { PersonRow } from "../ui/person.js";
 const SUBJECT_CHANGED = 3048;
 const SUSPENSION = { kind: "suspend", duration_ms: 7 * DAY_MS, text: "suspendForWeek" };
 
-/** `queue` is reports, review or appeals. `user` limits it to one user. `onChange` is called after each decision. */
-export function Queue({ queue, user, onChange }) {
+/** `queue` is reports, review or appeals. `user` limits it to one user. */
+export function Queue({ queue, user }) {
   const [category, setCategory] = useState("");
-  const [loads, setLoads] = useState(0);
-  const reload = () => {
-    setLoads(loads + 1);
-    onChange();
-  };
   const hasFilter = queue === "reports" && !user;
   const query = { queue, ...(user && { user_id: user }), ...(hasFilter && category && { category }) };
   const options = [["", t("allCategories")], ...CATEGORIES.map((name) => [name, t(`category.${name}`)])];
@@ -40,23 +36,23 @@ export function Queue({ queue, user, onChange }) {
     ${hasFilter && html`
       <div class="filter"><${Select} label=${t("category")} value=${category} options=${options} onChange=${setCategory} /></div>
     `}
-    <${Cases} queue=${queue} query=${query} onChange=${onChange} reload=${reload} key="${category}/${loads}" />
+    <${Cases} queue=${queue} query=${query} />
   `;
 }
 
-function Cases({ queue, query, onChange, reload }) {
-  const cases = usePages("moderation/reports", keepCase, query);
+function Cases({ queue, query }) {
+  const cases = usePages("moderation/reports", {
+    keep: keepCase,
+    removes: { "case_closed *": (item, id) => encodeURIComponent(item.id) === id },
+    staleAfter: ["POST moderation/*", "case_changed"],
+  }, query);
   useRecords();
   if (cases.isEmpty && (query.user_id || query.category)) return html`<p class="hint">${t("noCases")}</p>`;
   if (cases.isEmpty) return html`<${Empty} icon="check" title=${t("queueEmpty")} hint=${t(`queueEmpty.${queue}`)} />`;
-  const close = (item) => {
-    cases.remove(item);
-    onChange();
-  };
   return html`
     <ul class="cards">
       ${cases.items.map((item) => html`
-        <${Case} key=${item.id} item=${item} queue=${queue} onClose=${() => close(item)} reload=${reload} />
+        <${Case} key=${item.id} item=${item} queue=${queue} />
       `)}
     </ul>
     <${ListEnd} ...${cases} />
@@ -183,7 +179,7 @@ function choicesOf({ target, user, video, appeal, reports }, queue) {
   return [post, { kind: "take_down", isMain: !post }, dismiss, !video.labels.includes("sensitive") && label];
 }
 
-function Choices({ item, queue, onClose, reload }) {
+function Choices({ item, queue }) {
   const { target: { user_id, video_id, comment_id, message_id }, user, video, appeal } = item;
   const target = { user_id, video_id, comment_id, message_id, version: item.version };
   const choices = choicesOf(item, queue).filter(Boolean);
@@ -194,24 +190,24 @@ function Choices({ item, queue, onClose, reload }) {
   // Until the moderator edits the reason, each button sends the one that suits it.
   const [edited, setEdited] = useState(null);
   const [{ isWaiting, failure }, setState] = useState(/** @type {Props} */ ({}));
-  const key = useMemo(newKey, [edited]);
+  const key = useMemo(newKey, [edited, item.version]);
   const send = async ({ kind, labels = undefined, duration_ms = undefined, scope = undefined }) => {
     const ids = appeal ? { action_id: appeal.action.id, version: item.version } : target;
     const reason = edited?.trim() || suggest(kind);
     setState({ isWaiting: true });
     try {
       await decide({ ...ids, kind, labels, duration_ms, scope, reason }, `${key}-${scope ?? kind}`, video);
-      onClose();
+      announce({ kind: `case_closed ${encodeURIComponent(item.id)}` });
     } catch (failure) {
       if (failure.code !== SUBJECT_CHANGED) return setState({ failure });
       showNotice(explain(failure));
-      reload();
+      setState({});
+      announce({ kind: "case_changed" });
     }
   };
   const kinds = [...accountKinds(user), ...(video ? videoKinds(video) : []), "legal_hold"];
   if (queue === "reports" && hasFeature("bars")) kinds.push("warn");
-  // Only some of these close the case, so the queue is loaded again.
-  const more = () => showDecision({ target, user, video, kinds, category, onDone: reload });
+  const more = () => showDecision({ target, user, video, kinds, category });
   return html`
     <${Field} label=${t("reasonShown")} rows="2" maxlength=${TEXT_MAX} value=${edited ?? suggest(choices[0].kind)}
       onInput=${(event) => setEdited(event.target.value)} />

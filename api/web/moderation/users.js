@@ -1,7 +1,6 @@
 // Finding a user, and a user's page with their role, the measures against them, and their history.
 import { useState } from "preact/hooks";
 
-import { VideoLink } from "./action.js";
 import { accountKinds, showDecision } from "./decision.js";
 import { Log } from "./log.js";
 import { Queue } from "./queue.js";
@@ -12,6 +11,7 @@ import { cacheUser } from "../lib/records.js";
 import { site } from "../lib/site.js";
 import { sizeOf, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
+import { VideoLink } from "../pages/action.js";
 import { CopyDialog } from "../ui/copy_dialog.js";
 import { Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
@@ -23,6 +23,7 @@ import { PersonRow } from "../ui/person.js";
 import { SearchField } from "../ui/search_field.js";
 
 const ROLES = { user: "person", moderator: "shield", admin: "key" };
+const DECISIONS = { staleAfter: ["POST moderation/*", "PUT users/*/role"] };
 
 export function FindUser() {
   const [q, setQ] = useState("");
@@ -54,12 +55,11 @@ function Found({ query }) {
 
 /** @param {Props} props */
 export function UserPage({ id, me }) {
-  const [changes, setChanges] = useState(0);
   return html`
-    <div class="stack" key=${changes}>
-      <${Account} id=${id} isAdmin=${me.role === "admin"} onDone=${() => setChanges(changes + 1)} />
+    <div class="stack">
+      <${Account} id=${id} isAdmin=${me.role === "admin"} />
       <h2>${t("count.open_cases")}</h2>
-      <div><${Queue} queue="reports" user=${id} onChange=${() => setChanges(changes + 1)} /></div>
+      <div><${Queue} queue="reports" user=${id} /></div>
       <h2>${t("history")}</h2>
       <div><${Log} user=${id} /></div>
       <${Comments} user=${id} />
@@ -68,7 +68,7 @@ export function UserPage({ id, me }) {
 }
 
 function Comments({ user }) {
-  const comments = usePages(`moderation/users/${user}/comments`, ({ comment, video_id }) => ({ ...comment, video_id }));
+  const comments = usePages(`moderation/users/${user}/comments`, { ...DECISIONS, keep: ({ comment, video_id }) => ({ ...comment, video_id }) });
   return !comments.isEmpty && !comments.failure?.isNotFound && html`
     <h2>${t("comments")}</h2>
     <ul class="cards">
@@ -83,9 +83,9 @@ function Comments({ user }) {
   `;
 }
 
-function Account({ id, isAdmin, onDone }) {
-  const standing = useResource(`moderation/users/${id}`);
-  const profile = useResource(`users/${id}`, cacheUser);
+function Account({ id, isAdmin }) {
+  const standing = useResource(`moderation/users/${id}`, DECISIONS);
+  const profile = useResource(`users/${id}`, { ...DECISIONS, keep: cacheUser });
   if (!standing.value) return html`<${ListEnd} ...${standing} />`;
   if (!profile.value && !profile.failure?.isNotFound) return html`<${ListEnd} ...${profile} />`;
   const { role, suspended, legal_hold, stored_bytes, identity } = standing.value;
@@ -98,7 +98,7 @@ function Account({ id, isAdmin, onDone }) {
   const button = (text, onClick, kind = "") => html`
     <button class="button ${kind}" onClick=${onClick}>${t(text)}</button>
   `;
-  const decide = (kinds) => () => showDecision({ target: { user_id: id }, user, kinds, onDone });
+  const decide = (kinds) => () => showDecision({ target: { user_id: id }, user, kinds });
   return html`
     <ul class="rows flush">
       <${PersonRow} user=${user} detail="${t(`role.${role}`)} · ${sizeOf(stored_bytes)}">
@@ -113,23 +113,22 @@ function Account({ id, isAdmin, onDone }) {
         ${button(`kind.${first}`, decide([first]), "main")}
         ${others.length > 0 && button("otherDecision", decide(others))}
       `}
-      ${isAdmin && user.name && button("changeRole", () => chooseRole({ ...user, role }, onDone))}
-      ${isAdmin && user.name && role === "user" && !site.value?.provider_only && button("resetLink", () => offerResetLink(user, onDone))}
+      ${isAdmin && user.name && button("changeRole", () => chooseRole({ ...user, role }))}
+      ${isAdmin && user.name && role === "user" && !site.value?.provider_only && button("resetLink", () => offerResetLink(user))}
     </div>
   `;
 }
 
-function offerResetLink(user, onDone) {
+function offerResetLink(user) {
   // No idempotency key: each attempt generates another code, which replaces the earlier one.
   const run = async () => {
     const { url } = await call("POST", `admin/users/${user.id}/reset-link`);
     modal.value = html`<${CopyDialog} title=${t("resetLink")} icon="key" hint=${t("resetLinkOnce", user)} text=${url} />`;
-    onDone();
   };
   confirmFirst({ title: t("resetLink"), text: t("resetLinkWarning", user), action: t("createInvite"), run });
 }
 
-function chooseRole(user, onDone) {
+function chooseRole(user) {
   const confirm = (role) => confirmFirst({
     title: t(`confirmRole.${role}`, user), text: t(`roleHint.${role}`), action: t("changeRole"),
     run: async () => {
@@ -137,7 +136,6 @@ function chooseRole(user, onDone) {
       showNotice(t("roleSet", { role: t(`role.${role}`) }));
       // An admin can also give up their own role.
       await loadMe();
-      onDone();
     },
   });
   const item = ([role, icon]) => role !== user.role && { icon, text: t(`role.${role}`), run: () => confirm(role) };

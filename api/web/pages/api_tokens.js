@@ -24,11 +24,10 @@ export function ApiTokens({ me }) {
     title: t("confirmRevokeToken", { name }), text: t("revokeTokenHint"), action: t("revoke"),
     run: async () => {
       await call("DELETE", `me/tokens/${id}`).catch((failure) => { if (!failure.isNotFound) throw failure; });
-      await tokens.more();
     },
   });
   const create = () => {
-    modal.value = html`<${Dialog} title=${t("newToken")} isSticky><${NewToken} me=${me} onCreate=${tokens.more} /><//>`;
+    modal.value = html`<${Dialog} title=${t("newToken")} isSticky><${NewToken} me=${me} /><//>`;
   };
   return html`
     <div class="stack">
@@ -48,7 +47,7 @@ export function ApiTokens({ me }) {
 }
 
 /** @param {Props} props */
-function NewToken({ me, onCreate }) {
+function NewToken({ me }) {
   const [scopes, setScopes] = useState(["read"]);
   const [days, setDays] = useState("90");
   const [token, setToken] = useState(null);
@@ -66,7 +65,6 @@ function NewToken({ me, onCreate }) {
   const create = async ({ name, password }) => {
     const body = { name, scopes, password, expires_in_days: Number(days) || undefined };
     setToken((await call("POST", "me/tokens", { body, ...SLOW })).token);
-    onCreate();
   };
   const lifetimes = [...LIFETIMES_DAYS.map((count) => [`${count}`, t("days", { count })]), ["", t("noExpiry")]];
   return html`

@@ -1,74 +1,45 @@
 // The comments of a video, beside it or, on a phone, over its lower part. Each comment has one level of replies.
 import { useEffect, useRef, useState } from "preact/hooks";
 
-import { blockItem } from "./relations.js";
-import { showReport } from "./report.js";
-import { account, asUser, call } from "../lib/account.js";
-import { newKey } from "../lib/keys.js";
+import { asUser, call } from "../lib/account.js";
+import { onChanges } from "../lib/changes.js";
+import { commentsOf, ownRepliesTo, repliesTo } from "../lib/comments.js";
 import { likeComment } from "../lib/reactions.js";
-import { cacheUser, change, nameOf, useRecords } from "../lib/records.js";
+import { nameOf, useRecords } from "../lib/records.js";
 import { closePanel } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
-import { hasFeature, useFeature } from "../lib/site.js";
+import { useFeature } from "../lib/site.js";
 import { explain, short, t } from "../lib/texts.js";
 import { ago, moment } from "../lib/times.js";
-import { isOwn, reloadVideo } from "../lib/video.js";
-import { showDecision } from "../moderation/decision.js";
-import { CHARACTERS_MAX, Composer } from "../ui/composer.js";
-import { Dialog } from "../ui/dialog.js";
-import { Field, Form } from "../ui/form.js";
+import { reloadVideo } from "../lib/video.js";
+import { Composer } from "../ui/composer.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
+import { showDialog } from "../ui/later.js";
 import { Linked } from "../ui/linked.js";
-import { Empty, ListEnd, joined, usePages } from "../ui/lists.js";
-import { confirmFirst, showMenu } from "../ui/menu.js";
-import { closeModal, modal } from "../ui/modal.js";
-import { isModerator } from "../ui/navigation.js";
-import { showNotice } from "../ui/notice.js";
+import { Empty, ListEnd, joined, useList } from "../ui/lists.js";
 
 /** @param {Props} props */
 export function Comments({ video }) {
   const panel = useRef(null);
   useRecords();
-  const path = `videos/${video.id}/comments`;
-  const comments = usePages(path, keepComment);
-  // While a reply is written: the `comment` that it replies to, and the `add` function of its thread.
+  const comments = useList(() => commentsOf(video.id));
+  // The comment that is being replied to.
   const [target, setTarget] = useState(null);
-  const recount = () => reloadVideo(video);
+  useEffect(() => onChanges(["DELETE videos/*/comments/*"], () => setTarget(null)), []);
+  useEffect(() => onChanges(["PUT videos/*/comments/*/pin"], () => panel.current?.querySelector(".scroll").scrollTo(0, 0)), []);
   useEffect(() => {
-    recount();
+    reloadVideo(video);
     const before = /** @type {HTMLElement} */ (document.activeElement);
     panel.current.focus();
     return () => before?.focus?.({ preventScroll: true });
   }, []);
 
   const send = async (text, key) => {
-    const posted = await asUser(() => call("POST", path, { body: { text, reply_to: target?.comment.id }, key }));
-    if (!posted) return false;
-    const comment = keepComment(posted);
-    if (target) target.add(comment);
-    else comments.setItems((items) => joined([comment], items));
-    setTarget(null);
-    recount();
-    return true;
-  };
-  const onGone = (comment) => {
-    comments.remove(comment);
-    setTarget(null);
-    recount();
-  };
-  const reply = (target) => setTarget(target);
-  const pin = async (comment, isOn) => {
-    const before = comments.items.find(({ pinned }) => pinned);
-    const show = (chosen) => [before, comment].forEach((it) => it && change(it, { pinned: it === chosen }));
-    show(isOn && comment);
-    if (isOn) panel.current?.querySelector(".scroll").scrollTo(0, 0);
-    let response;
-    try {
-      response = await asUser(() => call(isOn ? "PUT" : "DELETE", `${path}/${comment.id}/pin`, { key: newKey() }));
-    } finally {
-      if (!response) show(before);
-    }
+    const body = { text, reply_to: target?.id };
+    const posted = await asUser(() => call("POST", `videos/${video.id}/comments`, { body, key }));
+    if (posted) setTarget(null);
+    return Boolean(posted);
   };
 
   return html`
@@ -83,8 +54,8 @@ export function Comments({ video }) {
           <${Empty} title=${t("noComments")} hint=${video.comments_enabled && t("noCommentsHint")} />
         `}
         <ul class="comments">
-          ${comments.items.filter(isShown).sort((one, other) => other.pinned - one.pinned).map((comment) => html`
-            <${Thread} key=${comment.id} comment=${comment} video=${video} onReply=${reply} onGone=${onGone} onPin=${pin} />
+          ${comments.items.toSorted((one, other) => +other.pinned - +one.pinned).map((comment) => html`
+            <${Thread} key=${comment.id} comment=${comment} video=${video} onReply=${setTarget} />
           `)}
         </ul>
         <${ListEnd} ...${comments} />
@@ -97,13 +68,13 @@ export function Comments({ video }) {
 /** @param {Props} props */
 function Writing({ video, target, send, onCancel }) {
   if (!video.comments_enabled) return html`<p class="footnote">${t("commentsOff")}</p>`;
-  const draft = `comment.${video.id}${target ? `.${target.comment.id}` : ""}`;
+  const draft = `comment.${video.id}${target ? `.${target.id}` : ""}`;
   return html`
     <${Composer} key=${draft} name=${draft} label=${t(target ? "writeReply" : "writeComment")} send=${send}
       quota="comments" isFocused=${target}>
       ${target && html`
         <p class="replying">
-          <span>${t("replyingTo", { name: nameOf(target.comment.author) })}</span>
+          <span>${t("replyingTo", { name: nameOf(target.author) })}</span>
           <button type="button" class="link" onClick=${onCancel}>${t("cancel")}</button>
         </p>
       `}
@@ -112,24 +83,12 @@ function Writing({ video, target, send, onCancel }) {
 }
 
 /** @param {Props} props */
-function Thread({ comment, video, onReply, onGone, onPin }) {
-  const replies = usePages(`videos/${video.id}/comments/${comment.id}/replies`, keepComment);
-  // Replies written here follow the loaded ones until their page is loaded.
-  const [written, setWritten] = useState([]);
-  const [count, setCount] = useState(comment.reply_count);
+function Thread({ comment, video, onReply }) {
+  const replies = useList(() => repliesTo(video.id, comment.id));
+  const written = useList(() => ownRepliesTo(video.id, comment.id));
   const [isLoading, setLoading] = useState(false);
-  const shown = joined(replies.items, written);
-  const hidden = replies.isComplete ? 0 : count - shown.length;
-
-  const add = (reply) => {
-    setWritten((written) => joined(written, [reply]));
-    setCount((count) => count + 1);
-  };
-  const remove = (reply) => {
-    onGone(reply);
-    for (const set of [replies.setItems, setWritten]) set((items) => items.filter((item) => item.id !== reply.id));
-    setCount((count) => count - 1);
-  };
+  const shown = joined(replies.items, written.items);
+  const hidden = replies.isComplete ? 0 : comment.reply_count - shown.length;
   const more = async () => {
     setLoading(true);
     await replies.more();
@@ -137,12 +96,10 @@ function Thread({ comment, video, onReply, onGone, onPin }) {
   };
   return html`
     <li>
-      <${Comment} comment=${comment} video=${video} hasReplies=${count > 0} onPin=${onPin}
-        onReply=${() => onReply({ comment, add })} onGone=${() => onGone(comment)} />
+      <${Comment} comment=${comment} video=${video} onReply=${onReply} />
       <div class="replies">
-        ${shown.filter(isShown).map((reply) => html`
-          <${Comment} key=${reply.id} comment=${reply} video=${video} onReply=${() => onReply({ comment: reply, add })}
-            onGone=${() => remove(reply)} />
+        ${shown.map((reply) => html`
+          <${Comment} key=${reply.id} comment=${reply} video=${video} onReply=${onReply} />
         `)}
         ${replies.failure && html`<p class="problem" role="alert">${explain(replies.failure)}</p>`}
         ${hidden > 0 && html`
@@ -156,8 +113,8 @@ function Thread({ comment, video, onReply, onGone, onPin }) {
 }
 
 /** @param {Props} props */
-function Comment({ comment, video, onReply, ...menu }) {
-  const { author, text, created_at, edited_at, liked, like_count } = comment;
+function Comment({ comment, video, onReply }) {
+  const { author, created_at, edited_at, liked, like_count } = comment;
   return html`
     <div class="comment">
       <a href="#/user/${author.id}" tabindex="-1" aria-hidden="true">
@@ -173,7 +130,7 @@ function Comment({ comment, video, onReply, ...menu }) {
         <small>
           <time datetime=${created_at} title=${moment(created_at)}>${ago(created_at)}</time>
           ${edited_at && html`<span class="edited" title=${moment(edited_at)}>${t("edited")}</span>`}
-          ${video.comments_enabled && html`<button onClick=${onReply}>${t("reply")}</button>`}
+          ${video.comments_enabled && html`<button onClick=${() => onReply(comment)}>${t("reply")}</button>`}
           ${useFeature("everyday") && html`
             <button class="like" aria-pressed=${liked} onClick=${() => likeComment(video, comment, !liked)}>
               <${Icon} name="heart" /><span class="off-screen">${t("likeComment", { name: nameOf(author) })}</span>
@@ -183,68 +140,7 @@ function Comment({ comment, video, onReply, ...menu }) {
         </small>
       </div>
       <button class="plain" aria-label=${t("commentActions", { name: nameOf(author) })}
-        onClick=${() => showMenu(text, itemsOf({ comment, video, ...menu }))}><${Icon} name="dots" /></button>
+        onClick=${() => showDialog("pages/comment_menu#CommentMenu", { comment, video })}><${Icon} name="dots" /></button>
     </div>
   `;
-}
-
-/** @param {Props} props */
-function EditComment({ comment, video }) {
-  const save = async ({ text }) => {
-    const send = () => call("PATCH", `videos/${video.id}/comments/${comment.id}`, { body: { text: text.trim() }, key: newKey() });
-    const edited = text.trim() !== comment.text && (await asUser(send));
-    if (edited) change(comment, keepComment(edited));
-    closeModal();
-  };
-  return html`
-    <${Dialog} title=${t("editComment")} isSticky>
-      <${Form} action=${t("save")} onSubmit=${save}>
-        <${Field} label=${t("target.comment")} name="text" rows="4" maxlength=${CHARACTERS_MAX} required autofocus
-          defaultValue=${comment.text} hint=${comment.pinned && !isOwn(video) ? t("editUnpins") : undefined} />
-      <//>
-    <//>
-  `;
-}
-
-/**
- * Replies have no `onPin`.
- * @param {Props} props
- */
-function itemsOf({ comment, video, hasReplies, onGone, onPin }) {
-  const { id, author } = comment;
-  const own = account.value?.id;
-  const target = { video_id: video.id, comment_id: id };
-  const run = async () => {
-    try {
-      if (!(await asUser(() => call("DELETE", `videos/${video.id}/comments/${id}`)))) return;
-    } catch (failure) {
-      if (!failure.isNotFound) throw failure;
-    }
-    onGone();
-    showNotice(t("deleted"));
-  };
-  const title = t(hasReplies ? "confirmDeleteThread" : "confirmDelete");
-  const confirmDelete = () => confirmFirst({ title, text: t("cannotUndo"), action: t("delete"), run });
-  const moderate = () => showDecision({ target, user: author, kinds: ["take_down"], onDone: onGone });
-  const isOthers = own !== author.id;
-  const edit = () => { modal.value = html`<${EditComment} comment=${comment} video=${video} />`; };
-  const canChange = hasFeature("everyday");
-  return [
-    canChange && onPin && isOwn(video)
-      && { icon: "pin", text: t(comment.pinned ? "unpinComment" : "pinComment"), run: () => onPin(comment, !comment.pinned) },
-    canChange && !isOthers && video.comments_enabled && { icon: "pencil", text: t("editComment"), run: edit },
-    (!isOthers || own === video.author.id) && { icon: "trash", text: t("deleteComment"), run: confirmDelete, isGrave: true },
-    isOthers && blockItem(author),
-    isOthers && { icon: "flag", text: t("report.comment"), run: () => showReport("comment", target), isGrave: true },
-    isOthers && isModerator.value && { icon: "shield", text: t("moderate"), run: moderate },
-  ];
-}
-
-/** The server omits the comments of blocked users, but these were loaded before the block. */
-function isShown(comment) {
-  return !comment.author.blocked;
-}
-
-function keepComment(comment) {
-  return { liked: false, like_count: 0, pinned: false, mentions: [], ...comment, author: cacheUser(comment.author) };
 }

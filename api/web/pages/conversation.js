@@ -3,10 +3,9 @@ import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/ho
 
 import { block, blockItem, userItems } from "./relations.js";
 import { showReport } from "./report.js";
-import { asUser, call, expectChanges, read, readPage } from "../lib/account.js";
-import { REQUESTS, forgetRequest, markRead, refreshInbox } from "../lib/inbox.js";
+import { asUser, call, read } from "../lib/account.js";
+import { REQUESTS, messagesWith } from "../lib/inbox.js";
 import { newKey } from "../lib/keys.js";
-import { coalesced, onEvents } from "../lib/live.js";
 import { cacheUser, cacheVideo, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { goBack, route } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
@@ -18,23 +17,24 @@ import { Composer } from "../ui/composer.js";
 import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
-import { ListEnd, joined } from "../ui/lists.js";
+import { ListEnd, useList } from "../ui/lists.js";
 import { attempt, confirmFirst, showMenu } from "../ui/menu.js";
 
 const RETRY_MS = 2_000;
-const PAGE = { limit: 30 };
 /** After a longer gap, the time is shown. */
 const GAP_MS = 15 * 60_000;
 /** A new message scrolls into view only if the user is at most this far from the end. */
 const NEAR_END_PX = 160;
 
 export function Conversation({ peer, own }) {
-  const path = `conversations/${peer}/messages`;
-  const { loaded, deleted, folder, readUpTo, failure, older, reload, erase } = useMessages(path, peer, knownUser(peer)?.blocked);
-  // Acknowledged messages are shown at once. The next load puts them in order.
-  const [sent, setSent] = useState([]);
-  const messages = joined(loaded ?? [], sent).map((message) => (deleted.has(message.id) ? erased(message) : message));
-  const log = useScrolling(messages, sent.length);
+  const path = /** @type {const} */ (`conversations/${peer}/messages`);
+  const list = useList(() => messagesWith(peer));
+  const { firstPage: loaded, failure } = list;
+  const [folder, readUpTo] = [loaded?.folder, Number(loaded?.peer_read_up_to ?? 0)];
+  const messages = list.items.toReversed();
+  const [sentCount, setSentCount] = useState(0);
+  const log = useScrolling(messages, sentCount);
+  useReadMark(list, peer);
   const user = knownUser(peer);
   // Touch screens have no hover, so the menu reveals the messages' buttons: those to "report" or to "delete".
   const [picking, setPicking] = useState(null);
@@ -47,8 +47,7 @@ export function Conversation({ peer, own }) {
   const send = async (text, key) => {
     const message = await asUser(() => call("POST", path, { body: { text }, key }));
     if (!message) return false;
-    setSent((sent) => joined(sent, [message]));
-    refreshInbox();
+    setSentCount((count) => count + 1);
     return true;
   };
   const name = user ? nameOf(user) : "";
@@ -58,11 +57,7 @@ export function Conversation({ peer, own }) {
   };
   const confirmDelete = ({ id }) => {
     setPicking(null);
-    const run = async () => {
-      if (!(await asUser(() => call("DELETE", `${path}/${id}`, { key: newKey() })))) return;
-      erase([id]);
-      refreshInbox();
-    };
+    const run = () => asUser(() => call("DELETE", `${path}/${id}`, { key: newKey() }));
     confirmFirst({ title: t("confirmDeleteMessage"), text: t("deleteMessageHint"), action: t("delete"), run });
   };
   const lastRead = messages.findLast((message) => message.sender_id === own && Number(message.id) <= readUpTo);
@@ -83,7 +78,7 @@ export function Conversation({ peer, own }) {
       <div class="scroll" role="log" tabindex="0" aria-label=${t("messages")} ref=${log}>
         ${!loaded && !failure && html`<${Spinner} />`}
         ${loaded && messages.length === 0 && html`<p class="hello">${t("sayHello", { name })}</p>`}
-        ${!older.isComplete && html`<${ListEnd} ...${older} />`}
+        ${loaded && !list.isComplete && html`<${ListEnd} ...${list} />`}
         ${messages.map((message, at) => html`
           <${Message} key=${message.id} ...${message} isOwn=${message.sender_id === own} previous=${messages[at - 1]}
             receipt=${receiptOf(message)} onReport=${() => report(message)}
@@ -103,7 +98,7 @@ export function Conversation({ peer, own }) {
         </p>
       `}
       ${!picking && !user?.blocked && isRequest && html`
-        <${Request} peer=${peer} user=${user} isDeclined=${folder === "declined"} onAccepted=${reload} />
+        <${Request} peer=${peer} user=${user} isDeclined=${folder === "declined"} onAccepted=${list.refresh} />
       `}
       ${!picking && !user?.blocked && !isRequest && html`
         <${Composer} name="message.${peer}" label=${t("writeMessage")} send=${send} quota="conversations">
@@ -124,9 +119,7 @@ function Request({ peer, user, isDeclined, onAccepted }) {
     setWaiting(true);
     await attempt(async () => {
       if (!(await asUser(() => call(isAccepted ? "PUT" : "DELETE", `me/message-requests/${peer}`, { key: newKey() })))) return;
-      expectChanges();
-      forgetRequest(peer);
-      if (isAccepted) return Promise.all([onAccepted(), refreshInbox()]);
+      if (isAccepted) return onAccepted();
       if (route.value[1] === peer) goBack("/messages/requests");
     });
     setWaiting(false);
@@ -192,10 +185,6 @@ function Message({ text, video, video_id, created_at, isOwn, previous, receipt, 
   `;
 }
 
-function erased({ id, sender_id, created_at }) {
-  return { id, sender_id, created_at, deleted: true };
-}
-
 /** `loaded` is missing if the viewer may not see the video. */
 function SharedVideo({ loaded }) {
   const video = useMemo(() => loaded && cacheVideo(loaded), [loaded]);
@@ -209,88 +198,16 @@ function SharedVideo({ loaded }) {
   `;
 }
 
-/**
- * Returns the `loaded` messages (oldest first), the ids of those `deleted` since, the `folder`, the peer's mark
- * `readUpTo`, a `failure`, and `older` for `ListEnd`. `erase` adds ids to `deleted`.
- */
-function useMessages(path, peer, isBlocked) {
-  const [loaded, setLoaded] = useState(null);
-  const [deleted, setDeleted] = useState(new Set());
-  const [folder, setFolder] = useState(undefined);
-  const [readUpTo, setReadUpTo] = useState(0);
-  const [failure, setFailure] = useState(null);
-  const [{ cursor, failure: olderFailure }, setOlder] = useState(/** @type {Props} */ ({}));
-  const erase = (ids) => setDeleted((deleted) => new Set([...deleted, ...ids]));
-  const reload = useRef(null);
-  const oldest = useRef(null);
-  oldest.current = loaded?.[0];
-
+/** Marks the peer's messages as read while the page is visible. A stranger gets no read receipt. */
+function useReadMark({ items, firstPage }, peer) {
+  const isRead = firstPage && !REQUESTS.has(firstPage.folder) && !document.hidden;
+  const message_id = isRead && items.find((message) => message.sender_id === peer)?.id;
+  const [failures, setFailures] = useState(0);
   useEffect(() => {
-    let isClosed = false;
-    let timer;
-    // The id of the last loaded message, and of the last one that is not yet marked as read.
-    let after;
-    let unmarked;
-    // Loaded messages may have been deleted while there was no connection.
-    let isStale = false;
-    const findDeleted = async (cursor) => {
-      const { items, next_cursor } = await readPage(path, cursor, PAGE);
-      erase(items.filter((message) => message.deleted).map(({ id }) => id));
-      if (next_cursor && Number(items.at(-1).id) > Number(oldest.current.id)) await findDeleted(next_cursor);
-    };
-    const load = async () => {
-      const page = await call("GET", path, { query: { ...PAGE, after } });
-      if (isClosed) return;
-      const fresh = after ? page.items : page.items.toReversed();
-      if (!after) setOlder({ cursor: page.next_cursor });
-      if (!after) setLoaded(fresh);
-      else if (fresh.length > 0) setLoaded((loaded) => joined(loaded, fresh));
-      setFolder(page.folder);
-      setReadUpTo(Number(page.peer_read_up_to ?? 0));
-      if (after && page.next_cursor && fresh.length > 0) update();
-      after = fresh.at(-1)?.id ?? after ?? "0";
-      if (fresh.some((message) => message.sender_id === peer)) unmarked = after;
-      // A stranger gets no read receipt.
-      if (unmarked && !document.hidden && !REQUESTS.has(page.folder)) {
-        await markRead(peer, unmarked);
-        unmarked = undefined;
-      }
-      if (isStale && oldest.current) await findDeleted();
-      isStale = false;
-    };
-    const update = coalesced(async () => {
-      clearTimeout(timer);
-      if (isClosed) return;
-      const failure = await load().catch((failure) => failure);
-      setFailure(failure);
-      if (failure && !failure.isNotFound) timer = setTimeout(update, RETRY_MS);
-    });
-    // An event only triggers a load, so that there is one source of messages and of their order.
-    const stop = onEvents(["message", "message_deleted", "read", "reset", "resumed"], ({ kind, user_id = peer, message_id }) => {
-      if (user_id !== peer) return;
-      if (kind === "message_deleted") return erase([message_id]);
-      isStale ||= kind === "reset" || kind === "resumed";
-      update();
-    });
-    reload.current = update;
-    update();
-    return () => {
-      isClosed = true;
-      stop();
-    };
-  }, [Boolean(isBlocked)]);
-
-  const more = async () => {
-    try {
-      const page = await readPage(path, cursor, PAGE);
-      setLoaded((loaded) => joined(page.items.toReversed(), loaded));
-      setOlder({ cursor: page.next_cursor });
-    } catch (failure) {
-      setOlder({ cursor, failure });
-    }
-  };
-  const older = { isComplete: !cursor, failure: olderFailure, more };
-  return { loaded, deleted, folder, readUpTo, failure, older, reload: () => reload.current(), erase };
+    if (!message_id) return;
+    const retry = (failure) => failure.isNotFound || setTimeout(setFailures, RETRY_MS, failures + 1);
+    call("PUT", `conversations/${peer}/read`, { body: { message_id } }).catch(retry);
+  }, [message_id, failures]);
 }
 
 /** Returns a reference for the log, and keeps the log at its end, or at the messages that the user is reading. */

@@ -1,7 +1,8 @@
 // The account's data: its storage and quotas, the export, and the deletion of the account.
 import { useEffect, useState } from "preact/hooks";
 
-import { SLOW, call, deleteAccount } from "../lib/account.js";
+import { SLOW, call } from "../lib/account.js";
+import { deleteAccount } from "../lib/credentials.js";
 import { go } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { loadSite, site } from "../lib/site.js";

@@ -9,6 +9,7 @@ import { Dialog } from "../ui/dialog.js";
 import { Field, Select, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 
+export const TITLE_MAX = 100;
 const DESCRIPTION_MAX = 2_200;
 /** The languages that the app offers. The API accepts any. */
 const TAGS = `ar bg bn ca cs cy da de el en eo es et eu fa fi fil fr gl gu he hi hr hu hy id is it ja ka kk km kn ko lt lv

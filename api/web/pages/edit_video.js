@@ -2,13 +2,12 @@
 import { useState } from "preact/hooks";
 
 import { AccessFields, accessOf } from "./access.js";
-import { DetailFields } from "./details.js";
+import { DetailFields, TITLE_MAX } from "./details.js";
 import { CoverChooser, Processing, useProcessing } from "./processing.js";
-import { TITLE_MAX } from "./upload.js";
-import { removeFromFeeds } from "../feed/videos.js";
 import { asUser, call } from "../lib/account.js";
+import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
-import { change, cacheVideo } from "../lib/records.js";
+import { cacheVideo, change } from "../lib/records.js";
 import { t } from "../lib/texts.js";
 import { Dialog } from "../ui/dialog.js";
 import { Field, Form } from "../ui/form.js";
@@ -28,7 +27,7 @@ export function EditVideo({ video }) {
     if (!saved) return;
     const edited = ["title", "description", "audience", "comments_enabled", "labels", "share_url"].filter((name) => name in saved);
     change(cacheVideo(saved), Object.fromEntries(edited.map((name) => [name, saved[name]])));
-    if (video.audience !== "public") removeFromFeeds((other) => other === video);
+    if (video.audience !== "public") announce({ kind: `video_withdrawn ${video.id}`, isOwn: true });
     closeModal();
     showNotice(t("saved"));
   };

@@ -3,29 +3,28 @@ import { useEffect, useState } from "preact/hooks";
 
 import { Feed } from "../feed/feed.js";
 import { playerAt } from "../feed/players.js";
+import { onChanges } from "../lib/changes.js";
 import { nameOf, useRecords } from "../lib/records.js";
 import { goBack, rename } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
-import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { clock } from "../lib/times.js";
 import { AUDIENCES, STATUSES, isVeiled, viewsOf } from "../lib/video.js";
 import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { Empty, ListEnd } from "../ui/lists.js";
+import { Empty, ListEnd, useSharedList } from "../ui/lists.js";
 
 /** `to(id)` is the route that plays a video. `hasTitles` adds titles and authors. `children` replace an empty grid. */
 export function Grid({ list, to, hasTitles, children }) {
-  useStore(list.changes);
+  useSharedList(list);
   useRecords();
-  useEffect(() => { list.refresh(); }, [list]);
   if (list.isEmpty) return children;
   return html`
     <ul class="grid ${hasTitles ? "has-titles" : ""}">
-      ${list.videos.map((video) => html`<${Tile} key=${video.id} video=${video} to=${to} hasTitle=${hasTitles} />`)}
+      ${list.items.map((video) => html`<${Tile} key=${video.id} video=${video} to=${to} hasTitle=${hasTitles} />`)}
     </ul>
-    <${ListEnd} isComplete=${list.isComplete} failure=${list.failure} more=${() => list.more()} />
+    <${ListEnd} ...${list} />
   `;
 }
 
@@ -55,12 +54,15 @@ function Tile({ video, to, hasTitle }) {
 /** Plays the videos of a grid from the id `start` on, and search results from where the words are said. `parent` is the grid's route. */
 export function Playlist({ list, start, to, parent }) {
   const [place, setPlace] = useState(null);
+  // The video may be visible after a login.
+  const [logins, setLogins] = useState(0);
+  useEffect(() => onChanges(["viewer"], () => place < 0 && setLogins(logins + 1)), [place, logins]);
   useEffect(() => {
     list.find(start).then((place) => {
       list.place = Math.max(0, place);
       setPlace(place);
     });
-  }, [list, start]);
+  }, [list, start, logins]);
   const onWatch = (video) => {
     rename(to(video.id));
     if (video.spoken && video.duration_ms) playerAt(list.place).seek(video.spoken.start_ms / video.duration_ms);

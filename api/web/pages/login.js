@@ -2,10 +2,8 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { SiteTexts } from "./about.js";
-import {
-  SECOND_FACTOR_REQUIRED, account, begin, confirmSession, confirmationRequest, createSession, endedName, isLoggedIn,
-  loginRequest, register,
-} from "../lib/account.js";
+import { account, confirmationRequest, endedName, isLoggedIn, loginRequest } from "../lib/account.js";
+import { SECOND_FACTOR_REQUIRED, begin, confirmSession, createSession, register } from "../lib/credentials.js";
 import { canUsePasskeys, logInWithPasskey, visitProvider } from "../lib/logins.js";
 import { useMe } from "../lib/me.js";
 import { go, query, route } from "../lib/route.js";

@@ -14,7 +14,7 @@ import { Dialog } from "../ui/dialog.js";
 import { CodeField, Field, Form, OwnPassword } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { Empty, ListEnd, useResource } from "../ui/lists.js";
+import { ListEnd, useResource } from "../ui/lists.js";
 import { attempt, confirmFirst } from "../ui/menu.js";
 import { closeModal, modal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
@@ -26,7 +26,7 @@ const MARGIN = 4;
 export function LoginMethods({ me }) {
   const passkeys = useResource("me/passkeys");
   const { oidc_provider: provider, provider_only } = useStore(site) ?? {};
-  const reload = () => Promise.all([passkeys.more(), loadMe()]);
+  const reload = () => Promise.all([passkeys.refresh(), loadMe()]);
   const add = (Steps, title) => () => {
     const done = async (notice, { recovery_codes: codes = [] }) => {
       const close = () => {
@@ -81,17 +81,6 @@ export function LoginMethods({ me }) {
         `}
       </ul>
       ${!passkeys.value && html`<${ListEnd} ...${passkeys} />`}
-    </div>
-  `;
-}
-
-/** What staff see in place of their tools, if the site requires a second factor. */
-export function SecondFactorNeeded() {
-  return html`
-    <div class="page">
-      <${Empty} icon="shield" title=${t("secondStep")} hint=${t("error2041")}>
-        <a class="button main" href="#/settings/login">${t("step.factor")}</a>
-      <//>
     </div>
   `;
 }

@@ -5,7 +5,6 @@ import { Conversation } from "./conversation.js";
 import { Activity } from "./notifications.js";
 import { account } from "../lib/account.js";
 import { REQUESTS, inbox } from "../lib/inbox.js";
-import { useEvents } from "../lib/live.js";
 import { notices, refreshNotices } from "../lib/notices.js";
 import { nameOf } from "../lib/records.js";
 import { goBack } from "../lib/route.js";
@@ -15,9 +14,9 @@ import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { html } from "../ui/html.js";
-import { Icon, Spinner } from "../ui/icon.js";
+import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
-import { Empty, ListEnd } from "../ui/lists.js";
+import { Empty, ListEnd, useSharedList } from "../ui/lists.js";
 import { LinkRow } from "../ui/menu.js";
 import { unread } from "../ui/navigation.js";
 
@@ -93,17 +92,13 @@ function Requests({ name }) {
 
 /** `children` replace an empty list. */
 function Conversations({ folder, current, children }) {
-  const { items, cursor, failure } = useStore(folder);
-  useEffect(() => { folder.refresh(); }, [useFeature("everyday")]);
-  useEvents(["message", "message_deleted", "unread", "reset", "resumed"], folder.refresh);
-  if (!items && !failure) return html`<${Spinner} />`;
-  if (!items) return html`<${ListEnd} failure=${failure} more=${folder.refresh} />`;
-  if (items.length === 0) return children;
+  const { items, isEmpty, isComplete, failure } = useSharedList(folder);
+  if (isEmpty && !failure) return children;
   return html`
     <ul class="rows">
       ${items.map((item) => html`<${Row} key=${item.user.id} ...${item} isCurrent=${item.user.id === current} />`)}
     </ul>
-    ${cursor && html`<${ListEnd} failure=${failure} more=${folder.more} />`}
+    ${(!isComplete || failure) && html`<${ListEnd} ...${folder} />`}
   `;
 }
 

@@ -1,8 +1,5 @@
 // The words and hashtags that hide a video from the user's feeds.
-import { useState } from "preact/hooks";
-
-import { restartFeeds } from "../feed/videos.js";
-import { call } from "../lib/account.js";
+import { call, inOrder } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { t } from "../lib/texts.js";
 import { Field, Form } from "../ui/form.js";
@@ -13,22 +10,18 @@ import { attempt } from "../ui/menu.js";
 
 const CHARACTERS_MAX = 50;
 
-/** The last change. A request replaces the whole list, so the next one waits for it. */
-let saving = Promise.resolve();
 
 export function MutedWords() {
   const loaded = useResource("me/feed-preferences");
-  const [saved, setSaved] = useState(null);
   if (!loaded.value) return html`<${ListEnd} ...${loaded} />`;
-  const words = (saved ?? loaded.value).muted_words ?? [];
+  const words = loaded.value.muted_words ?? [];
   const save = (edit) => {
     const send = async () => {
       // Another device may have changed the list.
       const { muted_words = [] } = await call("GET", "me/feed-preferences");
-      setSaved(await call("PATCH", "me/feed-preferences", { body: { muted_words: edit(muted_words) }, key: newKey() }));
-      restartFeeds();
+      await call("PATCH", "me/feed-preferences", { body: { muted_words: edit(muted_words) }, key: newKey() });
     };
-    return (saving = saving.then(send, send));
+    return inOrder("me/feed-preferences", send);
   };
   const add = async ({ muted_words: word }, form) => {
     // The user may type the next word while this one is saved.

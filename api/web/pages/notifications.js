@@ -1,15 +1,14 @@
 // The notifications, and their settings.
 import { useEffect, useRef, useState } from "preact/hooks";
 
-import { account, call, readPage } from "../lib/account.js";
-import { coalesced, useEvents } from "../lib/live.js";
+import { account, call } from "../lib/account.js";
 import { pushEndpoint, pushObstacle, setPush } from "../lib/push.js";
 import { cacheUser, cacheVideo, nameOf, useRecords } from "../lib/records.js";
 import { go, goBack, openPanel } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
-import { explain, short, t, term } from "../lib/texts.js";
+import { explain, locale, short, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { isVeiled } from "../lib/video.js";
 import { Cover } from "../ui/cover.js";
@@ -17,7 +16,7 @@ import { FollowButton } from "../ui/follow_button.js";
 import { Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { Empty, ListEnd, joined, usePages } from "../ui/lists.js";
+import { Empty, ListEnd, usePages } from "../ui/lists.js";
 import { showNotice } from "../ui/notice.js";
 import { Preferences } from "../ui/preferences.js";
 
@@ -46,23 +45,22 @@ export function Activity() {
 }
 
 function List() {
-  const list = usePages("notifications", kept);
+  const list = usePages("notifications", {
+    keep: kept,
+    growsAfter: ["notification", "PUT notifications/read"],
+    staleAfter: ["fewer_notifications", "* users/*/block", "* users/*/mute", "DELETE videos/*", "* me/follow-requests/*"],
+  });
   // Those that were unread during this visit stay highlighted.
   const fresh = useRef(new Set()).current;
   for (const item of list.items) if (!item.read) fresh.add(item.id);
   useRecords();
-  const [reload] = useState(() => coalesced(async () => {
-    // After a failure, the list stays as it is until the next event.
-    const page = await readPage("notifications").catch(() => null);
-    if (page) list.setItems((items) => joined(page.items.map(kept), items));
-  }));
-  useEvents(["notification", "reset"], reload);
+  const hasUnread = !document.hidden && list.items.some((item) => !item.read);
+  const up_to = hasUnread && String(Math.max(...list.items.map((item) => item.id)));
   useEffect(() => {
-    if (document.hidden || list.items.every((item) => item.read)) return;
-    const up_to = String(Math.max(...list.items.map((item) => item.id)));
+    if (!up_to) return;
     // After a failure, they stay unread.
     call("PUT", "notifications/read", { body: { up_to } }).catch(() => {});
-  }, [list.items]);
+  }, [up_to]);
   if (list.isEmpty) return html`<${Empty} icon="bell" title=${t("noActivity")} hint=${t("noActivityHint")} />`;
   return html`
     <ul class="rows">
@@ -113,19 +111,22 @@ function Row({ item, isFresh }) {
  * "Ann and 12 others liked your video."
  * @param {Props} props
  */
-function Sentence({ kind, alert, actor, actor_count, video }) {
+function Sentence({ kind, action_kind, role, alert, actor, actor_count, video }) {
   if (alert) return term("pushed", alert);
   if (kind === "upload") return t(video?.status === "failed" ? "notified.failed" : "notified.upload");
-  if (kind === "moderation") return t("notified.moderation");
+  if (kind === "moderation") {
+    const names = [`pushed.role.${role}`, `pushed.decision.${action_kind}`, `told.${action_kind}`, "notified.moderation"];
+    return t(names.find((name) => name in locale.value.texts));
+  }
   const count = actor_count - 1;
   const others = count > 0 ? t("andOthers", { count, short: short(count) }) : " ";
   return html`<b>${actor ? nameOf(actor) : t("someone")}</b>${others}${t(`notified.${kind}`)}`;
 }
 
-function routeOf({ kind, alert, actor, actor_count, video }) {
+function routeOf({ kind, role, alert, actor, actor_count, video }) {
   const pages = { urgent_report: "/moderation", site_warning: "/admin", totp_exposed: "/settings/login" };
   if (alert) return pages[alert] ?? "/settings/secure";
-  if (kind === "moderation") return "/settings/status";
+  if (kind === "moderation") return { admin: "/admin", moderator: "/moderation" }[role] ?? "/settings/status";
   if (kind === "follow_request") return "/settings/follow-requests";
   if (video) return `/video/${video.id}`;
   return actor && actor_count === 1 ? `/user/${actor.id}` : `/user/${account.value?.id}/followers`;

@@ -3,7 +3,8 @@ import { useEffect, useState } from "preact/hooks";
 
 import { SiteTexts } from "./about.js";
 import { InviteField, SecondFactor, codeOf } from "./login.js";
-import { SECOND_FACTOR_REQUIRED, SLOW, account, begin, call, confirmSession, needsReauthentication } from "../lib/account.js";
+import { SLOW, account, call, needsReauthentication } from "../lib/account.js";
+import { SECOND_FACTOR_REQUIRED, begin, confirmSession } from "../lib/credentials.js";
 import { takeVisit } from "../lib/logins.js";
 import { useMe } from "../lib/me.js";
 import { go, query, rename } from "../lib/route.js";

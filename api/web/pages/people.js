@@ -1,7 +1,7 @@
 // The people that a user follows, or that follow them.
 import { confirmRemoveFollower } from "./relations.js";
 import { account } from "../lib/account.js";
-import { change, cacheUser, nameOf } from "../lib/records.js";
+import { cacheUser, nameOf } from "../lib/records.js";
 import { short, t } from "../lib/texts.js";
 import { FollowButton } from "../ui/follow_button.js";
 import { html } from "../ui/html.js";
@@ -15,13 +15,12 @@ import { Subpage } from "../ui/subpage.js";
  * @param {Props} props
  */
 export function People({ user, kind }) {
-  const people = usePages(`users/${user.id}/${kind}`, cacheUser);
+  const people = usePages(`users/${user.id}/${kind === "following" ? "following" : "followers"}`, {
+    keep: cacheUser,
+    staleAfter: ["* users/*/follow", "* users/*/block", "DELETE me/followers/*", "PUT me/follow-requests/*"],
+  });
   const title = `${t(kind === "following" ? "followedTitle" : "followersTitle")} · ${nameOf(user)}`;
   const own = account.value?.id;
-  const remove = (person) => confirmRemoveFollower(person, () => {
-    people.remove(person);
-    change(user, { follower_count: Math.max(0, user.follower_count - 1) });
-  });
   return html`
     <${Subpage} title=${title} parent="/user/${user.id}">
       ${people.isEmpty && html`<${Empty} title=${t("noPeople")} />`}
@@ -31,7 +30,7 @@ export function People({ user, kind }) {
             detail="${short(person.follower_count)} ${t("followers", { count: person.follower_count })}">
             ${own !== person.id && html`<${FollowButton} user=${person} />`}
             ${own === user.id && kind === "followers" && html`
-              <button class="plain" aria-label="${t("remove")} @${person.name}" onClick=${() => remove(person)}>
+              <button class="plain" aria-label="${t("remove")} @${person.name}" onClick=${() => confirmRemoveFollower(person)}>
                 <${Icon} name="close" />
               </button>
             `}

@@ -3,25 +3,25 @@ import { useState } from "preact/hooks";
 
 import { AudienceSelect } from "./access.js";
 import { block, mute } from "./relations.js";
-import { restartFeeds } from "../feed/videos.js";
-import { call } from "../lib/account.js";
+import { call, inOrder } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { cacheMe, loadMe, me as latest } from "../lib/me.js";
-import { notices, refreshNotices } from "../lib/notices.js";
-import { change, cacheUser, useRecords } from "../lib/records.js";
+import { notices } from "../lib/notices.js";
+import { cacheUser, change, useRecords } from "../lib/records.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { Select, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
-import { LinkRow, confirmFirst, attempt } from "../ui/menu.js";
+import { LinkRow, attempt, confirmFirst } from "../ui/menu.js";
 import { showNotice } from "../ui/notice.js";
 import { PersonRow } from "../ui/person.js";
 
 const SENDERS = ["everyone", "following", "nobody"];
+const isSame = (user, id) => user.id === id;
 
-/** The last change while it is being sent. The next one waits for it, so that they arrive in order. */
-let saving = Promise.resolve();
+/** The last change that was sent. */
+let saving = null;
 
 /** @param {Props} props */
 export function Privacy({ me }) {
@@ -31,10 +31,9 @@ export function Privacy({ me }) {
   const privacy = { ...me.privacy, ...unsaved };
   const save = (body) => {
     setUnsaved((unsaved) => ({ ...unsaved, ...body }));
-    const request = saving.then(() => attempt(async () => {
+    const request = attempt(() => inOrder("me/privacy", async () => {
       const saved = await call("PATCH", "me/privacy", { body, key: newKey() });
       cacheMe({ ...me, ...latest.value, private: saved.private, privacy: saved });
-      restartFeeds();
     }));
     saving = request;
     return request.then(() => saving === request && setUnsaved({}));
@@ -48,7 +47,7 @@ export function Privacy({ me }) {
   };
   const limitReach = (isOn) => {
     setUnsaved((unsaved) => ({ ...unsaved, reach: isOn }));
-    const request = saving.then(() => attempt(() => call(isOn ? "PUT" : "DELETE", "me/reach-limit", { key: newKey() }).then(loadMe)));
+    const request = attempt(() => inOrder("me/privacy", () => call(isOn ? "PUT" : "DELETE", "me/reach-limit", { key: newKey() }).then(loadMe)));
     saving = request;
     request.then(() => saving === request && setUnsaved({}));
   };
@@ -77,7 +76,7 @@ export function Privacy({ me }) {
 }
 
 export function FollowRequests() {
-  const people = usePages("me/follow-requests", cacheUser);
+  const people = usePages("me/follow-requests", { keep: cacheUser, removes: { "* me/follow-requests/*": isSame, "PUT users/*/block": isSame }, staleAfter: ["notification"] });
   const response = (user, isAccepted) => attempt(async () => {
     try {
       await call(isAccepted ? "PUT" : "DELETE", `me/follow-requests/${user.id}`, { key: newKey() });
@@ -87,8 +86,6 @@ export function FollowRequests() {
       if (!failure.isNotFound) throw failure;
       showNotice(t("requestWithdrawn"));
     }
-    people.remove(user);
-    refreshNotices();
   });
   const buttons = (user) => html`
     <button class="button main small" aria-label="${t("accept")} @${user.name}" onClick=${() => response(user, true)}>
@@ -104,16 +101,16 @@ export function FollowRequests() {
 }
 
 export function Blocked() {
-  const people = usePages("me/blocks", cacheUser);
-  const buttons = (user) => undoButton("unblock", user, () => block(user, false).then(() => people.remove(user)));
+  const people = usePages("me/blocks", { keep: cacheUser, removes: { "DELETE users/*/block": isSame }, staleAfter: ["PUT users/*/block"] });
+  const buttons = (user) => undoButton("unblock", user, () => block(user, false));
   return html`
     <${Accounts} people=${people} icon="ban" empty=${t("noBlocks")} hint=${t("blocksHint")} buttons=${buttons} />
   `;
 }
 
 export function Muted() {
-  const people = usePages("me/mutes", cacheUser);
-  const buttons = (user) => undoButton("unmute", user, () => mute(user, false).then(() => people.remove(user)));
+  const people = usePages("me/mutes", { keep: cacheUser, removes: { "DELETE users/*/mute": isSame }, staleAfter: ["PUT users/*/mute"] });
+  const buttons = (user) => undoButton("unmute", user, () => mute(user, false));
   return html`
     <${Accounts} people=${people} icon="soundOff" empty=${t("noMutes")} hint=${t("mutesHint")} buttons=${buttons} />
   `;

@@ -3,8 +3,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 
 import { asUser, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
-import { onEvents } from "../lib/live.js";
-import { knownVideo, useRecords } from "../lib/records.js";
+import { useRecords } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
@@ -16,7 +15,6 @@ import { showNotice } from "../ui/notice.js";
 
 const RELOAD_MS = 1_500;
 
-onEvents(["video"], ({ video }) => knownVideo(video.id) && reloadVideo(video));
 
 /** Reloads a video while its progress is on the screen. The event stream reports only the outcome. */
 export function useProcessing(video) {

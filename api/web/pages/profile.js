@@ -5,7 +5,7 @@ import { Grid, Playlist } from "./grid.js";
 import { People } from "./people.js";
 import { feedItem } from "./reach.js";
 import { block, userItems } from "./relations.js";
-import { Suspension } from "./standing.js";
+import { Suspension } from "./suspension.js";
 import { videosAt } from "../feed/videos.js";
 import { account, read } from "../lib/account.js";
 import { notices } from "../lib/notices.js";
@@ -18,7 +18,7 @@ import { explain, short, t } from "../lib/texts.js";
 import { FollowButton } from "../ui/follow_button.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
-import { Empty } from "../ui/lists.js";
+import { Empty, useResource } from "../ui/lists.js";
 import { LinkRow, attempt, showMenu } from "../ui/menu.js";
 import { share } from "../ui/share.js";
 
@@ -29,15 +29,11 @@ const OWN_TABS = new Map([["reposts", "repost"], ["bookmarks", "lock"]]);
 /** @param {Props} props */
 export function Profile({ id, tab = "video" }) {
   const own = useStore(account)?.id;
-  const [failure, setFailure] = useState(null);
+  const staleAfter = ["* videos/*/like", "* users/*/*", "* me/followers/*", "* me/follow-requests/*", "* videos/*", "PATCH me"];
+  const { failure, more: load } = useResource(`users/${id}`, { keep: cacheUser, staleAfter });
   useRecords();
-  const load = () => {
-    setFailure(null);
-    read(`users/${id}`).then(cacheUser, setFailure);
-  };
   const user = knownUser(id);
   const { requests } = useStore(notices);
-  useEffect(load, [id, own]);
   if (!user || failure?.isNotFound) return html`<${Placeholder} failure=${failure} onRetry=${load} />`;
   if (tab === "followers" || tab === "following") return html`<${People} user=${user} kind=${tab} key=${tab} />`;
   return html`
@@ -181,6 +177,6 @@ export function VideosOf({ user, kind, start }) {
 /** The videos that a user published (`"video"`) or likes (`"liked"`), or those of one of `OWN_TABS`. */
 function videosOf(user, kind) {
   const isOwnTab = OWN_TABS.has(kind) && user === account.value?.id;
-  const list = videosAt(isOwnTab ? `me/${kind}` : `users/${user}/${kind === "liked" ? "likes" : "videos"}`);
+  const list = videosAt(isOwnTab ? `me/${kind === "reposts" ? "reposts" : "bookmarks"}` : `users/${user}/${kind === "liked" ? "likes" : "videos"}`);
   return { list, to: (id) => `/user/${user}/${kind}/${id}` };
 }

@@ -1,7 +1,7 @@
 // The user's control over recommendations: their reasons, "not interested", personalization and the watch history.
 import { Grid, Playlist } from "./grid.js";
 import { REASONS } from "../feed/slide.js";
-import { forYou, videosAt } from "../feed/videos.js";
+import { videosAt } from "../feed/videos.js";
 import { forgetViews } from "../feed/views.js";
 import { asUser, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
@@ -11,7 +11,7 @@ import { t } from "../lib/texts.js";
 import { Dialog } from "../ui/dialog.js";
 import { html } from "../ui/html.js";
 import { Empty } from "../ui/lists.js";
-import { Options, confirmFirst, attempt } from "../ui/menu.js";
+import { Options, attempt, confirmFirst } from "../ui/menu.js";
 import { modal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 import { Preferences } from "../ui/preferences.js";
@@ -35,10 +35,9 @@ export function recommendationItems(video, reason) {
 
 function notInterestedItem(video) {
   const send = (method) => asUser(() => call(method, `videos/${video.id}/not-interested`, { key: newKey() }));
-  const undo = () => attempt(async () => (await send("DELETE")) && forYou.putBack(video));
+  const undo = () => attempt(() => send("DELETE"));
   const run = async () => {
     if (!(await send("PUT"))) return;
-    forYou.remove((other) => other === video);
     showNotice(t("notInterestedDone"), undo);
   };
   return { icon: "eyeOff", text: t("notInterested"), run };
@@ -55,16 +54,14 @@ export function History() {
   const run = async () => {
     forgetViews();
     await call("DELETE", "me/history", { key: newKey() });
-    list.restart();
-    forYou.restart();
     showNotice(t("historyCleared"));
   };
   const confirmClear = () => confirmFirst({ title: t("confirmClearHistory"), text: t("clearHistoryHint"), action: t("clear"), run });
   return html`
-    <${Preferences} path="me/feed-preferences" names=${["personalized"]} onSaved=${() => forYou.restart()} />
+    <${Preferences} path="me/feed-preferences" names=${["personalized"]} />
     <div class="heading">
       <h2>${t("watchHistory")}</h2>
-      ${list.videos.length > 0 && html`<button class="button small" onClick=${confirmClear}>${t("clearHistory")}</button>`}
+      ${list.items.length > 0 && html`<button class="button small" onClick=${confirmClear}>${t("clearHistory")}</button>`}
     </div>
     <${Grid} list=${list} to=${to}><${Empty} icon="clock" title=${t("noHistory")} hint=${t("noHistoryHint")} /><//>
   `;

@@ -2,7 +2,8 @@
 import { useState } from "preact/hooks";
 
 import { SecondFactor } from "./login.js";
-import { SECOND_FACTOR_REQUIRED, SLOW, account, begin, createSession, resetPassword } from "../lib/account.js";
+import { SLOW, account } from "../lib/account.js";
+import { SECOND_FACTOR_REQUIRED, begin, createSession, resetPassword } from "../lib/credentials.js";
 import { go, query } from "../lib/route.js";
 import { request } from "../lib/server.js";
 import { site } from "../lib/site.js";

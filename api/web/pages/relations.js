@@ -1,8 +1,6 @@
 // Blocking, muting and removing a follower: the actions, and their menu items.
 import { showReport } from "./report.js";
-import { removeFromFeeds, removeRepostsBy, removeVideos, restartFeeds } from "../feed/videos.js";
-import { asUser, call, isLoggedIn } from "../lib/account.js";
-import { refreshInbox } from "../lib/inbox.js";
+import { asUser, call, inOrder, isLoggedIn } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { change } from "../lib/records.js";
 import { go } from "../lib/route.js";
@@ -39,33 +37,19 @@ export function userItems(user) {
 export async function mute(user, isOn) {
   if (!(await send(isOn, `users/${user.id}/mute`))) return;
   change(user, { muted: isOn });
-  if (isOn) {
-    removeFromFeeds((video) => video.author === user);
-    removeRepostsBy(user);
-  } else {
-    restartFeeds();
-  }
   showNotice(t(isOn ? "mutedUser" : "unmutedUser", user), isOn && (() => attempt(() => mute(user, false))));
 }
 
 export async function block(user, isOn) {
   if (!(await send(isOn, `users/${user.id}/block`))) return;
   change(user, { blocked: isOn, followed: false, follows_you: false, requested: false });
-  if (isOn) {
-    removeVideos((video) => video.author === user);
-    removeRepostsBy(user);
-  } else {
-    restartFeeds();
-  }
-  refreshInbox();
   showNotice(t(isOn ? "blockedUser" : "unblockedUser", user));
 }
 
-export function confirmRemoveFollower(user, onRemoved) {
+export function confirmRemoveFollower(user) {
   const run = async () => {
     if (!(await send(false, `me/followers/${user.id}`))) return;
     change(user, { follows_you: false });
-    onRemoved?.();
     showNotice(t("followerRemoved", user));
   };
   const [title, text] = [t("confirmRemoveFollower", user), t("removeFollowerHint")];
@@ -74,5 +58,5 @@ export function confirmRemoveFollower(user, onRemoved) {
 
 /** Turns a relation on or off. Returns `undefined` if the user declines to log in. */
 function send(isOn, path) {
-  return asUser(() => call(isOn ? "PUT" : "DELETE", path, { key: newKey() }));
+  return inOrder(path, () => asUser(() => call(isOn ? "PUT" : "DELETE", path, { key: newKey() })));
 }

@@ -3,6 +3,7 @@ import { useMemo, useState } from "preact/hooks";
 
 import { account, call, linkKeys, read } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
+import { List } from "../lib/list.js";
 import { keep, readStored, useStore } from "../lib/store.js";
 import { t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
@@ -10,7 +11,7 @@ import { Dialog } from "../ui/dialog.js";
 import { Field, Form } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { Empty, ListEnd, usePages } from "../ui/lists.js";
+import { Empty, ListEnd, useList, usePages } from "../ui/lists.js";
 import { closeModal, modal } from "../ui/modal.js";
 
 export const CATEGORIES = [
@@ -93,16 +94,12 @@ function AccountReports() {
 }
 
 function GuestReports() {
-  const [state, setState] = useState(/** @type {Props} */ ({ items: [] }));
   // A report that has expired is omitted.
   const load = ({ id, receipt }) => read(`reports/${id}`, { receipt }).catch((failure) => {
     if (!failure.isNotFound) throw failure;
   });
-  const more = () => Promise.all((readStored("receipts") ?? []).map(load)).then(
-    (items) => setState({ items: items.filter(Boolean), isComplete: true, isEmpty: !items.some(Boolean) }),
-    (failure) => setState({ items: [], failure }),
-  );
-  return html`<${ReportList} reports=${{ ...state, more }} />`;
+  const fetchPage = async () => ({ items: (await Promise.all((readStored("receipts") ?? []).map(load))).filter(Boolean) });
+  return html`<${ReportList} reports=${useList(() => new List(fetchPage))} />`;
 }
 
 function ReportList({ reports }) {

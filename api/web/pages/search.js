@@ -66,7 +66,7 @@ function Videos({ q }) {
 }
 
 function Users({ q }) {
-  const people = usePages("search/users", cacheUser, { q });
+  const people = usePages("search/users", { keep: cacheUser, staleAfter: ["* users/*/block"] }, { q });
   useRecords();
   return html`
     <${Results} q=${q} list=${people} row=${(user) => html`
@@ -79,7 +79,7 @@ function Users({ q }) {
 }
 
 function Tags({ q }) {
-  const tags = usePages("search/tags", (tag) => ({ ...tag, id: tag.name }), { q });
+  const tags = usePages("search/tags", { key: (tag) => tag.name }, { q });
   return html`
     <${Results} q=${q} list=${tags} row=${({ name, video_count: count }) => html`
       <li key=${name}>

@@ -2,7 +2,8 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 
 import { verifyEmail } from "./recovery.js";
-import { SLOW, call, changePassword, newRecoveryCodes, secureAccount, secureProviderAccount } from "../lib/account.js";
+import { SLOW, call } from "../lib/account.js";
+import { changePassword, newRecoveryCodes, secureAccount, secureProviderAccount } from "../lib/credentials.js";
 import { cacheMe, loadMe } from "../lib/me.js";
 import { goBack } from "../lib/route.js";
 import { site } from "../lib/site.js";

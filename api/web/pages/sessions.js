@@ -1,5 +1,6 @@
 // The devices on which the account is logged in.
-import { call, logOut } from "../lib/account.js";
+import { call } from "../lib/account.js";
+import { logOut } from "../lib/credentials.js";
 import { explain, t } from "../lib/texts.js";
 import { day, moment } from "../lib/times.js";
 import { html } from "../ui/html.js";
@@ -24,14 +25,13 @@ export function Sessions() {
     } catch (failure) {
       if (!failure.isNotFound) return showNotice(explain(failure));
     }
-    sessions.setItems((items) => items.filter((item) => item !== session));
     showNotice(t("sessionRevoked"));
   };
   return html`
     <div class="stack">
       <p class="hint">${t("sessionsHint")}</p>
       <ul class="sessions">
-        ${sessions.items.toSorted((one, other) => other.current - one.current).map((session) => html`
+        ${sessions.items.toSorted((one, other) => +other.current - +one.current).map((session) => html`
           <${Session} key=${session.id} session=${session} onEnd=${session.current ? logOut : () => end(session)} />
         `)}
       </ul>

@@ -1,18 +1,8 @@
 // The settings of the account, and of this browser.
-import { ApiTokens } from "./api_tokens.js";
-import { DeleteAccount, Export, Usage } from "./data.js";
-import { EditProfile } from "./edit_profile.js";
-import { LoginMethods } from "./login_methods.js";
-import { MutedWords } from "./muted_words.js";
-import { NotificationSettings } from "./notifications.js";
-import { Blocked, FollowRequests, Muted, Privacy } from "./privacy.js";
-import { History, WatchedVideos } from "./recommendations.js";
-import { Reports } from "./report.js";
-import { Email, Password, RecoveryCodes, SecureAccount } from "./security.js";
-import { Sessions } from "./sessions.js";
-import { Standing, Suspension } from "./standing.js";
+import { Suspension } from "./suspension.js";
 import { autoplay, quality } from "../feed/players.js";
-import { account, logOut } from "../lib/account.js";
+import { account } from "../lib/account.js";
+import { logOut } from "../lib/credentials.js";
 import { useMe } from "../lib/me.js";
 import { notices } from "../lib/notices.js";
 import { nameOf } from "../lib/records.js";
@@ -24,6 +14,7 @@ import { Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
+import { Later } from "../ui/later.js";
 import { ListEnd } from "../ui/lists.js";
 import { LinkRow } from "../ui/menu.js";
 import { Subpage } from "../ui/subpage.js";
@@ -31,42 +22,42 @@ import { theme } from "../ui/theme.js";
 
 /** The component and the title of each page below `#/settings`. */
 const SUBPAGES = new Map([
-  ["profile", [EditProfile, "editProfile"]],
-  ["password", [Password, "changePassword"]],
-  ["login", [LoginMethods, "loginMethods"]],
-  ["tokens", [ApiTokens, "apiTokens"]],
-  ["secure", [SecureAccount, "secureAccount"]],
-  ["recovery-codes", [RecoveryCodes, "recoveryCodes"]],
-  ["email", [Email, "email"]],
-  ["sessions", [Sessions, "sessions"]],
-  ["privacy", [Privacy, "privacy"]],
-  ["notifications", [NotificationSettings, "notifications"]],
-  ["history", [History, "recommendations"]],
-  ["follow-requests", [FollowRequests, "followRequests"]],
-  ["blocked", [Blocked, "blockedAccounts"]],
-  ["muted", [Muted, "mutedAccounts"]],
-  ["muted-words", [MutedWords, "mutedWords"]],
-  ["status", [Standing, "accountStatus"]],
-  ["reports", [Reports, "yourReports"]],
-  ["storage", [Usage, "storage"]],
-  ["export", [Export, "exportData"]],
-  ["delete", [DeleteAccount, "deleteAccount"]],
+  ["profile", ["pages/edit_profile#EditProfile", "editProfile"]],
+  ["password", ["pages/security#Password", "changePassword"]],
+  ["login", ["pages/login_methods#LoginMethods", "loginMethods"]],
+  ["tokens", ["pages/api_tokens#ApiTokens", "apiTokens"]],
+  ["secure", ["pages/security#SecureAccount", "secureAccount"]],
+  ["recovery-codes", ["pages/security#RecoveryCodes", "recoveryCodes"]],
+  ["email", ["pages/security#Email", "email"]],
+  ["sessions", ["pages/sessions#Sessions", "sessions"]],
+  ["privacy", ["pages/privacy#Privacy", "privacy"]],
+  ["notifications", ["pages/notifications#NotificationSettings", "notifications"]],
+  ["history", ["pages/recommendations#History", "recommendations"]],
+  ["follow-requests", ["pages/privacy#FollowRequests", "followRequests"]],
+  ["blocked", ["pages/privacy#Blocked", "blockedAccounts"]],
+  ["muted", ["pages/privacy#Muted", "mutedAccounts"]],
+  ["muted-words", ["pages/muted_words#MutedWords", "mutedWords"]],
+  ["status", ["pages/standing#Standing", "accountStatus"]],
+  ["reports", ["pages/report#Reports", "yourReports"]],
+  ["storage", ["pages/data#Usage", "storage"]],
+  ["export", ["pages/data#Export", "exportData"]],
+  ["delete", ["pages/data#DeleteAccount", "deleteAccount"]],
 ]);
 const THEMES = ["light", "dark"];
 
 export function Settings({ id, tab }) {
   const own = useStore(account);
   if (!SUBPAGES.has(id)) return html`<${Overview} own=${own} />`;
-  if (!own && id === "reports") return html`<${Subpage} title=${t("yourReports")} parent="/settings"><${Reports} /><//>`;
+  if (!own && id === "reports") return html`<${Subpage} title=${t("yourReports")} parent="/settings"><${Later} page="pages/report#Reports" /><//>`;
   if (!own) return html`<${Invitation} icon="lock" text=${t("logInToManage")} />`;
-  if (id === "history" && tab) return html`<${WatchedVideos} start=${tab} />`;
+  if (id === "history" && tab) return html`<${Later} page="pages/recommendations#WatchedVideos" start=${tab} />`;
   return html`<${AccountPage} id=${id} key=${own.token} />`;
 }
 
 function AccountPage({ id }) {
-  const [Content, title] = SUBPAGES.get(id);
+  const [page, title] = SUBPAGES.get(id);
   const { me, failure, reload } = useMe();
-  const content = me ? html`<${Content} me=${me} />` : html`<${ListEnd} failure=${failure} more=${reload} />`;
+  const content = me ? html`<${Later} page=${page} me=${me} />` : html`<${ListEnd} failure=${failure} more=${reload} />`;
   return html`
     <${Subpage} title=${t(title)} parent="/settings">
       ${content}

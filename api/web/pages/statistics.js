@@ -22,7 +22,7 @@ export function Statistics({ id }) {
 }
 
 function Content({ id }) {
-  const loadedVideo = useResource(`videos/${id}`, cacheVideo);
+  const loadedVideo = useResource(`videos/${id}`, { keep: cacheVideo });
   const loadedStats = useResource(`videos/${id}/stats`);
   const missing = [loadedStats, loadedVideo].find(({ value }) => !value);
   if (missing?.failure?.isNotFound || missing?.failure?.status === 403) {

@@ -2,13 +2,13 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
 
 import { AccessFields, accessOf } from "./access.js";
-import { DetailFields } from "./details.js";
+import { DetailFields, TITLE_MAX } from "./details.js";
 import { CoverChooser, Processing, useProcessing } from "./processing.js";
 import { RecordButton, Recorder, confirmDiscard } from "./recorder.js";
-import { Suspension } from "./standing.js";
+import { Suspension } from "./suspension.js";
 import { Trimmer } from "./trimmer.js";
-import { newest } from "../feed/videos.js";
 import { account } from "../lib/account.js";
+import { onChanges } from "../lib/changes.js";
 import { useMe } from "../lib/me.js";
 import { isRecorded } from "../lib/recording.js";
 import { site } from "../lib/site.js";
@@ -20,7 +20,6 @@ import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
 import { share } from "../ui/share.js";
 
-export const TITLE_MAX = 100;
 /** The icon, title and hint for an upload that is not published, by its status. */
 const OUTCOMES = {
   processing: ["film", "uploaded"],
@@ -29,7 +28,8 @@ const OUTCOMES = {
   taken_down: ["ban", "takenDown"],
 };
 /** The language and the choice of automatic captions at the last upload. */
-const habits = persistentStore("draft.habits", {});
+const habits = persistentStore("draft.habits", null);
+onChanges(["left"], () => { habits.value = null; });
 
 export function Upload({ id }) {
   const own = useStore(account);
@@ -184,7 +184,6 @@ function Form({ file, title, access, step, failure }) {
     if (upload.value.step !== "done") return;
     const { language, automatic_captions } = { ...habits.value, ...access };
     habits.value = { language, automatic_captions };
-    newest.refresh();
   };
   const problem = isTooLarge
     ? t("videoTooLarge", { size: sizeOf(limit) })

@@ -1,21 +1,18 @@
 // The menu of a video: editing and deletion for its author, reporting and blocking for others.
-import { CaptionChoice } from "./details.js";
-import { EditVideo } from "./edit_video.js";
 import { embedItem } from "./reach.js";
 import { recommendationItems } from "./recommendations.js";
 import { blockItem, muteItem } from "./relations.js";
 import { showReport } from "./report.js";
-import { removeVideos } from "../feed/videos.js";
 import { asUser, call } from "../lib/account.js";
+import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
 import { go, goBack, route } from "../lib/route.js";
 import { hasFeature, site } from "../lib/site.js";
 import { t } from "../lib/texts.js";
 import { isOwn } from "../lib/video.js";
-import { showDecision, videoKinds } from "../moderation/decision.js";
 import { html } from "../ui/html.js";
+import { showDialog } from "../ui/later.js";
 import { Menu, confirmFirst } from "../ui/menu.js";
-import { modal } from "../ui/modal.js";
 import { isModerator } from "../ui/navigation.js";
 import { showNotice } from "../ui/notice.js";
 
@@ -24,7 +21,7 @@ import { showNotice } from "../ui/notice.js";
  * @param {Props} props
  */
 export function VideoMenu({ video, reason }) {
-  const choose = () => { modal.value = html`<${CaptionChoice} video=${video} />`; };
+  const choose = () => showDialog("pages/details#CaptionChoice", { video });
   const items = [
     video.captions.length > 0 && { icon: "captions", text: t("captions"), run: choose },
     ...(isOwn(video) ? ownItems(video) : otherItems(video, reason)),
@@ -33,7 +30,7 @@ export function VideoMenu({ video, reason }) {
 }
 
 function ownItems(video) {
-  const edit = () => { modal.value = html`<${EditVideo} video=${video} />`; };
+  const edit = () => showDialog("pages/edit_video#EditVideo", { video });
   return [
     video.status === "taken_down" && { icon: "info", text: t("seeWhy"), run: () => go("/settings/status") },
     { icon: "pencil", text: t("editVideoAndPrivacy"), run: edit },
@@ -48,7 +45,7 @@ function ownItems(video) {
 function otherItems(video, reason) {
   const { author } = video;
   const target = { video_id: video.id };
-  const moderate = () => showDecision({ target, video, user: author, kinds: videoKinds(video) });
+  const moderate = () => showDialog("moderation/decision#Decision", { target, video, user: author });
   return [
     ...(reason ? recommendationItems(video, reason) : []),
     embedItem(video),
@@ -65,12 +62,12 @@ function confirmDelete(video) {
       if (!(await asUser(() => call("DELETE", `videos/${video.id}`, { key: newKey() })))) return;
     } catch (failure) {
       if (!failure.isNotFound) throw failure;
+      announce({ kind: `DELETE videos/${video.id}` });
     }
     // These routes name the video.
     const profile = `/user/${video.author.id}`;
     if (route.value[0] === "user") goBack(profile);
     else if (route.value[0] === "video") go(profile, { isReplacing: true });
-    removeVideos((other) => other === video);
     showNotice(t("videoDeleted"));
   };
   confirmFirst({ title: t("confirmDeleteVideo"), text: t("deleteVideoHint"), action: t("delete"), run });

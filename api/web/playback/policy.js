@@ -1,4 +1,4 @@
-// What to download next, and in which size. These are pure functions: see tests/app/policy.test.mjs.
+// What to download next, and in which size. These are pure functions: see tests/app/unit/policy.test.mjs.
 //
 // Times are in seconds, and rates in bytes per second. A quality is `null` (automatic), "saver" or "best".
 

@@ -21,7 +21,7 @@ export const options = {
   /** Returns the URL of a file at the node that responds now. */
   resolve: (url) => url,
   /** A request for `url` has failed, `count` times in a row. It is repeated. */
-  onError: (url, count) => {},
+  onError: (_url, _count) => {},
 };
 export let link = new Link();
 /** By the id of their video. */
@@ -29,6 +29,11 @@ const streams = new Map();
 /** The streams to load: that of the current video, and of the next ones. A video without a stream has `null`. */
 let wanted = [];
 let [errors, retryAt, timer, hasAv1] = [0, 0, null, false];
+
+// The headers of a video arrive together with its first data. Taking that wait for the latency would inflate the rate.
+for (const { requestStart, responseStart } of /** @type {PerformanceNavigationTiming[]} */ (performance.getEntriesByType("navigation"))) {
+  if (responseStart > requestStart) link.responded((responseStart - requestStart) / 1_000);
+}
 
 navigator.mediaCapabilities?.decodingInfo({
   type: "media-source",
@@ -38,7 +43,7 @@ navigator.mediaCapabilities?.decodingInfo({
 /** Returns the conditions that the policy decides by. */
 export function conditions() {
   const quality = options.quality ?? (navigator.connection?.saveData ? "saver" : null);
-  return { quality, rate: link.rate, latency: link.latency, isUnsteady: link.isUnsteady(now()) };
+  return { quality, rate: link.rivals > 0 ? link.rate / 2 : link.rate, latency: link.latency, isUnsteady: link.isUnsteady(now()) };
 }
 
 /** Returns the stream of a video, or `null` if it must be played as a plain file. */
@@ -56,13 +61,13 @@ export function plainSource(video) {
   return chooseSource(sourcesOf(video), conditions());
 }
 
-/** Waits until the current video can spare the link for a while, for ten seconds at most. */
-export async function untilBuffered() {
-  const isBusy = () => wanted.some((it) => it?.request) || wanted[0]?.gap.ahead < 3.5;
-  for (let ticks = 0; ticks < 100 && isBusy(); ticks++) await new Promise((done) => setTimeout(done, TICK_MS));
+/** Waits until the current video can spare the link for a moment, or for `timeoutS` at most. */
+export async function untilBuffered(timeoutS = Infinity) {
+  const isBusy = () => wanted.some((it) => it?.request) || (!wanted[0]?.failure && wanted[0]?.gap.ahead < URGENT_S);
+  for (const end = now() + timeoutS; now() < end && isBusy(); ) await new Promise((done) => setTimeout(done, TICK_MS));
 }
 
-/** Until `loading` settles, for three seconds at most, a low rate is not taken for that of the link. */
+/** Until `loading` settles, for three seconds at most, the link is not measured, and the video gets half of it. */
 export async function shareLink(loading) {
   const meter = link;
   meter.rivals += 1;
@@ -147,7 +152,7 @@ async function send(stream) {
   const fragments = source.groups ? stream.nextFragments(source, Math.max(REQUEST_BYTES, 3 * link.rate * link.latency)) : [];
   const [offset, end] = source.groups
     ? [fragments[0].offset, fragments.at(-1).offset + fragments.at(-1).bytes]
-    : [parseInt(source.init_range), Number(source.index_range.split("-")[1]) + 1];
+    : [parseInt(source.init_range, 10), Number(source.index_range.split("-")[1]) + 1];
   const [controller, url, meter] = [new AbortController(), options.resolve(source.url), link];
   const abort = (reason) => controller.abort(reason);
   stream.request = { source, number: gap.number, fragments, offset, end, dataAt: now(), abort };

@@ -1,55 +1,95 @@
-// Loads the pages that the first screen does not need. They load a few seconds after it: earlier would delay the
-// video, and later the node that serves them might be down.
-import { useEffect, useState } from "preact/hooks";
+// Loads a page or dialog when it is first shown, and keeps its failure from the rest of the app.
+import { useEffect, useErrorBoundary, useLayoutEffect, useState } from "preact/hooks";
 
 import { html } from "./html.js";
-import { Spinner } from "./icon.js";
-import { withFailover, currentNode, home } from "../lib/server.js";
+import { Icon, Spinner } from "./icon.js";
+import { closeModal, modal } from "./modal.js";
+import { showNotice } from "./notice.js";
+import { route } from "../lib/route.js";
+import { currentNode, home, withFailover } from "../lib/server.js";
 import { t } from "../lib/texts.js";
+import { shareLink } from "../playback/scheduler.js";
 
-/** After this time without the pages, a notice offers a reload. At 400 kbit/s, they take about 7 s. */
+/** After this time without the code, the user can try again. */
 const TIMEOUT_MS = 20_000;
+const STYLES = ["pages", "community", "discovery"];
 
-let pages = null;
+const modules = new Map();
+let styles = null;
 
-export function loadPages() {
-  pages ??= import("../pages/pages.js").catch(() => { pages = null; });
-  return pages;
+/** Loads a module, such as "pages/comments", and the style sheets of all pages. */
+export async function loadPage(name) {
+  styles ??= loadStyles();
+  const [module] = await Promise.all([import(`../${name}.js`), styles]);
+  modules.set(name, module);
 }
 
-/** Shows the page with this name as soon as it is loaded. */
-export function Later({ page, ...properties }) {
-  const [loaded, setLoaded] = useState(null);
-  const [isMissing, setMissing] = useState(false);
-  useEffect(() => {
-    let isGone = false;
-    const timer = setTimeout(() => setMissing(true), TIMEOUT_MS);
-    loadPages().then((pages) => {
-      if (isGone) return;
-      if (pages) clearTimeout(timer);
-      setLoaded(pages);
-      setMissing(!pages);
-    });
-    return () => {
-      isGone = true;
-      clearTimeout(timer);
-    };
-  }, []);
-  const Page = loaded?.[page];
-  if (Page) return html`<${Page} ...${properties} />`;
-  if (!isMissing) return html`<div class="later"><${Spinner} /></div>`;
+/** Shows `page`, which names a module and its component: "pages/comments#Comments". A dialog or panel has `onClose`. */
+export function Later({ page, onClose, ...properties }) {
+  return html`<${Boundary} onClose=${onClose} key=${page}><${Loaded} page=${page} onClose=${onClose} properties=${properties} /><//>`;
+}
+
+/** Opens a dialog that is named like the `page` of `Later`. */
+export function showDialog(page, properties) {
+  modal.value = html`<${Later} page=${page} onClose=${closeModal} ...${properties} />`;
+}
+
+/** Shows an error with a retry in place of `children` if they throw, until the route changes. */
+export function Boundary({ onClose, children }) {
+  const [error, reset] = useErrorBoundary((error) => console.error(error));
+  useEffect(() => (error ? route.subscribe(reset) : undefined), [error]);
+  return error ? html`<${Failed} text="pageFailed" onRetry=${reset} onClose=${onClose} />` : children;
+}
+
+function Loaded({ page, onClose, properties }) {
+  const [name, component] = page.split("#");
+  const [state, setState] = useState("loading");
+  const load = async (onFailure) => {
+    setState("loading");
+    const timer = setTimeout(() => setState("failed"), TIMEOUT_MS);
+    const loading = loadPage(name);
+    shareLink(loading);
+    await loading.catch(onFailure);
+    clearTimeout(timer);
+    setState(modules.has(name) ? "loaded" : "failed");
+  };
+  useLayoutEffect(() => { if (!modules.has(name)) load(console.warn); }, []);
+  if (modules.has(name)) return html`<${modules.get(name)[component]} ...${properties} />`;
+  if (state === "loading") return html`<div class="later"><${Spinner} /></div>`;
+  // Browsers may remember a failed import until the page is reloaded, and one from a silent node never ends.
+  const retry = () => (currentNode.value === home ? load(reload) : reload());
+  return html`<${Failed} text="notLoaded" onRetry=${retry} onClose=${onClose} />`;
+}
+
+function Failed({ text, onRetry, onClose }) {
   return html`
-    <div class="notice" role="alert">
-      <span>${t("notLoaded")} <button onClick=${reload}>${t("reload")}</button></span>
+    <div class="failed ${onClose ? "is-floating" : ""}" role="alert">
+      <${Icon} name="warning" />
+      <p>${t(text)}</p>
+      <button class="button main" onClick=${onRetry}>${t("retry")}</button>
+      ${onClose && html`<button class="button" onClick=${onClose}>${t("close")}</button>`}
     </div>
   `;
 }
 
-/** Opens the app again, if need be at another node: this page's policy allows no scripts from there. */
+async function loadStyles() {
+  const links = STYLES.map((name) => Object.assign(document.createElement("link"), { rel: "stylesheet", href: new URL(`../style/${name}.css`, import.meta.url).href }));
+  document.head.append(...links);
+  try {
+    await Promise.all(links.map((link) => new Promise((onload, onerror) => Object.assign(link, { onload, onerror }))));
+  } catch (error) {
+    for (const link of links) link.remove();
+    styles = null;
+    throw error;
+  }
+}
+
+/** Opens the app again if a node responds, if need be at another one: this page's policy allows no scripts from there. */
 async function reload() {
   // First here, where the person is logged in.
   currentNode.value = home;
-  await withFailover((node, signal) => fetch(`${node}healthz`, { signal, cache: "no-store" })).catch(() => {});
-  if (currentNode.value === home) location.reload();
+  const response = await withFailover((node, signal) => fetch(`${node}healthz`, { signal, cache: "no-store" })).catch(() => null);
+  if (!response) showNotice(t("error0"));
+  else if (currentNode.value === home) location.reload();
   else location.href = currentNode.value + location.hash;
 }

@@ -1,43 +1,63 @@
 // Lists that grow when their end comes into view. That also works where no scroll bar appears.
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useRef } from "preact/hooks";
 
 import { html } from "./html.js";
 import { Icon, Spinner } from "./icon.js";
 import { read, readPage } from "../lib/account.js";
+import { onAnyChange } from "../lib/changes.js";
+import { List } from "../lib/list.js";
+import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
 
-/** Loads a list of the API page by page. `keep` converts each item. `setItems` changes the loaded items. */
-export function usePages(path, keep = (item) => item, query = {}) {
-  const [items, setItems] = useState([]);
-  const [isComplete, setComplete] = useState(false);
-  const [failure, setFailure] = useState(null);
-  const cursor = useRef(null);
-  const more = async () => {
-    setFailure(null);
-    try {
-      const page = await readPage(path, cursor.current, query);
-      cursor.current = page.next_cursor;
-      const loaded = page.items.map(keep);
-      setItems((items) => joined(items, loaded));
-      setComplete(!page.next_cursor);
-    } catch (error) {
-      setFailure(error);
-    }
-  };
-  const remove = ({ id }) => setItems((items) => items.filter((item) => item.id !== id));
-  return { items, setItems, remove, isComplete, isEmpty: isComplete && items.length === 0, failure, more };
+/**
+ * Shows a list that outlives the component, and keeps it current. Its beginning is reloaded when the component appears.
+ * @type {<T>(list: List<T>) => List<T>}
+ */
+export function useSharedList(list) {
+  useStore(list.changes);
+  useEffect(() => {
+    list.refresh();
+    return list.watch();
+  }, [list]);
+  return list;
 }
 
 /**
- * Loads one resource when the component appears. Until there is a `value`, the result suits `ListEnd`.
- * @type {<P extends string>(path: P, keep?: Function, query?: object)
- *   => { value?: ApiResponse<"GET", `v1/${P}`>, failure?: any, more: () => Promise<void> }}
+ * Shows the list that `create` returns, and keeps it current. It is created again when one of `inputs` changes.
+ * @type {<T>(create: () => List<T>, inputs?: any[]) => List<T>}
  */
-export function useResource(path, keep = (value) => value, query = undefined) {
-  const [state, setState] = useState(/** @type {Props} */ ({}));
-  const more = () => read(path, query).then((value) => setState({ value: keep(value) }), (failure) => setState({ failure }));
-  useEffect(() => { more(); }, [path]);
-  return { ...state, more };
+export function useList(create, inputs = []) {
+  const list = useMemo(create, inputs);
+  useStore(list.changes);
+  useLayoutEffect(() => onAnyChange(list.apply), [list]);
+  useLayoutEffect(() => list.watch(), [list]);
+  return list;
+}
+
+/**
+ * Shows a list of the API. Besides its `rules`, it follows the writes to its own path and to its items.
+ * @type {<P extends string, T = Entry<P>>(path: Readable<P>, rules?: ListRules<Entry<P>, T>, query?: object) => List<T>}
+ */
+export function usePages(path, rules = {}, query = {}) {
+  const removes = { [`DELETE ${path}/*`]: (item, id) => item.id === id, ...rules.removes };
+  const fetchPage = (cursor) => readPage(/** @type {any} */ (path), cursor, query);
+  return useList(() => new List(fetchPage, { ...withOwnWrites(path, rules), removes }), [path, JSON.stringify(query)]);
+}
+
+/**
+ * Shows one resource, as a list of one item. Until there is a `value`, the result suits `ListEnd`.
+ * @type {<P extends string>(path: Readable<P>, rules?: ListRules, query?: object)
+ *   => { value?: Resource<P>, failure?: any, more: () => Promise<void>, refresh: () => Promise<void> }}
+ */
+export function useResource(path, rules = {}, query = undefined) {
+  const fetchPage = async () => ({ items: [await read(path, query)] });
+  const edits = { [`PATCH ${path}`]: (_, result) => [rules.keep?.(result) ?? result] };
+  const { items, failure, more, refresh } = useList(() => new List(fetchPage, { ...withOwnWrites(path, rules), edits }), [path]);
+  return { value: items[0], failure, more, refresh };
+}
+
+function withOwnWrites(path, rules) {
+  return { ...rules, staleAfter: ["reset", `* ${path}`, `* ${path}/*`, ...(rules.staleAfter ?? [])] };
 }
 
 /** Returns `first`, followed by the items of `second` whose ids are not in `first`. */

@@ -1,16 +1,12 @@
 // The dialog that is open over the page, such as a menu or a confirmation. Opening another one replaces it.
+import { accountStore } from "../lib/changes.js";
 import { panel, route } from "../lib/route.js";
-import { Store, useStore } from "../lib/store.js";
 
 /** The rendered dialog, or `null`. */
-export const modal = new Store(null);
+export const modal = accountStore(null);
 
 export function closeModal() {
   modal.value = null;
-}
-
-export function Modal() {
-  return useStore(modal);
 }
 
 route.subscribe(closeModal);

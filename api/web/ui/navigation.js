@@ -1,17 +1,18 @@
 // The main menu: a bottom bar on phones, a sidebar on wide screens.
-import { FEEDS, forYou } from "../feed/videos.js";
-import { account } from "../lib/account.js";
-import { route } from "../lib/route.js";
-import { siteName } from "../lib/site.js";
-import { Store, useStore } from "../lib/store.js";
-import { t } from "../lib/texts.js";
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
+import { FEEDS, forYou } from "../feed/videos.js";
+import { account } from "../lib/account.js";
+import { accountStore } from "../lib/changes.js";
+import { route } from "../lib/route.js";
+import { siteName } from "../lib/site.js";
+import { useStore } from "../lib/store.js";
+import { t } from "../lib/texts.js";
 
 /** The numbers of unread `messages`, `requests` and `notifications`, and the badge's `total`: see lib/unread.js. */
-export const unread = new Store({ messages: 0, requests: 0, notifications: 0, total: 0 });
+export const unread = accountStore({ messages: 0, requests: 0, notifications: 0, total: 0 });
 /** Whether the account may use the moderation console: see lib/me.js. */
-export const isModerator = new Store(false);
+export const isModerator = accountStore(false);
 
 export function Navigation() {
   const [page = "", id] = useStore(route);

@@ -1,12 +1,13 @@
 // A short notice at the bottom of the screen, which screen readers announce.
 import { html } from "./html.js";
+import { accountStore } from "../lib/changes.js";
 import { route } from "../lib/route.js";
-import { Store, useStore } from "../lib/store.js";
+import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 
 const SHOWN_MS = 4_000;
 
-const notice = new Store(null);
+export const notice = accountStore(null);
 let timer;
 
 /** `undo` adds a button that calls it. */

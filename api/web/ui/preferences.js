@@ -5,30 +5,25 @@ import { Switch } from "./form.js";
 import { html } from "./html.js";
 import { ListEnd, useResource } from "./lists.js";
 import { attempt } from "./menu.js";
-import { call } from "../lib/account.js";
+import { call, inOrder } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { t } from "../lib/texts.js";
 
 /** Each of `names` is a field, with the texts `preference.{name}` and `preferenceHint.{name}`. */
-export function Preferences({ path, names, onSaved }) {
+export function Preferences({ path, names }) {
   const loaded = useResource(path);
-  const [saved, setSaved] = useState(null);
   // Changes are shown at once, and reverted if the cluster rejects them.
   const [unsaved, setUnsaved] = useState(/** @type {Props} */ ({}));
-  // Each request waits for the previous one, so that they arrive in order.
-  const saving = useRef(Promise.resolve());
+  const saving = useRef(null);
   if (!loaded.value) return html`<${ListEnd} ...${loaded} />`;
   const save = async (body) => {
     setUnsaved((unsaved) => ({ ...unsaved, ...body }));
-    const request = saving.current.then(() => attempt(async () => {
-      setSaved(await call("PATCH", path, { body, key: newKey() }));
-      onSaved?.();
-    }));
+    const request = attempt(() => inOrder(path, () => call("PATCH", path, { body, key: newKey() })));
     saving.current = request;
     await request;
     if (saving.current === request) setUnsaved({});
   };
-  const values = { ...loaded.value, ...saved, ...unsaved };
+  const values = { ...loaded.value, ...unsaved };
   return html`
     <div class="sheet">
       ${names.map((name) => html`

@@ -2,6 +2,7 @@
 import { useEffect } from "preact/hooks";
 
 import { read } from "../lib/account.js";
+import { onChanges } from "../lib/changes.js";
 import { cacheUser, cacheVideo, knownUser, knownVideo, useRecords } from "../lib/records.js";
 import { t, term } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
@@ -10,6 +11,7 @@ import { html } from "../ui/html.js";
 
 /** The paths that are being loaded or were not found, so that a long log requests each only once. */
 const requested = new Set();
+onChanges(["left"], () => requested.clear());
 
 /** `byline` precedes the time. `children` end the card. */
 export function ActionCard({ action, title, byline, children }) {

@@ -1,0 +1,49 @@
+// The lists of a video's comments and of their replies.
+import { readPage } from "./account.js";
+import { List } from "./list.js";
+import { cacheComment, change } from "./records.js";
+
+/** Returns the comments of the video with this id: the pinned one, then the newest. */
+export function commentsOf(video) {
+  const path = /** @type {const} */ (`videos/${video}/comments`);
+  const rules = rulesOf(video);
+  let pinned;
+  // The pin may have moved since the previous page was loaded.
+  const keep = (entry) => {
+    const comment = cacheComment(entry);
+    if (comment.pinned && pinned && pinned !== comment) change(pinned, { pinned: false });
+    if (comment.pinned) pinned = comment;
+    return comment;
+  };
+  return new List((cursor) => readPage(path, cursor), {
+    ...rules,
+    keep,
+    edits: { [`POST ${path}`]: (items, posted) => (posted.reply_to ? items : [cacheComment(posted), ...items]) },
+    staleAfter: [...rules.staleAfter, `* ${path}/*/pin`],
+  });
+}
+
+/** Returns the replies to a comment, oldest first. Both arguments are ids. */
+export function repliesTo(video, comment) {
+  const fetchPage = (cursor) => readPage(`videos/${video}/comments/${comment}/replies`, cursor);
+  // The list disappears with its comment, and could not be loaded again.
+  const concerns = ({ kind }) => kind !== `DELETE videos/${video}/comments/${comment}`;
+  return new List(fetchPage, { ...rulesOf(video), concerns, isLazy: true });
+}
+
+/** Returns the replies that the user writes from now on. They are shown before their page is loaded. */
+export function ownRepliesTo(video, comment) {
+  const add = (items, posted) => (posted.reply_to === comment ? [...items, cacheComment(posted)] : items);
+  return new List(null, { ...rulesOf(video), edits: { [`POST videos/${video}/comments`]: add }, isLazy: true });
+}
+
+function rulesOf(video) {
+  return {
+    keep: cacheComment,
+    removes: {
+      [`DELETE videos/${video}/comments/*`]: (comment, id) => comment.id === id,
+      "PUT users/*/block": (comment, user) => comment.author.id === user,
+    },
+    staleAfter: ["reset", "comment_like_failed", "* users/*/block", `POST videos/${video}/comments`, `PATCH videos/${video}/comments/*`],
+  };
+}

@@ -1,0 +1,261 @@
+// A paginated list that follows the channel of changes. All lists of the app are of this class.
+import { match } from "./changes.js";
+import { Store } from "./store.js";
+
+/** How much of a list is stale. */
+const [NOTHING, HEAD, ALL] = [0, 1, 2];
+const RETRY_MS = 3_000;
+
+/** @template [T=any] */
+export class List {
+  /** @type {T[]} */
+  items = [];
+  /** Each item as the API first listed it, by its key. */
+  entries = new Map();
+  /** The response with the first page, once it is loaded. */
+  firstPage = null;
+  /** The index of the item on the screen. It follows that item. */
+  place = 0;
+  /** Grows whenever the list moves `place` or changes the item there. */
+  moves = 0;
+  isComplete = false;
+  failure = null;
+  changes = new Store(0);
+  #fetchPage;
+  #rules;
+  #cursor;
+  #stale = NOTHING;
+  #wanted = { reload: false, more: false };
+  #loading = null;
+  /** Grows with each change that a response on its way could undo. */
+  #version = 0;
+  #watchers = new Set();
+  #timer;
+
+  /**
+   * @param {(cursor?: string) => Promise<{ items: any[], next_cursor?: string }>} fetchPage
+   * @param {ListRules<any, T>} rules
+   */
+  constructor(fetchPage, rules = {}) {
+    this.#fetchPage = fetchPage;
+    this.#rules = { keep: (entry) => entry, key: (item) => item.id, ...rules };
+  }
+
+  get isLoading() {
+    return this.#loading !== null;
+  }
+
+  get isEmpty() {
+    return this.isComplete && this.items.length === 0;
+  }
+
+  get isStale() {
+    return this.#stale !== NOTHING;
+  }
+
+  /**
+   * Keeps the list current, and repeats failed loads, until the returned function is called. While it `isPlaying`,
+   * it is not reloaded under the viewer.
+   */
+  watch({ isPlaying = false } = {}) {
+    const watcher = { isPlaying };
+    this.#watchers.add(watcher);
+    if (this.isStale) this.refresh();
+    else if (this.failure || (!this.firstPage && !this.#rules.isLazy)) this.more();
+    return () => this.#watchers.delete(watcher);
+  }
+
+  /** Loads the next page, or repeats what has failed. Like `refresh`, it sets `failure` and does not throw. */
+  more = () => {
+    if (this.#loading && !this.firstPage) return this.#loading;
+    this.#wanted[this.failure && this.isStale ? "reload" : "more"] = true;
+    return this.#load();
+  };
+
+  /** Reloads the beginning, and all that is stale. The old items stay until then. */
+  refresh = () => {
+    this.#stale ||= HEAD;
+    this.#wanted.reload = true;
+    return this.#load();
+  };
+
+  /** Like `refresh`, and moves to the first item if that is new. */
+  async showNewest() {
+    const [first] = this.items;
+    await this.refresh();
+    if (this.items[0] !== first) this.#show(this.items, 0);
+  }
+
+  /** Records that the viewer has scrolled to this index. */
+  moveTo(place) {
+    this.place = place;
+    this.changes.value += 1;
+  }
+
+  /** Forgets all items but those in `kept`, and continues with the first page. */
+  restart(kept = []) {
+    this.#clear(kept);
+    if (this.#watchers.size > 0) this.more();
+  }
+
+  /** Loads pages until the list has this key. Returns its index, or -1. */
+  async find(key) {
+    if (this.isStale && !this.entries.has(key)) await this.refresh();
+    for (;;) {
+      const at = this.items.findIndex((item) => this.#rules.key(item) === key);
+      if (at >= 0 || this.isComplete || this.failure) return at;
+      await this.more();
+    }
+  }
+
+  /** Applies the rules to a change. */
+  apply = (change) => {
+    const { staleAfter = [], growsAfter = [], restartsAfter = [], concerns, isRanked } = this.#rules;
+    const isIn = (patterns) => patterns.some((pattern) => match(pattern, change));
+    const isNewViewer = change.kind === "viewer";
+    if (change.kind === "left") return this.#clear([]);
+    if (concerns?.(change) === false) return;
+    if (isIn(restartsAfter)) return this.restart();
+    const isEdited = this.#edit(change);
+    if (!this.firstPage && !this.#loading && !this.failure) return;
+    if (isRanked) {
+      if (isNewViewer || (isEdited && change.isUncertain)) this.restart(this.items.slice(this.place, this.place + 1));
+      return;
+    }
+    // Only the server knows the order of concurrent writes, so a reload confirms each edit.
+    const stale = isIn(growsAfter) ? HEAD : isEdited || isNewViewer || isIn(staleAfter) ? ALL : NOTHING;
+    this.#stale = Math.max(this.#stale, stale);
+    const isDue = ({ isPlaying }) => !isPlaying || isNewViewer || this.items.length === 0;
+    if (stale && [...this.#watchers].some(isDue)) this.refresh();
+  };
+
+  /** Applies `removes` and `edits`. Returns whether one of them matches. */
+  #edit(change) {
+    const { removes = {}, edits = {}, key } = this.#rules;
+    const before = this.#version;
+    for (const [pattern, rule] of Object.entries({ ...removes, ...edits })) {
+      const ids = match(pattern, change);
+      if (!ids) continue;
+      this.#version += 1;
+      if (change.isUncertain) continue;
+      const stays = (item) => !rule(item, ids.at(-1), this.entries.get(key(item)));
+      if (!edits[pattern]) this.#show(this.items.filter(stays));
+      else if (change.result) this.#show(this.#unique(edits[pattern](this.items, change.result, ids.at(-1))), this.place);
+    }
+    return this.#version !== before;
+  }
+
+  #clear(kept) {
+    clearTimeout(this.#timer);
+    this.entries = new Map(kept.map(this.#rules.key).map((key) => [key, this.entries.get(key)]));
+    this.firstPage = this.failure = this.#loading = this.#cursor = null;
+    this.isComplete = false;
+    this.#stale = NOTHING;
+    this.#wanted = { reload: false, more: false };
+    this.#version += 1;
+    this.#show(kept, 0);
+  }
+
+  #load() {
+    const wanted = this.#wanted;
+    this.#loading ??= Promise.resolve().then(() => this.#work(wanted));
+    return this.#loading;
+  }
+
+  /** Sends one request at a time until nothing is `wanted`. `#clear` ends this by replacing that object. */
+  async #work(wanted) {
+    clearTimeout(this.#timer);
+    while (wanted === this.#wanted && (wanted.reload || (wanted.more && !this.isComplete))) {
+      const stale = wanted.reload ? this.#stale : NOTHING;
+      try {
+        await (wanted.reload ? this.#reload() : this.#append());
+      } catch (failure) {
+        if (wanted === this.#wanted) this.#fail(failure, stale);
+      }
+    }
+    if (wanted !== this.#wanted) return;
+    wanted.more = false;
+    this.#loading = null;
+    this.changes.value += 1;
+  }
+
+  async #append() {
+    const version = this.#version;
+    const page = await this.#fetchPage(this.#cursor);
+    if (version !== this.#version) return;
+    this.#wanted.more = false;
+    this.firstPage ??= page;
+    this.#continueAfter(page);
+    this.#show(this.#unique([...this.items, ...this.#keep(page.items, this.entries)]), this.place);
+  }
+
+  /** Reads as many items as there are. If only the head is stale, stops at a page that ends with a known item. */
+  async #reload() {
+    const [version, wanted, stale, { key }] = [this.#version, this.#wanted, this.#stale, this.#rules];
+    [this.#stale, wanted.reload] = [NOTHING, false];
+    if (!this.firstPage) wanted.more = false;
+    const [pages, items, entries] = [[], [], new Map()];
+    let joint = -1;
+    do {
+      const page = await this.#fetchPage(pages.at(-1)?.next_cursor);
+      if (wanted !== this.#wanted) return;
+      if (version !== this.#version) {
+        [this.#stale, wanted.reload] = [Math.max(this.#stale, stale), true];
+        return;
+      }
+      pages.push(page);
+      items.push(...this.#keep(page.items, entries));
+      const canJoin = stale === HEAD && this.firstPage && page.next_cursor && items.length > 0;
+      if (canJoin) joint = this.items.findIndex((item) => this.entries.has(key(item)) && key(item) === key(items.at(-1)));
+    } while (joint < 0 && pages.at(-1).next_cursor && items.length < this.items.length);
+    if (joint < 0) this.#continueAfter(pages.at(-1));
+    else items.push(...this.items.slice(joint + 1));
+    this.entries = joint < 0 ? entries : new Map([...this.entries, ...entries]);
+    [this.firstPage, this.failure] = [pages[0], null];
+    this.#show(this.#unique(items));
+  }
+
+  #fail(failure, stale) {
+    this.failure = failure;
+    this.#stale = Math.max(this.#stale, stale);
+    this.#wanted.more = false;
+    if (stale && [403, 404].includes(failure.status) && failure.isRejection) {
+      this.isComplete = false;
+      this.#show([]);
+    }
+    if (failure.isRejection && failure.status !== 429) return;
+    clearTimeout(this.#timer);
+    const pause = Math.max(RETRY_MS, failure.backoffMs || 0) * (document.hidden ? 10 : 1);
+    this.#timer = setTimeout(() => this.failure && this.#watchers.size > 0 && this.more(), pause);
+  }
+
+  #continueAfter({ next_cursor = undefined }) {
+    [this.#cursor, this.isComplete, this.failure] = [next_cursor, !next_cursor, null];
+  }
+
+  #keep(listed, entries) {
+    return listed.map((entry) => {
+      const item = this.#rules.keep(entry);
+      if (!entries.has(this.#rules.key(item))) entries.set(this.#rules.key(item), entry);
+      return item;
+    });
+  }
+
+  #unique(items) {
+    const seen = new Set();
+    return items.filter((item) => !seen.has(this.#rules.key(item)) && seen.add(this.#rules.key(item)));
+  }
+
+  #show(items, place = this.#placeIn(items)) {
+    if (place !== this.place || items[place] !== this.items[place]) this.moves += 1;
+    [this.items, this.place] = [items, place];
+    this.changes.value += 1;
+  }
+
+  /** If the item on the screen is gone, the next one takes its place. */
+  #placeIn(items) {
+    const places = new Map(items.map((item, at) => [this.#rules.key(item), at]));
+    const moved = this.items.map((item) => places.get(this.#rules.key(item)) ?? -1);
+    return moved.slice(this.place).find((at) => at >= 0) ?? (moved.findLast((at) => at >= 0) ?? -1) + 1;
+  }
+}

@@ -1,0 +1,25 @@
+// What runs on every page while an account is logged in.
+import { account, call, inOrder } from "../lib/account.js";
+import { me } from "../lib/me.js";
+import { hasFeature } from "../lib/site.js";
+import { language, locale } from "../lib/texts.js";
+import "./suspension.js";
+import "../lib/live.js";
+import "../lib/push.js";
+import "../lib/unread.js";
+
+/** Sets the language of the account's mails. After a failure, the previous one stays. */
+function sendLanguage() {
+  if (!account.value || !hasFeature("language")) return;
+  const send = () => call("PUT", /** @type {any} */ ("me/language"), { body: { language: language() } });
+  inOrder("me/language", send).catch(console.warn);
+}
+
+// Not at each start, because two devices would replace each other's choice.
+me.subscribe((loaded) => loaded && !loaded.language && !loaded.suspended && sendLanguage());
+locale.subscribe(sendLanguage);
+
+/** Lets `Later` load this module. */
+export function Background() {
+  return null;
+}

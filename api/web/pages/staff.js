@@ -1,0 +1,40 @@
+// The entrances to the moderation console and the admin area. Only staff load the code behind them.
+import { account } from "../lib/account.js";
+import { useMe } from "../lib/me.js";
+import { useStore } from "../lib/store.js";
+import { t } from "../lib/texts.js";
+import { html } from "../ui/html.js";
+import { Invitation } from "../ui/invitation.js";
+import { Later } from "../ui/later.js";
+import { Empty, ListEnd } from "../ui/lists.js";
+
+export function Moderation({ id = "reports", tab }) {
+  if (!useStore(account)) return html`<${Invitation} icon="shield" text=${t("logInToModerate")} />`;
+  return html`
+    <${Restricted} page="moderation/console#Console" roles=${["moderator", "admin"]} refusal="moderatorsOnly"
+      id=${id} tab=${tab} />
+  `;
+}
+
+export function Admin({ id, tab }) {
+  if (!useStore(account)) return html`<${Invitation} icon="shield" text=${t("logInToAdminister")} />`;
+  return html`<${Restricted} page="admin/overview#Area" roles=${["admin"]} refusal="adminsOnly" id=${id} tab=${tab} />`;
+}
+
+function Restricted({ roles, refusal, ...page }) {
+  const { me, failure, reload } = useMe();
+  if (!me) return html`<div class="page"><${ListEnd} failure=${failure} more=${reload} /></div>`;
+  if (!roles.includes(me.role)) return html`<div class="page"><${Empty} icon="lock" title=${t(refusal)} /></div>`;
+  return me.needs_second_factor ? html`<${SecondFactorNeeded} />` : html`<${Later} ...${page} me=${me} />`;
+}
+
+/** What staff see in place of their tools, if the site requires a second factor. */
+function SecondFactorNeeded() {
+  return html`
+    <div class="page">
+      <${Empty} icon="shield" title=${t("secondStep")} hint=${t("error2041")}>
+        <a class="button main" href="#/settings/login">${t("step.factor")}</a>
+      <//>
+    </div>
+  `;
+}
