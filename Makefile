@@ -96,7 +96,7 @@ MEDIA_BENCH = $(ENV); before=$$(tests/scripts/old-yin.sh 5368dd1); YIN_APP_TOOLS
 bench-transcode: $(if $(BINARY),,test-deps build) ## compares CPU time and bytes of renditions with 0.9.0 (CLIPS="FILE ...", ONLY=cpu|bytes, BINARY=)
 	@$(call MEDIA_BENCH,transcode) --vmaf "$$(tests/scripts/vmaf-ffmpeg.sh)" $(CLIPS)
 
-bench-playback: $(if $(BINARY),,test-deps build) ## compares playback on slow links with 0.9.0 (TRACES="FILE:RTT_MS ...", ONLY=0.8,2,10,memory, SEED=, KEEP=1, BINARY=)
+bench-playback: $(if $(BINARY),,test-deps build) ## compares playback on slow links with 0.9.0 (TRACES="FILE:RTT_MS ...", ONLY=0.8,2,10,first,memory, SEED=, KEEP=1, BINARY=)
 	@$(call MEDIA_BENCH,playback) --browser "$$(tests/scripts/chromium.sh)" $(if $(SEED),--seed $(SEED)) $(if $(KEEP),--keep) $(TRACES)
 
 bench-availability: release ## compares outages under faults with 0.10.0 and etcd; needs root and strace (ROUNDS=, ONLY="FAULT ...")
@@ -124,10 +124,10 @@ build: rocksdb ## builds all programs with the development profile
 # The unit tests of all libraries, the model's suite and 20 histories, the HTTP API on in-process nodes, and the
 # repository rules.
 CHECK_TESTS := --lib --test suite --test model_runs --test contract --test tidy
-check-web: check-packages ## type-checks the web app, and checks its translations
+check-web: check-packages ## checks the web app: format, lints, types, translations and unit tests
 	@tests/scripts/check-web.sh
 
-check: check-web rocksdb lint ## for the edit loop: runs tsc, rustfmt, clippy and the fast in-process tests
+check: check-web rocksdb lint ## for the edit loop: runs check-web, rustfmt, clippy and the fast in-process tests
 	@$(HUGE_PAGES) tests/scripts/test.sh --in-process $(CHECK_TESTS)
 
 test: test-deps rocksdb ## runs the tests; ends with "N passed, N failed" (ALL=1: also the slow ones, as in CI; YIN_SEED=)
@@ -203,8 +203,9 @@ lint: packages ## checks formatting, and runs clippy with warnings as errors
 	@$(ENV); cargo fmt --all --check
 	@$(ENV); cargo clippy --workspace --all-targets --locked -- -D warnings
 
-fmt: ## formats the Rust code
+fmt: ## formats the Rust code and the web app
 	@cargo fmt --all
+	@"$$(tests/scripts/app-tools.sh)/node_modules/.bin/biome" format --write api/web tests/app
 
 # Links to private items are allowed, since these pages are only for developers of yin.
 docs: packages ## builds the crates' documentation, with warnings as errors

@@ -2,7 +2,7 @@
 import { strict as assert } from "node:assert";
 
 import { DESKTOP, PHONE, arrivePaused } from "./people.mjs";
-import { call, listAt, until } from "./sample.mjs";
+import { listAt, until } from "./sample.mjs";
 import { glanceAt, lookAt } from "./screens.mjs";
 
 export async function conversationsStory({ browser, home, out, sample, step }) {

@@ -2,7 +2,7 @@
 import { strict as assert } from "node:assert";
 
 import { DESKTOP, PHONE, arrivePaused } from "./people.mjs";
-import { call, listAt, register, until } from "./sample.mjs";
+import { listAt, register, until } from "./sample.mjs";
 import { glanceAt } from "./screens.mjs";
 
 /** Moves from the video at `position`, counted from 1, to what follows it. */

@@ -77,7 +77,7 @@ await step("after a key rotation she is asked to set up the app again", async ()
 await step("a change that needs a recent login asks for one, and then takes place", async () => {
   await ada.open("/settings/tokens");
   await ada.button("New token").click();
-  await ada.routeOnce("**/v1/me/tokens", (route) => route.fulfill({ status: 403, json: { code: 2015 } }));
+  await ada.routeOnce("**/v1/me/tokens", (route) => route.fulfill({ status: 403, json: { code: 2015 } }), "POST");
   await ada.field("Name").fill("Backup script");
   await look("new-token");
   await ada.submit({ Password: PASSWORD });

@@ -37,7 +37,7 @@ async function checkTexts() {
     const source = await read(`locales/${file}`);
     const texts = Object.entries(JSON.parse(source));
     // JSON.parse keeps only the last of two equal names.
-    const names = [...source.matchAll(/^  "([^"]+)":/gm)].map(([, name]) => name);
+    const names = [...source.matchAll(/^ {2}"([^"]+)":/gm)].map(([, name]) => name);
     assert.deepEqual(names.filter((name, at) => names.indexOf(name) < at), [], `${file}: these names occur twice`);
     for (const [name, text] of texts) {
       assert.ok(name in english, `${file}: en.json has no text ${name}`);
@@ -52,5 +52,25 @@ async function checkTexts() {
   assert.deepEqual(used.filter((name) => !(name in english)), []);
 }
 
+/** Checks the names in strings: the pages of `Later`, and the writes that lists follow. Only staff code imports staff code. */
+async function checkNames() {
+  const read = (name) => readFile(new URL(name, WEB), "utf8");
+  const { paths } = JSON.parse(await read("../../docs/reference/openapi.json"));
+  const writes = Object.entries(paths).flatMap(([path, item]) => Object.keys(item).filter((it) => it !== "get").map((it) => `${it.toUpperCase()} ${path.slice("/v1/".length)}`));
+  for (const file of (await readdir(WEB, { recursive: true })).filter((name) => name.endsWith(".js"))) {
+    const code = (await read(file)).replace(/^\s*\/\/.*/gm, "");
+    for (const [, module, name] of code.matchAll(/"(\w+\/\w+)#(\w+)"/g)) {
+      assert.ok((await read(`${module}.js`)).includes(`export function ${name}(`), `${file}: ${module} lacks ${name}`);
+    }
+    for (const [, pattern] of code.matchAll(/"((?:\*|PUT|POST|PATCH|DELETE) [^"]+)"/g)) {
+      const wanted = new RegExp(`^${pattern.replaceAll("*", "[^/]+")}$`);
+      assert.ok(writes.some((write) => wanted.test(write)), `${file}: the API has no write ${pattern}`);
+    }
+    const importsStaff = /"\.+\/(admin|moderation)\//.test(code);
+    assert.ok(!importsStaff || /^(admin|moderation)\//.test(file), `${file}: load staff code with Later`);
+  }
+}
+
 await checkModules();
+await checkNames();
 await checkTexts();

@@ -81,12 +81,15 @@ export class Person {
   }
 
   /**
-   * Intercepts only the next request that matches `pattern`. The route stays installed: with Playwright's
+   * Intercepts only the next request that matches `pattern`, and `method` if given.
+   *
+   * The route stays installed: with Playwright's
    * `times: 1`, its removal races with the app's next request, which fails with "Route is already handled".
    */
-  routeOnce(pattern, handle) {
+  routeOnce(pattern, handle, method) {
     let requests = 0;
-    return this.context.route(pattern, (route) => (requests++ === 0 ? handle(route) : route.fallback()));
+    const matches = (route) => !method || route.request().method() === method;
+    return this.context.route(pattern, (route) => (matches(route) && requests++ === 0 ? handle(route) : route.fallback()));
   }
 
   /** A button by its name. A count may follow, as in "Like 5". */

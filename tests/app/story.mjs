@@ -17,11 +17,13 @@ import { homeStory } from "./home.mjs";
 import { inboxStory } from "./inbox.mjs";
 import { liveStory } from "./live.mjs";
 import { meetingStory } from "./meeting.mjs";
+import { outageStory } from "./outage.mjs";
 import { openBrowser, traceFailures } from "./people.mjs";
 import { playbackStory } from "./playback.mjs";
 import { processingStory } from "./processing.mjs";
 import { addSample } from "./sample.mjs";
 import { composeReadmeImages, screensStory } from "./screens.mjs";
+import { failingCodeStory, leavingStory } from "./state.mjs";
 import { viewersStory } from "./viewers.mjs";
 
 const STORIES = {
@@ -36,10 +38,12 @@ const STORIES = {
   inbox: [inboxStory],
   live: [liveStory],
   meeting: [meetingStory],
+  outage: [outageStory],
   playback: [playbackStory],
   processing: [processingStory],
   readme: [discoveryStory, screensStory, liveStory, composeReadmeImages],
   screens: [screensStory],
+  state: [leavingStory, failingCodeStory],
   upgrade: [upgradeStory],
   viewers: [viewersStory],
 };

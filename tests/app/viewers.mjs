@@ -2,7 +2,7 @@
 import { strict as assert } from "node:assert";
 
 import { PHONE, arrivePaused } from "./people.mjs";
-import { call, listAt, register, until } from "./sample.mjs";
+import { listAt, register, until } from "./sample.mjs";
 import { glanceAt } from "./screens.mjs";
 
 export async function viewersStory({ browser, home, out, sample, step }) {
@@ -72,6 +72,9 @@ export async function viewersStory({ browser, home, out, sample, step }) {
   });
 
   await step("a list and a conversation that could not load recover when the network returns", async () => {
+    // The code of a page cannot load without the network.
+    await ivo.open("#/messages");
+    await ivo.sees("No conversations yet");
     ivo.hasNoErrors();
     await ivo.context.setOffline(true);
     await ivo.open(`#/user/${client.id}/bookmarks`);
@@ -94,7 +97,7 @@ export async function viewersStory({ browser, home, out, sample, step }) {
     // He types the second word while the first is saved.
     const field = ivo.field("Word or hashtag");
     await field.waitFor();
-    await ivo.routeOnce("**/me/feed-preferences", (route) => field.fill("rain").then(() => route.fallback()));
+    await ivo.routeOnce("**/me/feed-preferences", (route) => field.fill("rain").then(() => route.fallback()), "PATCH");
     await ivo.submit({ "Word or hashtag": "#boats" });
     await ivo.button("Unmute #boats").waitFor();
     assert.equal(await field.inputValue(), "rain");

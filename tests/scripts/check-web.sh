@@ -1,15 +1,18 @@
 #!/usr/bin/env bash
-# Type-checks the web app against the OpenAPI document, and checks its translations. Compiles no Rust.
+# Checks the web app: format, lints, unit tests, translations, and types against the OpenAPI document. Compiles no Rust.
 set -euo pipefail
 
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-modules=$(tests/scripts/app-tools.sh)/node_modules
+YIN_APP_TOOLS=$(tests/scripts/app-tools.sh)
+export YIN_APP_TOOLS
+modules=$YIN_APP_TOOLS/node_modules
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
+"$modules/.bin/biome" check --error-on-warnings api/web tests/app
 node tests/app/modules.mjs
-node --test tests/app/policy.test.mjs
-"$modules/.bin/openapi-typescript" docs/reference/openapi.json >"$work/openapi.d.ts"
+node --test tests/app/unit/*.test.mjs
+"$modules/.bin/openapi-typescript" docs/reference/openapi.json --default-non-nullable=false >"$work/openapi.d.ts"
 cat >"$work/tsconfig.json" <<END
 {
   "extends": "$PWD/api/tsconfig.json",

@@ -40,6 +40,7 @@ for (const link of LINKS.filter(([name]) => isChosen(name))) {
     report(site, link[0], visits);
   }
 }
+if (isChosen("first")) await measureFirstVisits();
 if (isChosen("memory")) await measureMemory(sites.at(-1));
 await browser.close();
 console.log(`\nThe plots are in ${dir}.`);
@@ -47,7 +48,7 @@ console.log(`\nThe plots are in ${dir}.`);
 /** Publishes 720p videos of 1.6 to 2.8 Mbit/s. Their noise is coarse, so that small renditions reach their limits too. */
 async function prepare([name, yin]) {
   const site = await startSite(resolve(yin), `${dir}/${name}`);
-  for (let number = 0; site.isNew && number < WATCHED.length + 1; number++) {
+  for (let number = 0; site.isNew && number < (args.only === "first" ? 3 : WATCHED.length + 1); number++) {
     const [file, kbps] = [`${dir}/${number % 3}.mp4`, 1_600 + 600 * (number % 3)];
     const recipe = `-v error -f lavfi -i testsrc2=180x320:r=30,noise=alls=18:allf=t,scale=720:1280 -f lavfi -i anoisesrc=seed=1
       -t ${16 + 2 * (number % 3)} -ac 2 -aac_coder fast -preset superfast -b:v ${kbps}k -maxrate ${kbps}k -bufsize ${kbps}k -g 60`;
@@ -130,6 +131,32 @@ function plot(visits) {
   });
   return `<svg xmlns="http://www.w3.org/2000/svg" width="1220" height="${30 + 170 * rows.length}" font-family="sans-serif" font-size="13">
     <text x="90" y="20">Size (red) and seconds buffered (blue) over time</text>${rows.join("")}</svg>`;
+}
+
+/** A guest opens the home page on the slowest link, watches for six seconds, and opens the comments. */
+async function measureFirstVisits() {
+  printHeader("Build", "Start", "Stalls", "Controls", "Code until controls, kB", "Then until comments, kB");
+  for (let number = 0; number < args.visits; number++) {
+    for (const site of sites) {
+      const page = await browser.newPage(PHONE);
+      await page.addInitScript(viewer, [6]);
+      await page.addInitScript(() => new MutationObserver(() => {
+        if (document.querySelector(".actions")) globalThis.controlsMs ??= performance.now();
+      }).observe(document, { childList: true, subtree: true }));
+      const link = await shape(site.port, 150, () => 0.8);
+      await page.goto(`https://127.0.0.1:${link.port}/`, { waitUntil: "commit" });
+      const { waits, stalled } = await page.evaluate(() => globalThis.viewed);
+      await page.keyboard.press("c");
+      await page.locator(".panel textarea").waitFor();
+      const [controls, files] = await page.evaluate(() => [controlsMs, performance.getEntriesByType("resource").map((it) => it.toJSON())]);
+      writeFileSync(`${dir}/first-${site.name}.json`, JSON.stringify(files));
+      const code = files.filter((it) => it.name.includes("/app/") && it.transferSize > 0);
+      const size = (isLater) => sum(code.filter((it) => it.startTime > controls === isLater).map((it) => it.encodedBodySize)) / 1_000;
+      printRow(site.name, waits[0], stalled, controls / 1_000, size(false), size(true));
+      await page.close();
+      link.close();
+    }
+  }
 }
 
 /** Swipes down and up through the feed, so that nearly every swipe opens a new stream. */

@@ -1,12 +1,10 @@
 // Unit tests of the playback policy and the link estimate. tests/scripts/check-web.sh runs them.
 import { strict as assert } from "node:assert";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
 
-/** Node.js 18 takes a `.js` file for CommonJS. */
-const load = (name) => import(`data:text/javascript;base64,${readFileSync(new URL(`../../api/web/playback/${name}`, import.meta.url), "base64")}`);
-const { chooseSource, chooseVideo, shouldAbandon, sourcesOf } = await load("policy.js");
-const { Link } = await load("link.js");
+import { load } from "./browser.mjs";
+
+const { Link, chooseSource, chooseVideo, shouldAbandon, sourcesOf } = await load("playback/policy", "playback/link");
 
 test("the current video comes first, then the next ones, and the buffer is bounded", () => {
   const choose = (aheads, current = {}, conditions = {}) =>
@@ -44,4 +42,17 @@ test("the estimate ignores latency and idle time, and falls during silence", () 
   link.begin(20);
   link.received(0, 21);
   assert.ok(link.rate < 100_000 && link.isUnsteady(21));
+});
+
+test("a burst does not raise the estimate, beside other downloads or at the end of a response", () => {
+  for (const [rivals, bytes, end] of [[1, 90_000, 1.3], [0, 16_384, 1.001]]) {
+    const link = new Link();
+    link.begin(0);
+    link.responded(0);
+    link.received(100_000, 1);
+    link.rivals = rivals;
+    link.received(bytes, end);
+    link.end(end);
+    assert.equal(Math.round(link.rate), 100_000);
+  }
 });

@@ -1,0 +1,204 @@
+// Reactions, lists, and the state of an account.
+import { strict as assert } from "node:assert";
+import { test } from "node:test";
+
+import { delay, elapse, load, refusal, reply, serve, silence, within } from "./browser.mjs";
+import { Site } from "./site.mjs";
+
+const app = await load("lib/account", "lib/changes", "lib/comments", "lib/credentials", "lib/inbox", "lib/list", "lib/outage", "lib/reactions", "lib/records", "lib/route", "lib/server", "lib/store", "feed/videos", "ui/notice");
+const REJECTED = reply(400, { code: 9999, detail: "rejected" });
+const ENDED = reply(401, { code: 2002 });
+const ids = (list) => list.items.map(({ id }) => id).join("");
+
+/** Runs `body` with a new site and account, and the newest video. */
+function scene(name, body) {
+  test(name, async () => {
+    const site = new Site();
+    serve(site.handle);
+    app.account.value = { id: "0", token: name };
+    await elapse(5_000);
+    app.currentNode.value = app.home;
+    await app.newest.more();
+    await body(site, app.newest.items[0]);
+  });
+}
+
+scene("a rejected bookmark is undone and reported, and a simultaneous like stays", async (site, video) => {
+  serve((it) => (it.method === "GET" ? silence() : delay(100, it.path.endsWith("bookmark") ? REJECTED : site.handle(it))));
+  app.like(video, true);
+  app.bookmark(video, true);
+  await elapse(0);
+  assert.deepEqual([video.liked, video.bookmarked], [true, true]);
+  await elapse(200);
+  assert.deepEqual([video.liked, video.like_count, video.bookmarked, app.notice.value.text], [true, 8, false, "rejected"]);
+});
+
+scene("a late response does not undo a like", async (site, video) => {
+  serve((it) => delay(it.path === "feeds/latest" ? 8_000 : 0, site.handle(it)));
+  app.newest.refresh();
+  await elapse(0);
+  await within(9_000, app.like(video, true));
+  assert.deepEqual([video.liked, video.like_count], [true, 8]);
+});
+
+scene("a like whose responses are all lost ends as the server has it", async (site, video) => {
+  serve((it) => (it.method === "PUT" ? site.handle(it) && refusal() : site.handle(it)));
+  await within(5_000, app.like(video, true));
+  assert.equal(video.liked, true);
+});
+
+scene("an unfollowed user leaves the playing feed, and the viewer keeps their video", async (site, video) => {
+  site.relations.add("users/1/follow").add("users/3/follow");
+  await app.following.more();
+  app.following.moveTo(1);
+  await app.follow(video.author, false);
+  assert.deepEqual([ids(app.following), app.following.place], ["5", 0]);
+});
+
+scene("a page that was on its way does not restore a deleted video", async (site) => {
+  serve((it) => delay(it.method === "GET" ? 500 : 100, site.handle(it)));
+  app.forYou.more();
+  await elapse(0);
+  await within(1_000, app.call("DELETE", "videos/5"));
+  assert.equal(ids(app.forYou), "643");
+});
+
+scene("a burst of events costs two loads, and leaves older pages alone", async (site) => {
+  for (let count = 0; count < 9; count++) site.addMessage();
+  const list = app.messagesWith("1");
+  await list.find(null);
+  const [stop, requests] = [list.watch(), serve((it) => delay(100, site.handle(it)))];
+  site.addMessage();
+  for (let count = 0; count < 50; count++) await within(1, list.apply({ kind: "message", user_id: "1" }));
+  await elapse(500);
+  assert.deepEqual([requests.length, list.items], [2, site.messages]);
+  stop();
+});
+
+scene("a list repeats a failed load only while it is shown", async () => {
+  const requests = serve(() => reply(429, { code: 4002 }));
+  const stop = app.commentsOf("1").watch();
+  await elapse(4_000);
+  stop();
+  await elapse(60_000);
+  assert.equal(requests.length, 2);
+});
+
+scene("a list that has become forbidden is emptied", async () => {
+  serve(() => reply(404, { code: 3001 }));
+  await app.newest.refresh();
+  assert.equal(ids(app.newest), "");
+});
+
+scene("a pin that moves between two pages is shown once", async (site) => {
+  const list = app.commentsOf("1");
+  for (const id of [4, 1]) {
+    site.handle({ method: "PUT", path: `videos/1/comments/${id}/pin`, headers: {} });
+    await list.more();
+  }
+  assert.deepEqual(list.items.map((it) => it.pinned), [false, false, false, true]);
+});
+
+scene("a message request follows a change at another device", async () => {
+  const [folder, messages] = [app.REQUESTS.get("requests"), app.messagesWith("1")];
+  serve(() => reply(200, { items: [{ user: { id: "1" } }], folder: "requests" }));
+  const stops = [folder.watch(), messages.watch(), app.onAnyChange(messages.apply)];
+  await elapse(0);
+  serve(() => reply(200, { items: [], folder: "accepted" }));
+  await within(0, app.announce({ kind: "folder", user_id: "1" }));
+  assert.deepEqual([folder.isEmpty, messages.firstPage.folder], [true, "accepted"]);
+  for (const stop of stops) stop();
+});
+
+const elsewhere = (own, event, fields) => () => {
+  app.keep("account", own);
+  dispatchEvent(Object.assign(new Event(event), fields));
+};
+const DEPARTURES = {
+  "a logout": () => app.logOut(),
+  "an ended session": () => assert.rejects(app.read("me")),
+  "a deletion": () => app.deleteAccount(""),
+  "a security reset": () => app.secureProviderAccount(undefined, () => {}),
+  "a logout in another tab": elsewhere(null, "storage", { key: "yin.account" }),
+  "another login in another tab": elsewhere({ id: "9", token: "other" }, "storage", { key: "yin.account" }),
+  "clearing the storage": elsewhere(null, "storage", { key: null }),
+  "a logout while the page was cached": elsewhere(null, "pageshow", { persisted: true }),
+};
+for (const [name, leave] of Object.entries(DEPARTURES)) {
+  scene(`${name} discards records, lists, drafts, routes and requests`, async (site, video) => {
+    const requests = serve((it) => (it.path === "me" ? ENDED : it.path.startsWith("me/") ? reply(204) : delay(100, site.handle(it))));
+    for (const name of ["draft.message.1", "unforeseen", "theme"]) app.keep(name, "dark");
+    app.linkKeys.set("6", "secret");
+    app.go("/search?q=secret");
+    app.newest.more();
+    for (const isOn of [true, false]) app.like(video, isOn);
+    await elapse(0);
+    await within(500, leave());
+    assert.deepEqual([ids(app.newest), app.knownVideo("6"), app.knownVideo("1"), app.linkKeys.size], ["", undefined, undefined, 0]);
+    assert.deepEqual(Object.keys(localStorage).filter((it) => localStorage[it] === '"dark"'), ["yin.theme"]);
+    assert.equal(location.hash, "#/search");
+    assert.equal(requests.filter((it) => it.path.endsWith("like")).length, 1);
+  });
+}
+
+for (const [id, isRepeated] of [["0", true], ["9", false]]) {
+  scene(`after the session ends, a write is ${isRepeated ? "repeated for its author" : "dropped for another user"}`, async (site, video) => {
+    serve(() => ENDED);
+    app.like(video, true);
+    await elapse(0);
+    serve(site.handle);
+    app.begin({ user: { id }, token: "new" });
+    await within(0, app.loginRequest.value());
+    assert.equal(site.video("6").liked, isRepeated);
+  });
+}
+
+scene("a guest who logs in keeps their place and their draft, and gets their likes", async (site) => {
+  app.account.value = null;
+  const lists = [app.forYou, app.newest];
+  const stops = lists.map((list) => list.watch({ isPlaying: true }));
+  for (const list of lists) list.moveTo(await list.find("2"));
+  app.keep("draft.comment.2", "hello");
+  site.relations.add("videos/2/like").add("users/1/mute");
+  await within(0, app.begin({ user: { id: "0" }, token: "new" }));
+  for (const { items, place } of lists) assert.deepEqual([items[place].id, items[place].liked], ["2", true]);
+  assert.deepEqual([ids(app.newest), app.readStored("draft.comment.2")], ["5421", "hello"]);
+  for (const stop of stops) stop();
+});
+
+/** The home node serves only guests. */
+function cutOff(others, staleness = "9000") {
+  return serve((it) => {
+    if (it.node !== app.home) return others(it);
+    if (it.path === "site") return reply(200, {}, { "X-Yin-Staleness-Ms": staleness });
+    return it.headers.Authorization ? silence() : new Site().handle(it);
+  });
+}
+
+scene("the app leaves a node that is cut off", async (site) => {
+  const requests = cutOff((it) => (it.node === "http://c/" ? site.handle(it) : silence()));
+  await within(1_000, app.forYou.more());
+  assert.deepEqual([app.currentNode.value, app.isCutOff.value], ["http://c/", false]);
+  assert.ok(requests.at(-1).headers.Authorization);
+});
+
+for (const staleness of ["9000", "unknown"]) {
+  scene(`without another node, it shows what is public, and recovers (staleness ${staleness})`, async (site, video) => {
+    await within(0, app.bookmark(video, true));
+    cutOff(silence, staleness);
+    const saved = app.videosAt("me/bookmarks");
+    const stop = saved.watch();
+    await within(1_500, app.forYou.more());
+    assert.deepEqual([app.isCutOff.value, ids(app.forYou), video.bookmarked, saved.failure.status], [true, "654", true, 503]);
+    serve(site.handle);
+    await elapse(5_000);
+    assert.deepEqual([app.isCutOff.value, ids(saved), app.account.value.id], [false, "6", "0"]);
+    stop();
+  });
+}
+
+scene("a node that is only slow is not read as a guest", async (site) => {
+  const requests = serve((it) => delay(it.path === "site" ? 0 : 5_000, site.handle(it)));
+  await within(5_000, app.forYou.more());
+  assert.ok(requests.every((it) => it.path === "site" || it.headers.Authorization));
+});
