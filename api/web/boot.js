@@ -11,7 +11,9 @@
     playback/link.js playback/policy.js playback/scheduler.js playback/stream.js
     ui/cover.js ui/html.js ui/icon.js ui/later.js ui/linked.js ui/modal.js ui/navigation.js ui/notice.js ui/share.js
     ui/theme.js
-  `.trim().split(/\s+/);
+  `
+    .trim()
+    .split(/\s+/);
   /** The app loads after this time, even if no video has begun. */
   const TIMEOUT_MS = 3_000;
   /** If a request with a token takes this long, the node may be cut off. The limit is that of lib/server.js. */
@@ -27,8 +29,8 @@
   /** Returns the first available language of the `preferred` tags, or English. lib/texts.js uses it too. */
   globalThis.matchLanguage = (preferred) => {
     const available = document.documentElement.dataset.languages.split(" ");
-    const match = (tag) => available.find((it) => it === tag)
-      ?? available.find((it) => it.split("-")[0] === tag?.split("-")[0]);
+    const match = (tag) =>
+      available.find((it) => it === tag) ?? available.find((it) => it.split("-")[0] === tag?.split("-")[0]);
     return preferred.map(match).find(Boolean) ?? "en";
   };
   // In an inline script, WebKit (GTK 2.50) resolves a relative import without the <base> of a share page.
@@ -60,7 +62,9 @@
     while (kept("account") && modules.length > 0) {
       const loaded = await Promise.race([body, new Promise((resolve) => setTimeout(resolve, LATE_MS))]);
       if (loaded) break;
-      const staleness = (await fetch("v1/site", { method: "HEAD", cache: "no-store" })).headers.get("X-Yin-Staleness-Ms");
+      const staleness = (await fetch("v1/site", { method: "HEAD", cache: "no-store" })).headers.get(
+        "X-Yin-Staleness-Ms",
+      );
       if (staleness === "unknown" || Number(staleness) > STALENESS_MAX_MS) return load(path + query);
       if (loaded === null) break;
     }

@@ -59,8 +59,12 @@ function App() {
   useStore(departures);
   const scope = ENTRANCES.includes(parts[0]) ? "entrance" : departures.value;
   // The route may have changed since boot.js started a video.
-  useEffect(() => { if (PAGES.has(parts[0])) pauseAll(); }, []);
-  useEffect(() => { document.documentElement.lang = language(); });
+  useEffect(() => {
+    if (PAGES.has(parts[0])) pauseAll();
+  }, []);
+  useEffect(() => {
+    document.documentElement.lang = language();
+  });
   return html`
     <${Title} parts=${parts} />
     <a class="skip" href="#main" onClick=${skipToMain}>${t("skip")}</a>
@@ -86,7 +90,9 @@ function Dialogs() {
 function Background() {
   const [hasFailed, setFailed] = useState(false);
   useEffect(() => {
-    untilBuffered(BACKGROUND_AFTER_S).then(() => import("./pages/background.js")).catch(() => setFailed(true));
+    untilBuffered(BACKGROUND_AFTER_S)
+      .then(() => import("./pages/background.js"))
+      .catch(() => setFailed(true));
   }, []);
   return hasFailed && html`<${Later} page="pages/background#Background" onClose=${() => setFailed(false)} />`;
 }
@@ -101,7 +107,9 @@ function Title({ parts: [page, id] }) {
   const { total } = useStore(unread);
   const site = useStore(siteName);
   const title = (total ? `(${total}) ` : "") + (name ? `${name} · ${site}` : site);
-  useEffect(() => { document.title = title; }, [title]);
+  useEffect(() => {
+    document.title = title;
+  }, [title]);
   return null;
 }
 
@@ -131,4 +139,10 @@ function skipToMain(event) {
 
 textsLoaded.then(() => render(html`<${App} />`, document.getElementById("app")));
 
-setTimeout(() => untilBuffered(BACKGROUND_AFTER_S).then(() => import("./ui/prefetch.js")).catch(console.warn), PREFETCH_AFTER_MS);
+setTimeout(
+  () =>
+    untilBuffered(BACKGROUND_AFTER_S)
+      .then(() => import("./ui/prefetch.js"))
+      .catch(console.warn),
+  PREFETCH_AFTER_MS,
+);

@@ -2,31 +2,64 @@
 import type { components, paths } from "openapi";
 
 /** "/a/{id}" becomes `/a/${string}`. */
-type Template<Pattern> = Pattern extends `${infer Head}{${string}}${infer Tail}` ? `${Head}${string}${Template<Tail>}` : Pattern;
+type Template<Pattern> = Pattern extends `${infer Head}{${string}}${infer Tail}`
+  ? `${Head}${string}${Template<Tail>}`
+  : Pattern;
 /** Any path with more segments. */
 type Deeper<Pattern> = Pattern extends `${string}/${infer Tail}` ? `${string}/${Deeper<Tail>}` : `${string}/${string}`;
 type Routes = paths & { "/edge/nearest": { get: { responses: { 200: Json<{ nodes: { url: string }[] }> } } } };
 type Table = { [Pattern in keyof Routes]: [Template<Pattern>, Deeper<Pattern>, Routes[Pattern]] }[keyof Routes];
-type Route<Path, Row extends Table = Table> = Row extends unknown ? Path extends Row[0] ? Path extends Row[1] ? never : Row[2] : never : never;
+type Route<Path, Row extends Table = Table> = Row extends unknown
+  ? Path extends Row[0]
+    ? Path extends Row[1]
+      ? never
+      : Row[2]
+    : never
+  : never;
 type Json<T> = { content: { "application/json": T } };
 type Body<Item, Method extends string> =
-  Item extends Record<Method, { responses: { 200: Json<infer T> } }> ? T
-  : Item extends Record<Method, { responses: { 201: Json<infer T> } }> ? T : never;
+  Item extends Record<Method, { responses: { 200: Json<infer T> } }>
+    ? T
+    : Item extends Record<Method, { responses: { 201: Json<infer T> } }>
+      ? T
+      : never;
 /** The path is known only at run time. */
 type IsDynamic<Path> = string extends Path ? true : false;
-type Operation<Method extends string, Path> = Route<Path> extends infer Item
-  ? Item extends Record<Lowercase<Method>, infer Found extends object> ? Found : never : never;
+type Operation<Method extends string, Path> =
+  Route<Path> extends infer Item
+    ? Item extends Record<Lowercase<Method>, infer Found extends object>
+      ? Found
+      : never
+    : never;
 /** `Path` if the API has this route. A dynamic path is not checked. */
-type Known<Method extends string, Prefix extends string, Path extends string> = IsDynamic<Path> extends true ? any
-  : Path extends unknown ? [Operation<Method, `${Prefix}${Path}`>] extends [never] ? "an unknown route" : Path : never;
+type Known<Method extends string, Prefix extends string, Path extends string> =
+  IsDynamic<Path> extends true
+    ? any
+    : Path extends unknown
+      ? [Operation<Method, `${Prefix}${Path}`>] extends [never]
+        ? "an unknown route"
+        : Path
+      : never;
 type RequestBody<Found> = Found extends { requestBody?: infer Given }
-  ? [Given] extends [never] ? never : Given extends Json<infer T> ? T : Blob : never;
-type Result<Method extends string, Prefix extends string, Path extends string> = IsDynamic<Path> extends true ? any
-  : OrEmpty<Body<Route<`${Prefix}${Path}`>, Lowercase<Method>>>;
+  ? [Given] extends [never]
+    ? never
+    : Given extends Json<infer T>
+      ? T
+      : Blob
+  : never;
+type Result<Method extends string, Prefix extends string, Path extends string> =
+  IsDynamic<Path> extends true ? any : OrEmpty<Body<Route<`${Prefix}${Path}`>, Lowercase<Method>>>;
 type OrEmpty<T> = [T] extends [never] ? object : T;
 type Options<Sent> = {
-  body?: Sent; query?: object; key?: string; token?: string; signal?: AbortSignal;
-  keepalive?: boolean; isFresh?: boolean; isSlow?: boolean; isOnce?: boolean;
+  body?: Sent;
+  query?: object;
+  key?: string;
+  token?: string;
+  signal?: AbortSignal;
+  keepalive?: boolean;
+  isFresh?: boolean;
+  isSlow?: boolean;
+  isOnce?: boolean;
 };
 
 declare global {

@@ -2,7 +2,8 @@
 // import the app's modules, so lib/push.js puts the texts into its URL.
 const HOME = new URL("../../", location.href);
 /** A browser may update the script at the URL of release 0.9.0, which has no texts, before the app runs again. */
-const { tag: LANGUAGE = "en", texts: TEXTS = {} } = JSON.parse(new URLSearchParams(location.search).get("locale")) ?? {};
+const { tag: LANGUAGE = "en", texts: TEXTS = {} } =
+  JSON.parse(new URLSearchParams(location.search).get("locale")) ?? {};
 const worker = /** @type {ServiceWorkerGlobalScope} */ (/** @type {unknown} */ (self));
 
 function t(name, values = {}) {
@@ -14,7 +15,9 @@ function t(name, values = {}) {
 function show({ kind, role, action_kind, actor_name, actor_count = 1, text, url, tag }) {
   const actor = actor_name ?? t("someone");
   const precise = [`role.${role}`, `decision.${action_kind}`].find((name) => `pushed.${name}` in TEXTS);
-  const title = t(precise ?? kind, { name: actor_count > 1 ? t("group", { name: actor, count: actor_count - 1 }) : actor });
+  const title = t(precise ?? kind, {
+    name: actor_count > 1 ? t("group", { name: actor, count: actor_count - 1 }) : actor,
+  });
   const body = text || (kind === "message" ? t("video") : "");
   const route = new URL(url, HOME).hash;
   // Otherwise only the first message of a conversation would alert.

@@ -25,7 +25,9 @@ async function secure(browser, node, owner, out) {
   await owner.call("PUT", "me/email", { email: "ann@example.org", password: PASSWORD });
   await owner.call("POST", "email-verifications", { name: "ann", code: (await nextMail()).split("code=")[1] });
   const thief = await logIn(node, "ann");
-  const { recovery_codes: [code] } = await thief.call("POST", "me/recovery-codes", { password: PASSWORD });
+  const {
+    recovery_codes: [code],
+  } = await thief.call("POST", "me/recovery-codes", { password: PASSWORD });
   await nextMail(/settings\/secure/);
   const ann = await Person.arrive(browser, `${node}/#/inbox`, PHONE, loggedIn(owner));
   await ann.reads("Your recovery codes were replaced");
@@ -54,13 +56,19 @@ async function reupload(node, admin, out) {
   await ben.call("DELETE", `videos/${id}`);
   await assert.rejects(ben.publish("same", file), { status: 403 });
   const copy = await ben.publish("copy", ffmpeg("copy.mp4", "-i", file, "-s", "240x180", "-crf", "28"));
-  await until(() => ben.call("GET", `videos/${copy.id}`), ({ status }) => status === "held");
+  await until(
+    () => ben.call("GET", `videos/${copy.id}`),
+    ({ status }) => status === "held",
+  );
 }
 
 async function unbar(browser, node, admin, out) {
   const author = await register(node, "cleo");
   const file = `${out}/original.mp4`;
-  const rejection = await author.publish("mine", file).then(() => assert.fail("the file is barred"), (it) => it.message);
+  const rejection = await author.publish("mine", file).then(
+    () => assert.fail("the file is barred"),
+    (it) => it.message,
+  );
   const mira = await Person.arrive(browser, `${node}/#/moderation/log`, PHONE, loggedIn(admin));
   await mira.sees("Held for review");
   await mira.field("Find by video number").fill(rejection.match(/bar of video (\d+)/)[1]);
@@ -91,7 +99,10 @@ async function unbar(browser, node, admin, out) {
   await mira.button("More actions").click();
   await mira.field("Decision").selectOption("warn");
   await mira.press("Confirm violation");
-  await until(() => author.call("GET", "me/reports"), ({ items }) => items.every(({ status }) => status === "actioned"));
+  await until(
+    () => author.call("GET", "me/reports"),
+    ({ items }) => items.every(({ status }) => status === "actioned"),
+  );
   await author.publish("mine", file);
   await mira.context.close();
 }
@@ -100,14 +111,18 @@ async function attack(node, admin) {
   await configure({ registration: "invite" });
   const { code } = await admin.call("POST", "invites", { uses: 100, note: "Poster" });
   const [bots, videos] = [[], []];
-  const { items: [honest] } = await admin.call("GET", "feeds/latest");
+  const {
+    items: [honest],
+  } = await admin.call("GET", "feeds/latest");
   for (let number = 0; number < 32; number++) bots.push(await register(node, `bot${number}`, code));
   for (let number = 0; number < 20; number++) videos.push(await bots[number % 2].publish("Free coins", SPAM));
-  await Promise.all(bots.slice(2).map(async (bot) => {
-    for (const { id } of videos) await bot.call("PUT", `videos/${id}/like`);
-    const { id } = await bot.call("POST", `videos/${honest.id}/comments`, { text: "Free coins" });
-    await admin.call("POST", "reports", { video_id: honest.id, comment_id: id, category: "spam" });
-  }));
+  await Promise.all(
+    bots.slice(2).map(async (bot) => {
+      for (const { id } of videos) await bot.call("PUT", `videos/${id}/like`);
+      const { id } = await bot.call("POST", `videos/${honest.id}/comments`, { text: "Free coins" });
+      await admin.call("POST", "reports", { video_id: honest.id, comment_id: id, category: "spam" });
+    }),
+  );
   await call(node, undefined, "POST", "reports", { video_id: honest.id, category: "child_safety" });
   await until(() => admin.call("GET", "feeds/trending"), hasSpam);
 }
@@ -143,7 +158,9 @@ async function defend(browser, nodes, admin, out) {
     // Reads fail until there is a leader again.
     const get = (path) => () => call(url, admin.token, "GET", path).catch((it) => assert.ok(it.status > 500, it));
     for (const feed of ["trending", "for-you"]) await until(get(`feeds/${feed}`), (page) => page && !hasSpam(page));
-    const { items: [last] } = await until(get("moderation/reports"), (page) => page?.items.length === 1);
+    const {
+      items: [last],
+    } = await until(get("moderation/reports"), (page) => page?.items.length === 1);
     assert.ok(last.urgent);
   }
   console.log(`  ${writes.length} write requests; clean ${Date.now() - killed} ms after the leader was killed`);

@@ -66,14 +66,18 @@ export async function accountStory({ browser, home, out, sample, step }) {
   await step("she edits her profile, with a photo that is too large to upload as it is", async () => {
     await fay.menu("Profile").click();
     await fay.link("Edit profile").click();
-    await fay.page.locator("input[type=file]").setInputFiles({ name: "me.bmp", mimeType: "image/bmp", buffer: photo() });
+    await fay.page
+      .locator("input[type=file]")
+      .setInputFiles({ name: "me.bmp", mimeType: "image/bmp", buffer: photo() });
     await fay.page.getByRole("img", { name: "Your new photo" }).waitFor();
     await fay.field("Display name").fill("Fay Wong");
     await fay.field("Bio").fill("Mostly sunsets.");
     await look("edit-profile");
     await fay.button("Save").click();
     await fay.page.getByRole("heading", { name: "Fay Wong" }).waitFor();
-    const { items: [user] } = await sample.lin.call("GET", `users?name=${encodeURIComponent(NAME)}`);
+    const {
+      items: [user],
+    } = await sample.lin.call("GET", `users?name=${encodeURIComponent(NAME)}`);
     assert.equal(user.bio, "Mostly sunsets.");
     await fay.page.goto(user.share_url);
     await fay.sees("Mostly sunsets.");
@@ -164,9 +168,11 @@ export function upgradeStory({ browser, home, out, step }) {
   const headers = { "Access-Control-Allow-Origin": "*" };
   const pretend = async (context) => {
     const upgrading = { code: 5008, name: "upgrade_in_progress" };
-    await context.route("**/v1/me", (route) => (
-      route.request().method() === "PATCH" ? route.fulfill({ headers, status: 503, json: upgrading }) : route.fallback()
-    ));
+    await context.route("**/v1/me", (route) =>
+      route.request().method() === "PATCH"
+        ? route.fulfill({ headers, status: 503, json: upgrading })
+        : route.fallback(),
+    );
     await context.route(`${home.url}/v1/**`, (route) => route.fulfill({ status: 404, json: { code: 4001 } }));
   };
   return step("in a rolling upgrade, noa's node lacks routes, and the app explains a rejected feature", async () => {
@@ -226,7 +232,11 @@ function photo() {
   const header = [file.length, 0, start, 40, width, height, 1 + (24 << 16)];
   header.forEach((number, at) => file.writeUInt32LE(number, 2 + 4 * at));
   // Rows run upwards, and colors are blue, green, red.
-  const [sea, sun, sky] = [[130, 70, 30], [200, 240, 255], [70, 150, 250]];
+  const [sea, sun, sky] = [
+    [130, 70, 30],
+    [200, 240, 255],
+    [70, 150, 250],
+  ];
   for (let y = 0; y < height; y++) {
     for (let x = 0; x < width; x++) {
       const isSun = (x - width / 2) ** 2 + (y - 700) ** 2 < 300 ** 2;

@@ -8,7 +8,8 @@ import { register, until } from "./sample.mjs";
 import { lookAt } from "./screens.mjs";
 
 const CLIP = new URL("clips/lanterns.mp4", import.meta.url).pathname;
-const SRT = "1\n00:00:00,000 --> 00:00:02,000\nI <3 this song\n\n2\n00:00:03,000 --> 00:00:05,900\nEvery lentern carries a wish\n";
+const SRT =
+  "1\n00:00:00,000 --> 00:00:02,000\nI <3 this song\n\n2\n00:00:03,000 --> 00:00:05,900\nEvery lentern carries a wish\n";
 
 export async function captionsStory({ browser, home, out, sample, step }) {
   const ada = await Person.arrive(browser, `${home.url}/#/upload`, PHONE, loggedIn(await register(home.url, "ada")));
@@ -16,7 +17,9 @@ export async function captionsStory({ browser, home, out, sample, step }) {
 
   await step("ada posts a video with a description and a subtitle track", async () => {
     writeFileSync(`${out}/in.srt`, SRT);
-    execFileSync("ffmpeg", ["-v", "error", "-y", "-i", CLIP, ..."-i in.srt -c copy -c:s mov_text in.mp4".split(" ")], { cwd: out });
+    execFileSync("ffmpeg", ["-v", "error", "-y", "-i", CLIP, ..."-i in.srt -c copy -c:s mov_text in.mp4".split(" ")], {
+      cwd: out,
+    });
     await ada.page.locator("input[type=file]").setInputFiles(`${out}/in.mp4`);
     await ada.page.getByLabel("Title").fill("Festival night");
     await ada.field("Description").fill("We rowed out at dusk.\nThanks for the boat, @lin!\n#lanterns");
@@ -39,14 +42,28 @@ export async function captionsStory({ browser, home, out, sample, step }) {
     await ada.seesNotice("Saved");
     await ada.field("Language").selectOption("zh");
     await ada.reads("No captions in this language yet");
-    await ada.page.locator("input[type=file]").setInputFiles(file("00:00:00,000 --> 00:00:09,000\n每盏灯笼都带着一个愿望"));
+    await ada.page
+      .locator("input[type=file]")
+      .setInputFiles(file("00:00:00,000 --> 00:00:09,000\n每盏灯笼都带着一个愿望"));
     await ada.field("Text of line 1").waitFor();
   });
 
   await step("a guest finds a spoken word on another node, and the video opens there with captions", async () => {
-    await until(() => sample.lin.call("GET", "search/videos?q=carries"), (page) => page.items.length === 1);
+    await until(
+      () => sample.lin.call("GET", "search/videos?q=carries"),
+      (page) => page.items.length === 1,
+    );
     // A frozen video stays where the app has put it.
-    const freeze = (context) => context.addInitScript(() => addEventListener("play", ({ target }) => { target.playbackRate = 0; }, true));
+    const freeze = (context) =>
+      context.addInitScript(() =>
+        addEventListener(
+          "play",
+          ({ target }) => {
+            target.playbackRate = 0;
+          },
+          true,
+        ),
+      );
     const guest = await Person.arrive(browser, `${home.url}/#/search?q=carries`, PHONE, freeze);
     await guest.reads("0:03");
     await lookAt(guest, "search-spoken", out);

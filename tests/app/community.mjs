@@ -85,7 +85,10 @@ async function joinAndPost({ mira, guest, theo, node, step, look }) {
     await guest.routeOnce(`**/v1/videos/${video.id}?*`, async (route) => {
       const json = await call(node, undefined, "GET", route.request().url().split("/v1/")[1]);
       const play_url = json.play_url.replace(/\?.*/, "?expired");
-      await route.fulfill({ headers: { "Access-Control-Allow-Origin": "*" }, json: { ...json, play_url, sources: [] } });
+      await route.fulfill({
+        headers: { "Access-Control-Allow-Origin": "*" },
+        json: { ...json, play_url, sources: [] },
+      });
     });
     const link = new URL(video.share_url);
     await guest.page.goto(new URL(link.pathname + link.search, guest.page.url()).href);
@@ -165,7 +168,9 @@ async function reportAndMute({ mira, theo, moderator, step }) {
       await theo.press("Send report");
       await theo.press("Done");
     };
-    const { items: [{ id }] } = await moderator.call("GET", "users?name=theo");
+    const {
+      items: [{ id }],
+    } = await moderator.call("GET", "users?name=theo");
     await moderator.call("POST", `conversations/${id}/messages`, { text: "Welcome back!" });
     await theo.open(`#/messages/${moderator.id}`);
     await theo.sees("Welcome back!");
@@ -184,7 +189,10 @@ async function reportAndMute({ mira, theo, moderator, step }) {
     await theo.video.getByText("Rain at two").waitFor();
     await theo.watches();
     await mira.menu("Moderation").click();
-    await mira.page.locator(".case", { hasText: "I could watch this" }).getByRole("button", { name: "Dismiss" }).click();
+    await mira.page
+      .locator(".case", { hasText: "I could watch this" })
+      .getByRole("button", { name: "Dismiss" })
+      .click();
     // The case about her own message is for the operator.
     const { stdout } = await operate("user", "cases", "mira");
     await operate("user", "close-case", stdout.match(/case (\d+): a message\n.*Welcome back!/)[1]);

@@ -26,7 +26,10 @@ export async function conversationsStory({ browser, home, out, sample, step }) {
     await lin.press("Pin comment");
     await firstComment(lin).getByText("Pinned").waitFor();
     await glanceAt(lin, "pinned-comment", out);
-    await until(listAt(home, sample.emil, `videos/${id}/comments`), ([first]) => first.pinned && first.like_count === 1);
+    await until(
+      listAt(home, sample.emil, `videos/${id}/comments`),
+      ([first]) => first.pinned && first.like_count === 1,
+    );
     await emil.button("Close").click();
     await emil.button("Comments").click();
     await firstComment(emil).filter({ hasText: "Pinned" }).getByText("I could watch this all night.").waitFor();

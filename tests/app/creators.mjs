@@ -12,11 +12,17 @@ export async function creatorsStory({ browser, home, out, sample, step }) {
     await loggedIn(sample.maya)(context);
     await context.addInitScript(watchDevices);
   });
-  const tracks = () => maya.page.evaluate(() => globalThis.tracks.map(({ kind, label, readyState }) => ({ kind, label, readyState })));
-  const deny = (...kinds) => maya.page.evaluate((kinds) => { globalThis.denied = kinds; }, kinds);
-  const recordUntil = (seconds) => maya.page.waitForFunction(
-    (seconds) => Number(document.querySelector("[role=timer]").textContent.match(/:(\d+)/)[1]) >= seconds, seconds,
-  );
+  const tracks = () =>
+    maya.page.evaluate(() => globalThis.tracks.map(({ kind, label, readyState }) => ({ kind, label, readyState })));
+  const deny = (...kinds) =>
+    maya.page.evaluate((kinds) => {
+      globalThis.denied = kinds;
+    }, kinds);
+  const recordUntil = (seconds) =>
+    maya.page.waitForFunction(
+      (seconds) => Number(document.querySelector("[role=timer]").textContent.match(/:(\d+)/)[1]) >= seconds,
+      seconds,
+    );
   let video;
 
   await step("maya is told why the camera or the microphone is missing", async () => {
@@ -44,7 +50,9 @@ export async function creatorsStory({ browser, home, out, sample, step }) {
     await maya.button("Resume").click();
     await recordUntil(3);
     // She closes the recorder while a slow camera opens. It must not resume behind the question.
-    await maya.page.evaluate(() => { globalThis.opening = Promise.withResolvers(); });
+    await maya.page.evaluate(() => {
+      globalThis.opening = Promise.withResolvers();
+    });
     await maya.button("Switch camera").click();
     await maya.button("Close").click();
     await maya.page.evaluate(() => globalThis.opening.resolve());
@@ -79,15 +87,18 @@ export async function creatorsStory({ browser, home, out, sample, step }) {
     await glanceAt(maya, "no-statistics", out);
     const guest = await Person.arrive(browser, `${home.url}/#/video/${video.id}`, PHONE);
     await guest.watches();
-    await guest.video.locator("video").evaluate((video) => new Promise((resolve) => {
-      let [played, last] = [0, video.currentTime];
-      video.addEventListener("timeupdate", () => {
-        played += Math.max(0, video.currentTime - last);
-        last = video.currentTime;
-        if (played > 4) resolve();
-      });
-      video.playbackRate = 1;
-    }));
+    await guest.video.locator("video").evaluate(
+      (video) =>
+        new Promise((resolve) => {
+          let [played, last] = [0, video.currentTime];
+          video.addEventListener("timeupdate", () => {
+            played += Math.max(0, video.currentTime - last);
+            last = video.currentTime;
+            if (played > 4) resolve();
+          });
+          video.playbackRate = 1;
+        }),
+    );
     const reported = guest.page.waitForRequest(/\/v1\/views$/);
     await guest.page.evaluate(() => {
       Object.defineProperty(document, "hidden", { value: true });

@@ -60,10 +60,15 @@ export async function discoveryStory({ browser, home, out, step }) {
     await gil.link("The lake festival").click();
     await gil.watches();
     // A view counts after 3 s.
-    await gil.video.locator("video").evaluate((video) => { Object.assign(video, { currentTime: 0, playbackRate: 1 }); });
+    await gil.video.locator("video").evaluate((video) => {
+      Object.assign(video, { currentTime: 0, playbackRate: 1 });
+    });
     await gil.page.waitForFunction(() => document.querySelector("article[tabindex='0'] video").currentTime > 4);
     await gil.open("#/settings");
-    await until(() => items("me/history"), (videos) => videos.length > 0);
+    await until(
+      () => items("me/history"),
+      (videos) => videos.length > 0,
+    );
     await gil.link("Feed and history").click();
     await gil.link("The lake festival").waitFor();
     await gil.field("Personalized feed").uncheck();
@@ -72,7 +77,10 @@ export async function discoveryStory({ browser, home, out, step }) {
     await gil.press("Clear");
     await gil.sees("No watch history");
     assert.deepEqual(await items("me/history"), []);
-    await until(() => client.call("GET", "me/feed-preferences"), ({ personalized }) => !personalized);
+    await until(
+      () => client.call("GET", "me/feed-preferences"),
+      ({ personalized }) => !personalized,
+    );
   });
   gil.hasNoErrors();
   await gil.context.close();

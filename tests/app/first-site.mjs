@@ -17,11 +17,13 @@ import { lookAt } from "./screens.mjs";
 const HEVC = new URL("../fixtures/hevc.mp4", import.meta.url).pathname;
 const [program, out, yin, pebble, work] = process.argv.slice(2);
 
-const servers = await Promise.all(Array.from({ length: 5 }, async () => {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  return server;
-}));
+const servers = await Promise.all(
+  Array.from({ length: 5 }, async () => {
+    const server = createServer().listen(0, "127.0.0.1");
+    await once(server, "listening");
+    return server;
+  }),
+);
 const [acme, management, http, https, cluster] = servers.map((server) => `127.0.0.1:${server.address().port}`);
 for (const server of servers) server.close();
 
@@ -29,7 +31,10 @@ for (const server of servers) server.close();
 function start(path, flags, env) {
   const child = spawn(path, flags, { env: { PATH: process.env.PATH, ...env } });
   child.printed = "";
-  for (const stream of [child.stdout, child.stderr]) stream.on("data", (bytes) => { child.printed += bytes; });
+  for (const stream of [child.stdout, child.stderr])
+    stream.on("data", (bytes) => {
+      child.printed += bytes;
+    });
   process.on("exit", (code) => {
     child.kill("SIGKILL");
     if (code !== 0) console.error(child.printed);
@@ -41,7 +46,9 @@ function start(path, flags, env) {
 async function retry(what, attempt) {
   let failure;
   for (const deadline = Date.now() + 90_000; Date.now() < deadline; await sleep(20)) {
-    const result = await attempt().catch((error) => { failure = error; });
+    const result = await attempt().catch((error) => {
+      failure = error;
+    });
     if (result) return result;
   }
   assert.fail(`timed out waiting for ${what}: ${failure}`);
@@ -56,18 +63,36 @@ async function fetchText(url, ca) {
 
 const certificate = `${work}/pebble.pem`;
 const settings = { listenAddress: acme, managementListenAddress: management, httpPort: Number(http.split(":")[1]) };
-writeFileSync(`${work}/pebble.json`, JSON.stringify({ pebble: { ...settings, certificate, privateKey: `${work}/pebble.key` } }));
+writeFileSync(
+  `${work}/pebble.json`,
+  JSON.stringify({ pebble: { ...settings, certificate, privateKey: `${work}/pebble.key` } }),
+);
 start(pebble, ["-config", `${work}/pebble.json`], { PEBBLE_VA_NOSLEEP: "1" });
-const [root, intermediate] = await Promise.all(["roots", "intermediates"].map((name) => (
-  retry("Pebble", () => fetchText(`https://${management}/${name}/0`, readFileSync(certificate)))
-)));
+const [root, intermediate] = await Promise.all(
+  ["roots", "intermediates"].map((name) =>
+    retry("Pebble", () => fetchText(`https://${management}/${name}/0`, readFileSync(certificate))),
+  ),
+);
 
 // Apart from the domain, the flags only replace the public ports and Let's Encrypt.
 const began = performance.now();
 const report = (what) => console.log(`${((performance.now() - began) / 1000).toFixed(1)} s: ${what}`);
 const site = start(yin, [
-  "up", "--data", `${work}/site`, "--domain", "localhost", "--http-listen", https, "--redirect-listen", http,
-  "--cluster-listen", cluster, "--acme-directory", `https://${acme}/dir`, "--acme-ca-file", certificate,
+  "up",
+  "--data",
+  `${work}/site`,
+  "--domain",
+  "localhost",
+  "--http-listen",
+  https,
+  "--redirect-listen",
+  http,
+  "--cluster-listen",
+  cluster,
+  "--acme-directory",
+  `https://${acme}/dir`,
+  "--acme-ca-file",
+  certificate,
 ]);
 const [link] = await retry("the link", async () => site.printed.match(/https:\S+&admin/));
 report("the link is printed");

@@ -18,7 +18,10 @@ export async function homeStory({ browser, home, out, sample, step }) {
     const client = await register(home.url, "hana");
     const [first, next] = await listAt(home, client, "feeds/latest")();
     await client.call("POST", "views", { views: [first, next].map(({ id }) => ({ video_id: id, watched_ms: 6_000 })) });
-    await until(listAt(home, client, "feeds/for-you"), (videos) => videos.filter(({ reason }) => reason.kind === "seen").length === 2);
+    await until(
+      listAt(home, client, "feeds/for-you"),
+      (videos) => videos.filter(({ reason }) => reason.kind === "seen").length === 2,
+    );
     const hana = await arrivePaused(browser, home.url, PHONE, client);
     await leaveVideo(hana, 1);
     assert.deepEqual(await hana.page.evaluate(() => globalThis.notices), []);

@@ -29,21 +29,32 @@ export async function inboxStory({ browser, home, third, out, sample, step }) {
     await dora.link("eric").click();
     await dora.sees("Note 70");
     const log = dora.page.getByRole("log");
-    for (const [shown, older] of [[41, 11], [11, 1]]) {
-      await log.evaluate((log) => { log.scrollTop = 0; });
+    for (const [shown, older] of [
+      [41, 11],
+      [11, 1],
+    ]) {
+      await log.evaluate((log) => {
+        log.scrollTop = 0;
+      });
       await dora.sees(`Note ${older}`);
       const [frame, box] = [await log.boundingBox(), await log.getByText(`Note ${shown}`).boundingBox()];
       assert.ok(box.y >= frame.y && box.y < frame.y + frame.height / 2, "what she was reading stays in view");
     }
     await dora.page.screenshot({ path: `${out}/older-messages.png` });
-    await log.evaluate((log) => { log.scrollTop = 0; });
+    await log.evaluate((log) => {
+      log.scrollTop = 0;
+    });
     await log.locator(".list-end").waitFor({ state: "detached" });
     assert.equal(await log.locator(".bubble").count(), 70);
     const local = new Date(first.created_at).toLocaleTimeString("en-US", { timeZone: FAR_ZONE, timeStyle: "short" });
     assert.ok((await log.locator("time").first().textContent()).includes(local.split(/\s/)[0]), `it was ${local}`);
     await dora.page.getByRole("navigation").getByLabel("1 unread", { exact: true }).waitFor();
     const { items } = await elsewhere.call("GET", "conversations");
-    assert.deepEqual(items.map((item) => item.unread_count), [0, 1], "her other devices know what she has read");
+    assert.deepEqual(
+      items.map((item) => item.unread_count),
+      [0, 1],
+      "her other devices know what she has read",
+    );
     dora.hasNoErrors();
     await dora.context.close();
   });

@@ -13,7 +13,9 @@ export async function liveStory({ browser, home, out, sample, step }) {
   const lin = await Person.arrive(browser, `${home.url}/#/messages`, PHONE, async (context) => {
     await loggedIn(sample.lin)(context);
     await context.addInitScript(watchStreams);
-    context.on("request", (request) => { if (request.url().includes("/v1/")) requests.push(request.url()); });
+    context.on("request", (request) => {
+      if (request.url().includes("/v1/")) requests.push(request.url());
+    });
   });
   const other = await lin.context.newPage();
   const badge = (page) => page.getByRole("navigation").getByLabel(/unread/);
@@ -26,7 +28,9 @@ export async function liveStory({ browser, home, out, sample, step }) {
     await lin.link("Activity").click();
     await lin.reads(/and \d others liked your video/);
     for (const page of [lin.page, other]) await badge(page).waitFor({ state: "detached" });
-    const { items: [video] } = await maya.call("GET", `users/${sample.noa.id}/videos`);
+    const {
+      items: [video],
+    } = await maya.call("GET", `users/${sample.noa.id}/videos`);
     await maya.call("POST", `videos/${video.id}/comments`, { text: "@lin you have to see this light" });
     await lin.reads("maya mentioned you");
     await lookAt(lin, "activity", out);
@@ -63,19 +67,29 @@ export async function liveStory({ browser, home, out, sample, step }) {
 
   await step("an idle conversation sends no requests", async () => {
     // Pings are 3 s apart, which is longer than the interval of polling.
-    const nextPing = () => lin.page.evaluate(() => new Promise((resolve) => {
-      new BroadcastChannel("yin.events").onmessage = ({ data }) => data.event.kind === "ping" && resolve();
-    }));
+    const nextPing = () =>
+      lin.page.evaluate(
+        () =>
+          new Promise((resolve) => {
+            new BroadcastChannel("yin.events").onmessage = ({ data }) => data.event.kind === "ping" && resolve();
+          }),
+      );
     await nextPing();
     requests.length = 0;
     await nextPing();
-    assert.deepEqual(requests.filter((url) => !/v1\/(views|events)$/.test(url)), []);
+    assert.deepEqual(
+      requests.filter((url) => !/v1\/(views|events)$/.test(url)),
+      [],
+    );
   });
 
   await step("she turns likes off and push on, and the service worker shows a push message", async () => {
     await lin.open("#/settings/notifications");
     await lin.field("Likes").uncheck();
-    await until(() => sample.lin.call("GET", "me/notification-preferences"), ({ likes }) => !likes);
+    await until(
+      () => sample.lin.call("GET", "me/notification-preferences"),
+      ({ likes }) => !likes,
+    );
     if (!lin.usesFirefox) await receivePush(lin, home.url);
     await glanceAt(lin, "notification-settings", out);
   });
@@ -103,14 +117,21 @@ async function receivePush({ page, context }, origin) {
   const worker = await started;
   await worker.evaluate(() => {
     const show = registration.showNotification.bind(registration);
-    registration.showNotification = (...all) => show(...all).then(() => { globalThis.isShown = true; });
+    registration.showNotification = (...all) =>
+      show(...all).then(() => {
+        globalThis.isShown = true;
+      });
   });
   await devtools.send("ServiceWorker.deliverPushMessage", { origin, registrationId, data });
-  await until(() => worker.evaluate(() => globalThis.isShown), (isShown) => isShown);
-  const shown = () => page.evaluate(async () => {
-    const [registration] = await navigator.serviceWorker.getRegistrations();
-    return (await registration.getNotifications()).map(({ title, data }) => [title, data.route]);
-  });
+  await until(
+    () => worker.evaluate(() => globalThis.isShown),
+    (isShown) => isShown,
+  );
+  const shown = () =>
+    page.evaluate(async () => {
+      const [registration] = await navigator.serviceWorker.getRegistrations();
+      return (await registration.getNotifications()).map(({ title, data }) => [title, data.route]);
+    });
   assert.deepEqual(await until(shown, (all) => all.length > 0), [["noa and 2 others liked your video", "#/inbox"]]);
   assert.ok(await page.getByLabel("Push notifications").isChecked());
 }

@@ -17,11 +17,15 @@ const [program, out, issuer, ...nodes] = process.argv.slice(2);
 const learner = nodes.at(-1);
 /** Passkeys need a host name. All of these are below the site's passkey domain. */
 const pageOf = (node) => node.replace("127.0.0.1", `n${new URL(node).port}.site.localhost`);
-const yin = (...words) => execFileSync(process.env.YIN_APP_PROGRAM, [...words, "--data", process.env.YIN_APP_DATA], { encoding: "utf8" });
+const yin = (...words) =>
+  execFileSync(process.env.YIN_APP_PROGRAM, [...words, "--data", process.env.YIN_APP_DATA], { encoding: "utf8" });
 const step = (name, run) => (console.log(name), run());
 
 traceFailures(out);
-await until(() => call(learner, null, "GET", "site"), (site) => site.features.includes("login_methods"));
+await until(
+  () => call(learner, null, "GET", "site"),
+  (site) => site.features.includes("login_methods"),
+);
 yin("config", "set", "login.passkey_domain", "site.localhost");
 const provider = await startProvider();
 const browser = await openBrowser(program);
@@ -121,7 +125,10 @@ const ben = await Person.arrive(browser, `${pageOf(nodes[2])}/#/me`, PHONE);
 await step("ben has her name and address at the provider, and gets an account of his own, by invitation", async () => {
   provider.subject = "ben-at-school";
   yin("config", "set", "registration", "invite");
-  await until(() => Promise.all(nodes.map((node) => call(node, null, "GET", "site"))), (all) => all.every((it) => it.registration === "invite"));
+  await until(
+    () => Promise.all(nodes.map((node) => call(node, null, "GET", "site"))),
+    (all) => all.every((it) => it.registration === "invite"),
+  );
   await race(ben, "oidc/tickets");
   await ben.button("Log in").click();
   await ben.button("Continue with School").click();
@@ -140,9 +147,11 @@ await step("ben has her name and address at the provider, and gets an account of
 });
 
 await step("guesses of a code are counted across the nodes", async () => {
-  const guess = (at) => call(nodes[at % nodes.length], null, "POST", "sessions", { name: "ada", password: PASSWORD, code: "wrong" });
+  const guess = (at) =>
+    call(nodes[at % nodes.length], null, "POST", "sessions", { name: "ada", password: PASSWORD, code: "wrong" });
   const statuses = [];
-  while (statuses.at(-1) !== 429 && statuses.length < 32) statuses.push(await guess(statuses.length).catch((error) => error.status));
+  while (statuses.at(-1) !== 429 && statuses.length < 32)
+    statuses.push(await guess(statuses.length).catch((error) => error.status));
   assert.equal(statuses.at(-1), 429);
 });
 
@@ -205,9 +214,15 @@ await step("an expired client secret appears in yin status", async () => {
   provider.isSecretExpired = true;
   for (let attempt = 0; attempt < 3; attempt += 1) {
     const { url, ceremony } = await call(nodes[0], null, "POST", "oidc/authorizations", {});
-    await refuses(2034, null, "POST", "oidc/tickets", { ceremony, code: "c", state: new URL(url).searchParams.get("state") });
+    await refuses(2034, null, "POST", "oidc/tickets", {
+      ceremony,
+      code: "c",
+      state: new URL(url).searchParams.get("state"),
+    });
   }
-  assert.throws(() => yin("status", "--output", "json"), { stdout: /3 logins with OpenID Connect have failed: invalid_client/ });
+  assert.throws(() => yin("status", "--output", "json"), {
+    stdout: /3 logins with OpenID Connect have failed: invalid_client/,
+  });
   provider.isSecretExpired = false;
 });
 
@@ -218,7 +233,10 @@ const restored = String(await once(process.stdin, "data")).trim();
 
 await step("all three methods work after a restore, also an identity that the operator has linked", async () => {
   provider.subject = "ben-elsewhere";
-  for (const [person, button, name] of [[ada, "Use a passkey", "ada"], [ben, "Continue with School", "ben"]]) {
+  for (const [person, button, name] of [
+    [ada, "Use a passkey", "ada"],
+    [ben, "Continue with School", "ben"],
+  ]) {
     await person.page.goto(`${pageOf(restored)}/#/me`);
     await person.button("Log in").click();
     await person.button(button).click();
@@ -238,12 +256,17 @@ async function nextCode() {
   const current = () => Math.floor(Date.now() / 30_000);
   usedStep = Math.max(usedStep + 1, current());
   await until(current, (step) => step + 1 >= usedStep);
-  return execFileSync("oathtool", ["--totp", "--base32", "--now", `@${30 * usedStep}`, secret], { encoding: "utf8" }).trim();
+  return execFileSync("oathtool", ["--totp", "--base32", "--now", `@${30 * usedStep}`, secret], {
+    encoding: "utf8",
+  }).trim();
 }
 
 async function successes(path, body) {
   const results = await Promise.allSettled(nodes.slice(1).map((node) => call(node, null, "POST", path, body)));
-  assert.deepEqual(results.filter((it) => it.reason && it.reason.status !== 403), []);
+  assert.deepEqual(
+    results.filter((it) => it.reason && it.reason.status !== 403),
+    [],
+  );
   if (results.every((it) => it.reason)) throw results[0].reason;
   return results.filter((it) => it.value).map((it) => it.value);
 }
@@ -271,7 +294,10 @@ async function startProvider() {
   const state = { subject: "", redemptions: 0 };
   // As with Authelia, only the userinfo endpoint has the groups.
   const claims = (sub, use) => ({
-    sub, preferred_username: "ada", email: "ada@example.org", groups: use === "userinfo" ? [sub === "stranger" ? "guests" : "pupils"] : undefined,
+    sub,
+    preferred_username: "ada",
+    email: "ada@example.org",
+    groups: use === "userinfo" ? [sub === "stranger" ? "guests" : "pupils"] : undefined,
   });
   const oidc = new Provider(issuer, {
     clients: [{ client_id: "yin", client_secret: "s3cret/+ :", redirect_uris: ["http://localhost/"] }],
@@ -283,17 +309,22 @@ async function startProvider() {
     findAccount: (_, sub) => ({ accountId: sub, claims: (use) => claims(sub, use) }),
   });
   // The restored node's port is not known yet.
-  oidc.Client.prototype.redirectUriAllowed = (uri) => /^http:\/\/n\d+\.site\.localhost:\d+\/v1\/oidc\/callback$/.test(uri);
+  oidc.Client.prototype.redirectUriAllowed = (uri) =>
+    /^http:\/\/n\d+\.site\.localhost:\d+\/v1\/oidc\/callback$/.test(uri);
   const serve = oidc.callback();
   const server = createServer(async (request, response) => {
     if (request.url === "/token") state.redemptions += 1;
     if (state.isSecretExpired) request.headers.authorization = `Basic ${btoa("yin:expired")}`;
     if (!request.url.startsWith("/interaction/")) return serve(request, response);
     state.prompt = (await oidc.interactionDetails(request, response)).params.prompt;
-    if (state.subject === state.disabled) return oidc.interactionFinished(request, response, { error: "access_denied" });
+    if (state.subject === state.disabled)
+      return oidc.interactionFinished(request, response, { error: "access_denied" });
     const grant = new oidc.Grant({ accountId: state.subject, clientId: "yin" });
     grant.addOIDCScope("openid profile");
-    await oidc.interactionFinished(request, response, { login: { accountId: state.subject }, consent: { grantId: await grant.save() } });
+    await oidc.interactionFinished(request, response, {
+      login: { accountId: state.subject },
+      consent: { grantId: await grant.save() },
+    });
   });
   // Otherwise the provider would remember a browser's first subject.
   oidc.on("authorization.success", (context) => context.oidc.session.destroy());

@@ -38,7 +38,11 @@ async function checkTexts() {
     const texts = Object.entries(JSON.parse(source));
     // JSON.parse keeps only the last of two equal names.
     const names = [...source.matchAll(/^ {2}"([^"]+)":/gm)].map(([, name]) => name);
-    assert.deepEqual(names.filter((name, at) => names.indexOf(name) < at), [], `${file}: these names occur twice`);
+    assert.deepEqual(
+      names.filter((name, at) => names.indexOf(name) < at),
+      [],
+      `${file}: these names occur twice`,
+    );
     for (const [name, text] of texts) {
       assert.ok(name in english, `${file}: en.json has no text ${name}`);
       assert.deepEqual(placeholders(text), placeholders(english[name]), `${file}: the placeholders of ${name} differ`);
@@ -47,16 +51,25 @@ async function checkTexts() {
     }
     console.log(`${file}: ${texts.length} of ${Object.keys(english).length} texts`);
   }
-  const files = (await readdir(WEB, { recursive: true })).filter((name) => name.endsWith(".js") && name !== "worker.js");
+  const files = (await readdir(WEB, { recursive: true })).filter(
+    (name) => name.endsWith(".js") && name !== "worker.js",
+  );
   const used = [...(await Promise.all(files.map(read))).join("").matchAll(/\bt\("([\w.]+)"/g)].map(([, name]) => name);
-  assert.deepEqual(used.filter((name) => !(name in english)), []);
+  assert.deepEqual(
+    used.filter((name) => !(name in english)),
+    [],
+  );
 }
 
 /** Checks the names in strings: the pages of `Later`, and the writes that lists follow. Only staff code imports staff code. */
 async function checkNames() {
   const read = (name) => readFile(new URL(name, WEB), "utf8");
   const { paths } = JSON.parse(await read("../../docs/reference/openapi.json"));
-  const writes = Object.entries(paths).flatMap(([path, item]) => Object.keys(item).filter((it) => it !== "get").map((it) => `${it.toUpperCase()} ${path.slice("/v1/".length)}`));
+  const writes = Object.entries(paths).flatMap(([path, item]) =>
+    Object.keys(item)
+      .filter((it) => it !== "get")
+      .map((it) => `${it.toUpperCase()} ${path.slice("/v1/".length)}`),
+  );
   for (const file of (await readdir(WEB, { recursive: true })).filter((name) => name.endsWith(".js"))) {
     const code = (await read(file)).replace(/^\s*\/\/.*/gm, "");
     for (const [, module, name] of code.matchAll(/"(\w+\/\w+)#(\w+)"/g)) {
@@ -64,7 +77,10 @@ async function checkNames() {
     }
     for (const [, pattern] of code.matchAll(/"((?:\*|PUT|POST|PATCH|DELETE) [^"]+)"/g)) {
       const wanted = new RegExp(`^${pattern.replaceAll("*", "[^/]+")}$`);
-      assert.ok(writes.some((write) => wanted.test(write)), `${file}: the API has no write ${pattern}`);
+      assert.ok(
+        writes.some((write) => wanted.test(write)),
+        `${file}: the API has no write ${pattern}`,
+      );
     }
     const importsStaff = /"\.+\/(admin|moderation)\//.test(code);
     assert.ok(!importsStaff || /^(admin|moderation)\//.test(file), `${file}: load staff code with Later`);

@@ -25,7 +25,9 @@ async function swipeOffline(preload) {
   const page = await context.newPage();
   await page.addInitScript((preload) => {
     Object.defineProperty(HTMLMediaElement.prototype, "preload", {
-      set() { this.setAttribute("preload", preload); },
+      set() {
+        this.setAttribute("preload", preload);
+      },
     });
   }, preload);
   await page.goto(url);

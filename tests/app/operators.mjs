@@ -35,7 +35,10 @@ const faults = [];
 for (const [size, person] of Object.entries(people)) {
   const { page } = person;
   const attention = page.getByRole("region", { name: /needs? attention/ });
-  await attention.getByRole("listitem").filter({ hasText: `node ${number} is down` }).waitFor();
+  await attention
+    .getByRole("listitem")
+    .filter({ hasText: `node ${number} is down` })
+    .waitFor();
   await attention.getByRole("button", { name: `yin retire ${number}` }).waitFor();
   await page.getByRole("row", { name: new RegExp(`^${number} dead`) }).waitFor();
   console.log(`${size}: shown ${Date.now() - died} ms after the death`);

@@ -10,11 +10,21 @@ const LATER_MAX_MS = 3_000;
 
 export async function outageStory({ browser, home, second, third, out, sample, step }) {
   const [video] = await until(listAt(home, sample.emil, "feeds/latest"), (videos) => videos.length === 4);
-  const signalOthers = (signal) => { for (const { pid } of [second, third]) process.kill(pid, signal); };
+  const signalOthers = (signal) => {
+    for (const { pid } of [second, third]) process.kill(pid, signal);
+  };
   const arrive = async (client) => {
     const person = await Person.arrive(browser, home.url, PHONE, async (context) => {
       if (client) await loggedIn(client)(context);
-      await context.addInitScript(() => addEventListener("playing", () => { globalThis.startMs ??= performance.now(); }, true));
+      await context.addInitScript(() =>
+        addEventListener(
+          "playing",
+          () => {
+            globalThis.startMs ??= performance.now();
+          },
+          true,
+        ),
+      );
     });
     await person.watches();
     return [person, Math.round(await person.page.evaluate(() => globalThis.startMs))];
@@ -23,7 +33,10 @@ export async function outageStory({ browser, home, second, third, out, sample, s
 
   await step("the other nodes freeze, and emil's video starts soon after a guest's", async () => {
     signalOthers("SIGSTOP");
-    await until(() => fetch(`${home.url}/v1/site`), ({ headers }) => headers.get("X-Yin-Staleness-Ms") > 3_000);
+    await until(
+      () => fetch(`${home.url}/v1/site`),
+      ({ headers }) => headers.get("X-Yin-Staleness-Ms") > 3_000,
+    );
     const [guest, usual] = await arrive();
     await guest.reads(NOTICE);
     await guest.context.close();

@@ -70,10 +70,16 @@ export class Person {
     Person.all.push(person);
     // Enough for a busy machine.
     person.page.setDefaultTimeout(90_000);
-    const note = (fault) => { if (!HARMLESS.test(fault)) person.faults.push(fault); };
-    person.page.on("request", (request) => { if (request.url().includes("/douyin/")) note(request.url()); });
+    const note = (fault) => {
+      if (!HARMLESS.test(fault)) person.faults.push(fault);
+    };
+    person.page.on("request", (request) => {
+      if (request.url().includes("/douyin/")) note(request.url());
+    });
     person.page.on("pageerror", (error) => note(error.stack));
-    person.page.on("console", (message) => { if (message.type() === "error") note(message.text()); });
+    person.page.on("console", (message) => {
+      if (message.type() === "error") note(message.text());
+    });
     await person.context.addInitScript(recordNotices);
     await prepare?.(person.context);
     await person.page.goto(url);
@@ -89,7 +95,9 @@ export class Person {
   routeOnce(pattern, handle, method) {
     let requests = 0;
     const matches = (route) => !method || route.request().method() === method;
-    return this.context.route(pattern, (route) => (matches(route) && requests++ === 0 ? handle(route) : route.fallback()));
+    return this.context.route(pattern, (route) =>
+      matches(route) && requests++ === 0 ? handle(route) : route.fallback(),
+    );
   }
 
   /** A button by its name. A count may follow, as in "Like 5". */
@@ -128,7 +136,9 @@ export class Person {
   }
 
   open(route) {
-    return this.page.evaluate((route) => { location.hash = route; }, route);
+    return this.page.evaluate((route) => {
+      location.hash = route;
+    }, route);
   }
 
   /** Chooses an item from the menu of the video, profile or conversation on the screen. */
@@ -186,14 +196,18 @@ export class Person {
       const isAlone = playing.length === 1 && playing[0] === video;
       return isAlone && video.videoWidth > 0 && Math.abs(video.currentTime - start) > 0.05;
     }, start);
-    await playing.evaluate((video) => { video.playbackRate = 0; });
+    await playing.evaluate((video) => {
+      video.playbackRate = 0;
+    });
   }
 
   /** Shows the page in a light or dark system. Firefox can't be told that, so there the theme is a setting. */
   async inTheme(colorScheme) {
     await this.page.emulateMedia({ colorScheme });
     if (!this.usesFirefox) return;
-    await this.page.evaluate((theme) => { document.documentElement.dataset.theme = theme; }, colorScheme);
+    await this.page.evaluate((theme) => {
+      document.documentElement.dataset.theme = theme;
+    }, colorScheme);
   }
 
   get usesFirefox() {
@@ -203,7 +217,10 @@ export class Person {
   /** `statuses` are the HTTP errors that the story has provoked. Browsers log each as an error. */
   hasNoErrors(...statuses) {
     const isProvoked = (fault) => statuses.some((status) => fault.includes(`status of ${status}`));
-    assert.deepEqual(this.faults.filter((fault) => !isProvoked(fault)), []);
+    assert.deepEqual(
+      this.faults.filter((fault) => !isProvoked(fault)),
+      [],
+    );
   }
 }
 
@@ -218,10 +235,18 @@ export function loggedIn({ id, name, token }) {
 export async function addAuthenticator(person) {
   const devtools = await person.context.newCDPSession(person.page);
   await devtools.send("WebAuthn.enable");
-  const options = { protocol: "ctap2", transport: "internal", hasResidentKey: true, hasUserVerification: true, isUserVerified: true };
+  const options = {
+    protocol: "ctap2",
+    transport: "internal",
+    hasResidentKey: true,
+    hasUserVerification: true,
+    isUserVerified: true,
+  };
   const { authenticatorId } = await devtools.send("WebAuthn.addVirtualAuthenticator", { options });
   const setProperties = async (properties) => {
-    const { credentials: [{ credentialId }] } = await devtools.send("WebAuthn.getCredentials", { authenticatorId });
+    const {
+      credentials: [{ credentialId }],
+    } = await devtools.send("WebAuthn.getCredentials", { authenticatorId });
     await devtools.send("WebAuthn.setCredentialProperties", { authenticatorId, credentialId, ...properties });
   };
   return { setProperties };

@@ -8,10 +8,14 @@ import { until } from "./sample.mjs";
 
 /** Publishes a video of 16 seconds, and returns it once it has two sizes. */
 export async function publishLadder(author, out, fields) {
-  const recipe = "-v error -y -f lavfi -i testsrc2=90x90:r=15,noise=alls=30:allf=t,scale=320:320 -f lavfi -i sine -t 16 -preset ultrafast -b:v 900k";
+  const recipe =
+    "-v error -y -f lavfi -i testsrc2=90x90:r=15,noise=alls=30:allf=t,scale=320:320 -f lavfi -i sine -t 16 -preset ultrafast -b:v 900k";
   execFileSync("ffmpeg", [...recipe.split(" "), `${out}/ladder.mp4`]);
   const { id } = await author.publish("Noise", `${out}/ladder.mp4`, fields);
-  return until(() => author.call("GET", `videos/${id}`), (video) => video.sources.length >= 3);
+  return until(
+    () => author.call("GET", `videos/${id}`),
+    (video) => video.sources.length >= 3,
+  );
 }
 
 /** Runs in the page: watches the first video of a feed in every way, and swipes on and back. Throws if that fails. */
@@ -20,7 +24,8 @@ export async function watchThoroughly() {
   const reach = async (condition) => {
     for (let tries = 0; !current() || !condition(current()); tries++) {
       const { currentTime, readyState, videoWidth, src } = current() ?? {};
-      if (tries > 600) throw new Error(`never ${condition}: ${JSON.stringify({ currentTime, readyState, videoWidth, src })}`);
+      if (tries > 600)
+        throw new Error(`never ${condition}: ${JSON.stringify({ currentTime, readyState, videoWidth, src })}`);
       await new Promise((done) => setTimeout(done, 50));
     }
     return current();
@@ -65,12 +70,21 @@ export async function playbackStory({ browser, home, second, out, sample, step }
   const video = await publishLadder(sample.noa, out, { audience: "unlisted" });
   const { pathname, search } = new URL(video.share_url);
   await sample.emil.call("POST", "views", { views: [{ video_id: video.id, watched_ms: 9_000, key: search.slice(5) }] });
-  execFileSync(process.env.YIN_APP_PROGRAM, ["config", "set", "media.av1_views_min", "1", "--data", process.env.YIN_APP_DATA]);
+  execFileSync(process.env.YIN_APP_PROGRAM, [
+    "config",
+    "set",
+    "media.av1_views_min",
+    "1",
+    "--data",
+    process.env.YIN_APP_DATA,
+  ]);
   let guest;
   const arrive = async (node, script = "0") => {
     guest?.hasNoErrors(404);
     await guest?.context.close();
-    guest = await Person.arrive(browser, node + pathname + search, PHONE, (context) => context.addInitScript(`if (location.host) { (${recordRequests})(); ${script} }`));
+    guest = await Person.arrive(browser, node + pathname + search, PHONE, (context) =>
+      context.addInitScript(`if (location.host) { (${recordRequests})(); ${script} }`),
+    );
   };
   const element = () => guest.video.locator("video");
   const reaches = (condition) => until(() => element().evaluate(condition), Boolean);
@@ -79,7 +93,9 @@ export async function playbackStory({ browser, home, second, out, sample, step }
   await step("a guest seeks, loops and swipes, and the start is downloaded once", async () => {
     await arrive(home.url);
     await guest.page.evaluate(watchThoroughly);
-    const starts = video.sources.slice(1).map((it) => new RegExp(`/${video.id}-.*=${Number(it.index_range.split("-")[1]) + 1}-`));
+    const starts = video.sources
+      .slice(1)
+      .map((it) => new RegExp(`/${video.id}-.*=${Number(it.index_range.split("-")[1]) + 1}-`));
     assert.equal((await ranges()).filter((range) => starts.some((start) => start.test(range))).length, 1);
   });
 
@@ -88,22 +104,32 @@ export async function playbackStory({ browser, home, second, out, sample, step }
     await reaches((it) => it.currentTime > 0.5);
     for (const value of [true, false]) {
       await guest.page.evaluate((value) => {
-        Object.defineProperty(document, "hidden", { value, configurable: true }).dispatchEvent(new Event("visibilitychange"));
+        Object.defineProperty(document, "hidden", { value, configurable: true }).dispatchEvent(
+          new Event("visibilitychange"),
+        );
       }, value);
       assert.equal(await element().evaluate((it) => it.paused), value);
     }
     await guest.routeOnce(`**/v1/videos/${video.id}?*`, async (route) => {
-      await guest.page.evaluate(() => { globalThis.expire = false; });
+      await guest.page.evaluate(() => {
+        globalThis.expire = false;
+      });
       const sources = video.sources.map((it) => ({ ...it, url: `${it.url}&renewed` }));
       await route.fulfill({ headers: { "Access-Control-Allow-Origin": "*" }, json: { ...video, sources } });
     });
-    await element().evaluate((it) => { [globalThis.expire, it.currentTime] = [true, 10]; release(it); });
+    await element().evaluate((it) => {
+      [globalThis.expire, it.currentTime] = [true, 10];
+      release(it);
+    });
     await reaches((it) => it.currentTime > 10.3);
     assert.ok((await ranges()).some((it) => it.includes("&renewed")));
   });
 
   await step("without autoplay nothing is loaded, and without Media Source the smallest file plays", async () => {
-    await arrive(home.url, "localStorage.setItem('yin.autoplay', false); delete window.MediaSource; delete AbortSignal.any");
+    await arrive(
+      home.url,
+      "localStorage.setItem('yin.autoplay', false); delete window.MediaSource; delete AbortSignal.any",
+    );
     await guest.button("Play").waitFor();
     assert.ok(await guest.page.evaluate(() => [...document.querySelectorAll("video")].every((it) => !it.src)));
     await guest.button("Play").click();
@@ -113,12 +139,21 @@ export async function playbackStory({ browser, home, second, out, sample, step }
   await step("each kind of rendition plays from its URL, and AV1 is used where it is efficient", async () => {
     // AV1 is encoded at the lowest priority, so it gets only the CPU time that is left.
     await element().evaluate((it) => it.pause());
-    const { sources } = await until(() => sample.noa.call("GET", `videos/${video.id}`), (it) => it.sources.at(-1).kind === "av1", 300);
+    const { sources } = await until(
+      () => sample.noa.call("GET", `videos/${video.id}`),
+      (it) => it.sources.at(-1).kind === "av1",
+      300,
+    );
     for (const { url } of sources.slice(1)) {
       await element().evaluate((it, src) => Object.assign(it, { src, currentTime: 9 }).play(), url);
-      await reaches((it) => it.currentTime > 9.2 && it.videoWidth > 0 && (it.mozHasAudio || it.webkitAudioDecodedByteCount > 0));
+      await reaches(
+        (it) => it.currentTime > 9.2 && it.videoWidth > 0 && (it.mozHasAudio || it.webkitAudioDecodedByteCount > 0),
+      );
     }
-    await arrive(home.url, "navigator.mediaCapabilities.decodingInfo = async () => ({ supported: true, powerEfficient: true })");
+    await arrive(
+      home.url,
+      "navigator.mediaCapabilities.decodingInfo = async () => ({ supported: true, powerEfficient: true })",
+    );
     await reaches((it) => it.currentTime > 2.5 && it.videoWidth === 320 && it.src.startsWith("blob:"));
     assert.ok((await ranges()).some((it) => it.includes(new URL(sources.at(-1).url).pathname)));
   });
@@ -135,9 +170,14 @@ export async function playbackStory({ browser, home, second, out, sample, step }
     mbits = 20;
     await arrive(`http://127.0.0.1:${link.port}`, throughLink + HOLD);
     await reaches((it) => it.currentTime > 0.2);
-    await element().evaluate((it) => { [globalThis.isOffline, it.currentTime] = [true, 15]; release(it); });
+    await element().evaluate((it) => {
+      [globalThis.isOffline, it.currentTime] = [true, 15];
+      release(it);
+    });
     await guest.button("Try again").waitFor();
-    await guest.page.evaluate(() => { globalThis.isOffline = false; });
+    await guest.page.evaluate(() => {
+      globalThis.isOffline = false;
+    });
     await reaches((it) => it.currentTime > 15.2);
     await arrive(second.url, HOLD);
     link.close();

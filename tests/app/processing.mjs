@@ -21,7 +21,9 @@ export async function processingStory({ browser, home, out, sample, step }) {
 
   await step("ada sees her HEVC video being processed, and chooses its cover", async () => {
     let release;
-    const seen = new Promise((resolve) => { release = resolve; });
+    const seen = new Promise((resolve) => {
+      release = resolve;
+    });
     await ada.page.route(/\/v1\/videos\/\d+$/, (route) => seen.then(() => route.continue()));
     await ada.page.getByLabel("Title").fill("From my new phone");
     await ada.page.locator("input[type=file]").setInputFiles(HEVC);
@@ -48,24 +50,39 @@ export async function processingStory({ browser, home, out, sample, step }) {
   await step("nobody can fetch what she trims away in the app, or what an editor has hidden", async () => {
     const ffmpeg = (line) => execFileSync("ffmpeg", ["-v", "error", "-y", ...line.split(" ")], { cwd: out });
     // The top left corner is white before 1 s and from 3 s on.
-    ffmpeg("-f lavfi -i testsrc2=180x320:r=25:d=4,drawbox=w=32:h=32:c=black:t=fill,drawbox=w=32:h=32:c=white:t=fill:enable=lt(t\\,1)+gte(t\\,3) -bf 0 whole.mp4");
+    ffmpeg(
+      "-f lavfi -i testsrc2=180x320:r=25:d=4,drawbox=w=32:h=32:c=black:t=fill,drawbox=w=32:h=32:c=white:t=fill:enable=lt(t\\,1)+gte(t\\,3) -bf 0 whole.mp4",
+    );
     ffmpeg("-ss 1 -i whole.mp4 -t 2 -c copy edited.mp4");
     // As in a part of a live stream, its times do not begin at 0.
     ffmpeg("-i whole.mp4 -c copy -output_ts_offset 2 -movflags frag_keyframe+frag_discont+delay_moov late.mp4");
     await ada.page.locator("input[type=file]").setInputFiles(`${out}/late.mp4`);
     await ada.page.getByLabel("Title").fill("Trimmed");
-    for (const [handle, ms, isWhite] of [["Start", 900, true], ["Start", 1000, false], ["End", 3100, true], ["End", 3000, false]]) {
+    for (const [handle, ms, isWhite] of [
+      ["Start", 900, true],
+      ["Start", 1000, false],
+      ["End", 3100, true],
+      ["End", 3000, false],
+    ]) {
       await ada.field(handle).fill(`${ms}`);
-      await until(() => ada.page.locator(".preview video").evaluate(showsWhite), (it) => it === isWhite);
+      await until(
+        () => ada.page.locator(".preview video").evaluate(showsWhite),
+        (it) => it === isWhite,
+      );
     }
     await ada.sees("2.00s selected");
     await lookAt(ada, "trim", out);
     await ada.button("Post").click();
     const early = await sample.lin.publish("Trimmed", `${out}/edited.mp4`);
-    const videos = await until(async () => (await newest()).filter((it) => it.title === "Trimmed" && it.status === "ready"), (it) => it.length === 2);
-    const corners = (input) => [...ffmpeg(`${input} -vf format=gray,crop=1:1:8:8 -fps_mode passthrough -f rawvideo -`)].map((it) => it > 128);
+    const videos = await until(
+      async () => (await newest()).filter((it) => it.title === "Trimmed" && it.status === "ready"),
+      (it) => it.length === 2,
+    );
+    const corners = (input) =>
+      [...ffmpeg(`${input} -vf format=gray,crop=1:1:8:8 -fps_mode passthrough -f rawvideo -`)].map((it) => it > 128);
     for (const { play_url, sources, cover_url } of [early, ...videos]) {
-      for (const url of new Set([play_url, ...sources.map((it) => it.url)])) assert.deepEqual(corners(`-ignore_editlist 1 -i ${url}`), Array(50).fill(false));
+      for (const url of new Set([play_url, ...sources.map((it) => it.url)]))
+        assert.deepEqual(corners(`-ignore_editlist 1 -i ${url}`), Array(50).fill(false));
       assert.deepEqual(corners(`-f jpeg_pipe -i ${cover_url}`), [false]);
     }
   });

@@ -11,8 +11,14 @@ const TITLE = "Last boat home #boats";
 
 /** `author` is a client of the API. */
 export async function reachStory({ browser, origin, out, author }) {
-  const video = await author.publish(TITLE, new URL("clips/sea.mp4", import.meta.url), { description: "Across <the> bay" });
-  await author.call("PUT", `videos/${video.id}/captions/en`, new Blob(["1\n00:00:00,000 --> 00:00:05,000\nI <3 this boat\n"]));
+  const video = await author.publish(TITLE, new URL("clips/sea.mp4", import.meta.url), {
+    description: "Across <the> bay",
+  });
+  await author.call(
+    "PUT",
+    `videos/${video.id}/captions/en`,
+    new Blob(["1\n00:00:00,000 --> 00:00:05,000\nI <3 this boat\n"]),
+  );
   const guest = await Person.arrive(browser, video.share_url, PHONE);
   await guest.watches();
   assert.ok((await guest.page.title()).startsWith(`${TITLE} · `));
@@ -33,10 +39,17 @@ export async function reachStory({ browser, origin, out, author }) {
   const frame = reader.page.frameLocator("iframe");
   await frame.getByRole("link", { name: TITLE }).waitFor();
   await frame.locator("video").press("Space");
-  await frame.locator("video").evaluate((video) => new Promise((resolve) => {
-    video.addEventListener("timeupdate", () => video.currentTime > 0 && video.videoWidth > 0 && resolve(video.pause()));
-  }));
-  const cue = () => frame.locator("video").evaluate((video) => video.textTracks[0].cues?.[0]?.getCueAsHTML().textContent);
+  await frame.locator("video").evaluate(
+    (video) =>
+      new Promise((resolve) => {
+        video.addEventListener(
+          "timeupdate",
+          () => video.currentTime > 0 && video.videoWidth > 0 && resolve(video.pause()),
+        );
+      }),
+  );
+  const cue = () =>
+    frame.locator("video").evaluate((video) => video.textTracks[0].cues?.[0]?.getCueAsHTML().textContent);
   assert.equal(await until(cue, Boolean), "I <3 this boat");
   await reader.page.screenshot({ path: `${out}/embedded.jpg` });
 

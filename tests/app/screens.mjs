@@ -43,7 +43,9 @@ const SCREENS = {
     const clip = new URL("clips/lanterns.mp4", import.meta.url).pathname;
     await person.page.locator("input[type=file]").setInputFiles(clip);
     await person.page.getByLabel("Title").fill("Another wish");
-    await person.page.locator(".preview video").evaluate((video) => { video.playbackRate = 0; });
+    await person.page.locator(".preview video").evaluate((video) => {
+      video.playbackRate = 0;
+    });
   },
   settings: async (person) => {
     await person.open("#/settings");
@@ -99,7 +101,9 @@ export async function glanceAt(person, name, out) {
 /** Waits until all pictures are there and nothing moves but the video and its line. */
 async function settled(page) {
   await page.waitForFunction(() => {
-    const images = [...document.images].every((image) => image.complete || image.getBoundingClientRect().top > innerHeight);
+    const images = [...document.images].every(
+      (image) => image.complete || image.getBoundingClientRect().top > innerHeight,
+    );
     const movements = document.getAnimations().filter((one) => !one.effect.target.matches(".timeline"));
     const isOver = (one) => one.playState === "finished" || one.effect.getTiming().iterations === Infinity;
     return images && movements.every(isOver);

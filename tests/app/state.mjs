@@ -8,19 +8,34 @@ import { lookAt } from "./screens.mjs";
 /** Runs in the page. Every private text of the story contains "hush". */
 function traces() {
   const fields = [...document.querySelectorAll("input, textarea")].map((it) => it.value);
-  const all = [document.title, location.href, document.body.innerHTML, fields, { ...localStorage }, { ...sessionStorage }];
+  const all = [
+    document.title,
+    location.href,
+    document.body.innerHTML,
+    fields,
+    { ...localStorage },
+    { ...sessionStorage },
+  ];
   return JSON.stringify(all).match(/.{0,40}hush .{0,20}|q=hush/g) ?? [];
 }
 
 export async function leavingStory({ browser, home, sample, step }) {
   const client = await register(home.url, "una");
-  const video = await client.publish("hush title", new URL("../fixtures/clip1.mp4", import.meta.url), { audience: "private" });
-  const { items: [liked] } = await client.call("GET", "feeds/latest");
+  const video = await client.publish("hush title", new URL("../fixtures/clip1.mp4", import.meta.url), {
+    audience: "private",
+  });
+  const {
+    items: [liked],
+  } = await client.call("GET", "feeds/latest");
   await client.call("PATCH", "me/privacy", { hide_likes: true });
   await client.call("PUT", `videos/${liked.id}/like`);
   await client.call("POST", `conversations/${sample.lin.id}/messages`, { text: "hush message" });
   const una = await arrivePaused(browser, `${home.url}/#/me`, PHONE);
-  const [likes, own, chat] = [`#/user/${client.id}/liked/${liked.id}`, `#/video/${video.id}`, `#/messages/${sample.lin.id}`];
+  const [likes, own, chat] = [
+    `#/user/${client.id}/liked/${liked.id}`,
+    `#/video/${video.id}`,
+    `#/messages/${sample.lin.id}`,
+  ];
   const ways = {
     "a logout": () => una.open("#/settings").then(() => una.button("Log out").click()),
     "a logout in another tab": async () => {
@@ -42,21 +57,31 @@ export async function leavingStory({ browser, home, sample, step }) {
       await una.button("Log in").click();
       await una.submit({ "User name": "una", Password: PASSWORD });
       await una.page.getByRole("dialog").waitFor({ state: "detached" });
-      for (const [route, text] of [[likes, "The lake festival"], [own, "hush title"], ["#/search?q=hush", "hush"], [chat, "hush message"]]) {
+      for (const [route, text] of [
+        [likes, "The lake festival"],
+        [own, "hush title"],
+        ["#/search?q=hush", "hush"],
+        [chat, "hush message"],
+      ]) {
         await una.open(route);
         await una.reads(text);
       }
       await una.page.getByRole("textbox").fill("hush draft");
       await leave();
       await una.page.locator("nav a[href='#/me']").waitFor();
-      await until(async () => {
-        assert.deepEqual(await una.page.evaluate(traces), []);
-        await una.page.goBack();
-        return una.page.url();
-      }, (url) => url.endsWith(own));
+      await until(
+        async () => {
+          assert.deepEqual(await una.page.evaluate(traces), []);
+          await una.page.goBack();
+          return una.page.url();
+        },
+        (url) => url.endsWith(own),
+      );
       for (const route of [own, likes, "#/upload", chat]) {
         await una.open(route);
-        await una.page.locator(route === own ? ".end h2" : route === likes ? ".empty h2, .leave + * .end h2" : ".empty h1").waitFor();
+        await una.page
+          .locator(route === own ? ".end h2" : route === likes ? ".empty h2, .leave + * .end h2" : ".empty h1")
+          .waitFor();
         assert.deepEqual([await una.page.evaluate(traces), await una.video.count()], [[], 0]);
       }
     });
@@ -75,7 +100,10 @@ export async function failingCodeStory({ browser, home, out, step }) {
     await guest.press("Close");
     await guest.open("#/admin");
     await guest.button("Log in").waitFor();
-    assert.deepEqual((await loaded()).filter((url) => /\/(admin|moderation)\//.test(url)), []);
+    assert.deepEqual(
+      (await loaded()).filter((url) => /\/(admin|moderation)\//.test(url)),
+      [],
+    );
   });
 
   await step("a dialog and a page that do not load offer a retry, and the feed works", async () => {
@@ -99,7 +127,9 @@ export async function failingCodeStory({ browser, home, out, step }) {
     let isBroken = true;
     await guest.context.route("**/v1/videos/*/comments", async (route) => {
       if (!isBroken) return route.fallback();
-      const { items: [first] } = await (await fetch(route.request().url())).json();
+      const {
+        items: [first],
+      } = await (await fetch(route.request().url())).json();
       await route.fulfill({ json: { items: [{ ...first, mentions: 7 }] } });
     });
     await guest.open("#/latest");

@@ -20,11 +20,23 @@ const nodes = given.map((text) => ({ url: text.split("=")[0], pid: Number(text.s
 // Filler makes the clip large without making it expensive to decode.
 const path = `${out}/IMG_4711.mp4`;
 const recipe = "-t 2 -an -c:v libx264 -preset ultrafast -b:v 40M -minrate 40M -maxrate 40M -bufsize 2M -nal-hrd cbr";
-execFileSync("ffmpeg", ["-v", "error", "-y", "-i", new URL("clips/sea.mp4", import.meta.url).pathname, ...recipe.split(" "), path]);
+execFileSync("ffmpeg", [
+  "-v",
+  "error",
+  "-y",
+  "-i",
+  new URL("clips/sea.mp4", import.meta.url).pathname,
+  ...recipe.split(" "),
+  path,
+]);
 const buffer = readFileSync(path);
 assert.ok(buffer.length > 8 * CHUNK, `the clip has only ${buffer.length} bytes`);
 
-for (let tries = 0; !(await call(nodes[0].url, undefined, "GET", "site")).features.includes("resumable_uploads"); tries++) {
+for (
+  let tries = 0;
+  !(await call(nodes[0].url, undefined, "GET", "site")).features.includes("resumable_uploads");
+  tries++
+) {
   assert.ok(tries < 900, "the feature `resumable_uploads` stays unavailable");
   await sleep(100);
 }
@@ -47,20 +59,34 @@ let untilTunnel = buffer.length / 4;
 const patches = [];
 traceFailures(out);
 const browser = await openBrowser(program);
-const origins = nodes.map(({ url }) => ({ origin: url, localStorage: [{ name: "yin.account", value: JSON.stringify({ id, name, token }) }] }));
-const ada = await Person.arrive(browser, `${nodes[0].url}/#/upload`, { ...PHONE, storageState: { origins } }, async (context) => {
-  for (const node of nodes) {
-    const line = await relay(() => node, (bytes) => (untilTunnel -= bytes) > 0);
-    await context.route(`${node.url}/v1/uploads/*`, (route) => {
-      const request = route.request();
-      if (request.method() === "PATCH") patches.push({ node, url: request.url(), offset: Number(request.headers()["upload-offset"]) });
-      return route.continue({ url: request.url().replace(node.url, line) });
-    });
-  }
-});
+const origins = nodes.map(({ url }) => ({
+  origin: url,
+  localStorage: [{ name: "yin.account", value: JSON.stringify({ id, name, token }) }],
+}));
+const ada = await Person.arrive(
+  browser,
+  `${nodes[0].url}/#/upload`,
+  { ...PHONE, storageState: { origins } },
+  async (context) => {
+    for (const node of nodes) {
+      const line = await relay(
+        () => node,
+        (bytes) => (untilTunnel -= bytes) > 0,
+      );
+      await context.route(`${node.url}/v1/uploads/*`, (route) => {
+        const request = route.request();
+        if (request.method() === "PATCH")
+          patches.push({ node, url: request.url(), offset: Number(request.headers()["upload-offset"]) });
+        return route.continue({ url: request.url().replace(node.url, line) });
+      });
+    }
+  },
+);
 const choose = async (name) => {
   await ada.page.locator("input[type=file]").setInputFiles({ name, mimeType: "video/mp4", buffer });
-  await ada.page.locator(".preview video").evaluate((video) => { video.playbackRate = 0; });
+  await ada.page.locator(".preview video").evaluate((video) => {
+    video.playbackRate = 0;
+  });
 };
 /** Waits until the app is in the tunnel, and the cluster has what came before. Returns the upload's offset. */
 async function stalled() {
@@ -69,7 +95,10 @@ async function stalled() {
     await sleep(100);
   }
   await ada.sees("Waiting for a connection…");
-  const head = await fetch(patches.at(-1).url, { method: "HEAD", headers: { Authorization: `Bearer ${token}`, "Tus-Resumable": "1.0.0" } });
+  const head = await fetch(patches.at(-1).url, {
+    method: "HEAD",
+    headers: { Authorization: `Bearer ${token}`, "Tus-Resumable": "1.0.0" },
+  });
   return Number(head.headers.get("Upload-Offset"));
 }
 
@@ -85,7 +114,10 @@ await glanceAt(ada, "upload-offline", out);
 untilTunnel = buffer.length / 4;
 await ada.context.setOffline(false);
 const beforeReload = await stalled();
-assert.ok(beforeTunnel > 0 && patches.at(-1).offset >= beforeTunnel, `continued at ${patches.at(-1).offset} of ${beforeTunnel}`);
+assert.ok(
+  beforeTunnel > 0 && patches.at(-1).offset >= beforeTunnel,
+  `continued at ${patches.at(-1).offset} of ${beforeTunnel}`,
+);
 
 console.log("it resumes after a reload, although the file now has another name and date");
 await ada.page.reload();
@@ -102,10 +134,13 @@ console.log("their node dies when tus-js-client has sent half of its file");
 const victim = patches.at(-1).node;
 const survivor = nodes.find((node) => node !== victim);
 let received = 0;
-const balancer = await relay(() => (received < buffer.length / 2 ? victim : survivor), (bytes) => {
-  if (received < buffer.length / 2 && received + bytes >= buffer.length / 2) process.kill(victim.pid, "SIGKILL");
-  return (received += bytes);
-});
+const balancer = await relay(
+  () => (received < buffer.length / 2 ? victim : survivor),
+  (bytes) => {
+    if (received < buffer.length / 2 && received + bytes >= buffer.length / 2) process.kill(victim.pid, "SIGKILL");
+    return (received += bytes);
+  },
+);
 
 // A page of another origin, so that CORS is tested too.
 const page = await browser.newPage({ bypassCSP: true });
@@ -113,15 +148,23 @@ await page.goto(`${survivor.url}/healthz`);
 await page.setContent("<input type=file><video muted></video>");
 await page.addScriptTag({ path: need.resolve("tus-js-client").replace(/lib\.es5.*/, "dist/tus.min.js") });
 await page.locator("input").setInputFiles(path);
-const url = await page.evaluate((options) => new Promise((resolve, onError) => {
-  const upload = new tus.Upload(document.querySelector("input").files[0], { ...options, onError, onSuccess: () => resolve(upload.url) });
-  upload.start();
-}), {
-  endpoint: `${balancer}/v1/uploads`,
-  headers: { Authorization: `Bearer ${token}` },
-  chunkSize: CHUNK,
-  retryDelays: [0, 1_000, 3_000, 5_000, 10_000, 20_000],
-});
+const url = await page.evaluate(
+  (options) =>
+    new Promise((resolve, onError) => {
+      const upload = new tus.Upload(document.querySelector("input").files[0], {
+        ...options,
+        onError,
+        onSuccess: () => resolve(upload.url),
+      });
+      upload.start();
+    }),
+  {
+    endpoint: `${balancer}/v1/uploads`,
+    headers: { Authorization: `Bearer ${token}` },
+    chunkSize: CHUNK,
+    retryDelays: [0, 1_000, 3_000, 5_000, 10_000, 20_000],
+  },
+);
 console.log(`tus-js-client sent ${received} bytes, with headers, for a file of ${buffer.length} in chunks of ${CHUNK}`);
 assert.ok(received > buffer.length && received < buffer.length + CHUNK + 40_000);
 await assert.rejects(fetch(`${victim.url}/healthz`));
@@ -135,7 +178,13 @@ untilTunnel = Infinity;
 await ada.button("Share link").waitFor();
 assert.equal(new Set(patches.map((it) => it.url.split("/").pop())).size, 1);
 const { items } = await call(survivor.url, token, "GET", `users/${id}/videos`);
-assert.deepEqual(items.map((it) => [it.title, it.audience]), [["From the train", "unlisted"], ["By tus", "public"]]);
+assert.deepEqual(
+  items.map((it) => [it.title, it.audience]),
+  [
+    ["From the train", "unlisted"],
+    ["By tus", "public"],
+  ],
+);
 const original = async (it) => Buffer.from(await (await fetch(it.sources[0].url)).arrayBuffer());
 assert.ok((await original(items[0])).equals(await original(items[1])));
 
@@ -144,8 +193,13 @@ await ada.button("Post another one").click();
 await choose("IMG_4712.mp4");
 await ada.sees("Ready to post");
 await glanceAt(ada, "upload-ready", out);
-await Promise.all([ada.page.waitForResponse((it) => it.request().method() === "DELETE"), ada.button("Remove this video").click()]);
-await ada.page.locator("input[type=file]").setInputFiles({ name: "a.mp4", mimeType: "video/mp4", buffer: Buffer.alloc(CHUNK, "a") });
+await Promise.all([
+  ada.page.waitForResponse((it) => it.request().method() === "DELETE"),
+  ada.button("Remove this video").click(),
+]);
+await ada.page
+  .locator("input[type=file]")
+  .setInputFiles({ name: "a.mp4", mimeType: "video/mp4", buffer: Buffer.alloc(CHUNK, "a") });
 await ada.page.getByRole("alert").waitFor();
 await glanceAt(ada, "upload-rejected", out);
 

@@ -16,7 +16,9 @@ const author = await register(node.split("=")[0], "zoe");
 await publishLadder(author, out);
 const video = await publishLadder(author, out);
 
-const screen = spawn("Xvfb", ["-displayfd", "1", "-screen", "0", "600x900x24", "-nolisten", "tcp"], { stdio: ["ignore", "pipe", "ignore"] });
+const screen = spawn("Xvfb", ["-displayfd", "1", "-screen", "0", "600x900x24", "-nolisten", "tcp"], {
+  stdio: ["ignore", "pipe", "ignore"],
+});
 const port = Number(execFileSync(new URL("../scripts/free-port.py", import.meta.url).pathname));
 const env = { ...process.env, DISPLAY: `:${Number(await once(screen.stdout, "data"))}` };
 const driver = spawn(program, [`--port=${port}`], { env, stdio: "ignore" });

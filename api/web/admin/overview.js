@@ -27,8 +27,10 @@ const TOOLS = [
 
 /** @param {Props} props */
 export function Area({ id: page, tab: setting, me }) {
-  if (page === "settings") return html`<${Subpage} title=${t("siteSettings")} parent="/admin"><${SiteSettings} opened=${setting} /><//>`;
-  if (page === "history") return html`<${Subpage} title=${t("settingHistory")} parent="/admin"><${SettingHistory} /><//>`;
+  if (page === "settings")
+    return html`<${Subpage} title=${t("siteSettings")} parent="/admin"><${SiteSettings} opened=${setting} /><//>`;
+  if (page === "history")
+    return html`<${Subpage} title=${t("settingHistory")} parent="/admin"><${SettingHistory} /><//>`;
   return html`<${Subpage} title=${t("administration")} parent="/moderation/manage"><${Overview} me=${me} /><//>`;
 }
 
@@ -36,7 +38,9 @@ export function Area({ id: page, tab: setting, me }) {
 function Overview({ me }) {
   const health = useResource("admin/health", { staleAfter: ["notification", "POST admin/videos/*/retry"] });
   const stats = useResource("moderation/stats");
-  useEffect(() => { loadSite(); }, []);
+  useEffect(() => {
+    loadSite();
+  }, []);
   const [{ value }, { value: counts }] = [health, stats];
   const tile = (text, name) => html`<li><b>${text}</b>${t(`count.${name}`)}</li>`;
   const failed = [health, stats].find((it) => it.failure);
@@ -49,12 +53,16 @@ function Overview({ me }) {
       ${counts && html`<${Checklist} me=${me} counts=${counts} />`}
       <h2>${t("tab.manage")}</h2>
       <ul class="sheet menu">${TOOLS.map(([to, icon, text]) => html`<${LinkRow} to=${to} icon=${icon} text=${t(text)} />`)}</ul>
-      ${value && counts && html`
+      ${
+        value &&
+        counts &&
+        html`
         <ul class="tiles">
           ${tile(short(counts.users), "users")}${tile(sizeOf(counts.stored_bytes), "stored_bytes")}
           ${tile(sizeOf(value.disk_free_bytes), "disk_free_bytes")}
         </ul>
-      `}
+      `
+      }
     </div>
   `;
 }
@@ -62,38 +70,49 @@ function Overview({ me }) {
 /** The server's warnings are in English. */
 function Health({ health: { warnings, transcoding_problem, last_backup_at }, counts }) {
   const remedy = (text) => html`
-    <span lang="en">${text.replace(/^\w(?=[a-z]* )/, (it) => it.toUpperCase()).split("`").map((part, at) => (at % 2 ? html`<code>${part}</code>` : part))}</span>
+    <span lang="en">${text
+      .replace(/^\w(?=[a-z]* )/, (it) => it.toUpperCase())
+      .split("`")
+      .map((part, at) => (at % 2 ? html`<code>${part}</code>` : part))}</span>
   `;
-  const titleOf = ({ text, node_ids }) => [
-    node_ids.length > 0 && t("onNodes", { ids: node_ids.join(", ") }),
-    text.includes("low on disk space") && t(counts.disk === "full" ? "disk.full" : "disk.low"),
-  ].filter(Boolean).join(" ");
+  const titleOf = ({ text, node_ids }) =>
+    [
+      node_ids.length > 0 && t("onNodes", { ids: node_ids.join(", ") }),
+      text.includes("low on disk space") && t(counts.disk === "full" ? "disk.full" : "disk.low"),
+    ]
+      .filter(Boolean)
+      .join(" ");
   const note = (content) => html`<p class="note"><${Icon} name="info" /><span>${content}</span></p>`;
   return html`
     ${warnings.length === 0 && html`<p class="healthy"><${Icon} name="check" />${t("noWarnings")}</p>`}
     ${warnings.map((it) => html`<div class="warning"><${Icon} name="warning" /><p><b>${titleOf(it)}</b>${remedy(it.text)}</p></div>`)}
     ${transcoding_problem && note(html`${t("noTranscoding")} ${remedy(transcoding_problem)}`)}
-    ${counts.has_backups
-      ? note(last_backup_at ? t("lastBackup", { time: moment(last_backup_at) }) : t("noBackupYet"))
-      : note(html`${t("noBackups")} <code>yin config set backup.to LOCATION --data DIR</code>`)}
+    ${
+      counts.has_backups
+        ? note(last_backup_at ? t("lastBackup", { time: moment(last_backup_at) }) : t("noBackupYet"))
+        : note(html`${t("noBackups")} <code>yin config set backup.to LOCATION --data DIR</code>`)
+    }
   `;
 }
 
 function FailedJobs({ jobs }) {
-  const retry = (id) => attempt(async () => {
-    await call("POST", `admin/videos/${id}/retry`, { key: newKey() });
-    showNotice(t("done.retry_jobs"));
-  });
+  const retry = (id) =>
+    attempt(async () => {
+      await call("POST", `admin/videos/${id}/retry`, { key: newKey() });
+      showNotice(t("done.retry_jobs"));
+    });
   return html`
     <h2>${t("failedJobs")}</h2>
     <ul class="cards">
-      ${jobs.map(({ video_id, task, reason }) => html`
+      ${jobs.map(
+        ({ video_id, task, reason }) => html`
         <li class="card" key="${video_id} ${task}">
           <${VideoLink} id=${video_id} />
           <p class="quoted" lang="en"><small>${task}</small>${reason}</p>
           <div class="buttons"><button class="button small" onClick=${() => retry(video_id)}>${t("retry")}</button></div>
         </li>
-      `)}
+      `,
+      )}
     </ul>
   `;
 }
@@ -111,17 +130,22 @@ function Checklist({ counts, me }) {
     ["video", counts.videos > 0, "upload"],
     ["people", counts.users > 1, "moderation/invites"],
   ];
-  return steps?.some(([, isDone]) => !isDone) && html`
+  return (
+    steps?.some(([, isDone]) => !isDone) &&
+    html`
     <h2>${t("checklist")}</h2>
     <ul class="sheet menu checklist">
-      ${steps.map(([name, isDone, to]) => html`
+      ${steps.map(
+        ([name, isDone, to]) => html`
         <li class=${isDone ? "is-done" : ""}>
           <a href="#/${to}">
             <${Icon} name=${isDone ? "check" : "plus"} /><b>${t(`step.${name}`)}</b><small>${isDone ? t("done") : ""}</small>
             <${Icon} name="forward" />
           </a>
         </li>
-      `)}
+      `,
+      )}
     </ul>
-  `;
+  `
+  );
 }

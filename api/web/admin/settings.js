@@ -25,13 +25,16 @@ const SETTING_CHANGED = 3051;
 const DEFAULT_COLOR = "#d9263f";
 
 const labelOf = ({ name }) => term("setting", name);
-const hintOf = ({ name, purpose }) => (`settingHint.${name}` in locale.value.texts ? t(`settingHint.${name}`) : purpose);
+const hintOf = ({ name, purpose }) =>
+  `settingHint.${name}` in locale.value.texts ? t(`settingHint.${name}`) : purpose;
 
 /** `opened` is the name of a setting whose editor opens at once. */
 export function SiteSettings({ opened }) {
   const settings = useResource("admin/settings");
   const items = settings.value?.items;
-  const edit = (setting) => { modal.value = html`<${Editor} setting=${setting} onChange=${settings.refresh} />`; };
+  const edit = (setting) => {
+    modal.value = html`<${Editor} setting=${setting} onChange=${settings.refresh} />`;
+  };
   useEffect(() => {
     const setting = items?.find(({ name }) => name === opened);
     if (!setting) return;
@@ -39,17 +42,21 @@ export function SiteSettings({ opened }) {
     edit(setting);
   }, [Boolean(items)]);
   if (!items) return html`<${ListEnd} ...${settings} />`;
-  const row = (setting) => (setting.kind === "switch" ? html`
+  const row = (setting) =>
+    setting.kind === "switch"
+      ? html`
     <${Switch} label=${labelOf(setting)} hint=${hintOf(setting)} isOn=${setting.value === "true"}
       onChange=${(isOn) => attempt(() => save(setting.name, `${isOn}`)).then(settings.refresh)} />
-  ` : html`
+  `
+      : html`
     <button onClick=${() => edit(setting)}>
       <span><b>${labelOf(setting)}</b><small>${summary(setting, setting.value)}</small></span>
       ${setting.kind === "color" && html`<i class="swatch" style=${{ background: setting.value || DEFAULT_COLOR }}></i>`}
       <${Icon} name="forward" />
     </button>
-  `);
-  return [...new Set(items.map(({ group }) => group))].map((group) => html`
+  `;
+  return [...new Set(items.map(({ group }) => group))].map(
+    (group) => html`
     <section class="group">
       <h2>${term("settingGroup", group)}</h2>
       <ul class="sheet menu">
@@ -57,7 +64,8 @@ export function SiteSettings({ opened }) {
         ${group === "identity" && html`<${IconEditor} />`}
       </ul>
     </section>
-  `);
+  `,
+  );
 }
 
 function Editor({ setting, onChange }) {
@@ -90,31 +98,39 @@ function Editor({ setting, onChange }) {
   return html`
     <${Dialog} title=${term("settingGroup", setting.group)} isSheet isSticky>
       <${Form} action=${t("save")} onSubmit=${({ value }) => submit(value)}>
-        ${kind === "choice"
-          ? html`<${Select} ...${field} value=${choice} onChange=${setChoice} options=${choices.map((it) => [it, term("value", it)])} />`
-          : html`<${Field} ...${field} defaultValue=${shown} ...${input} />`}
+        ${
+          kind === "choice"
+            ? html`<${Select} ...${field} value=${choice} onChange=${setChoice} options=${choices.map((it) => [it, term("value", it)])} />`
+            : html`<${Field} ...${field} defaultValue=${shown} ...${input} />`
+        }
       <//>
-      ${value !== setting.default && kind !== "lines" && html`
+      ${
+        value !== setting.default &&
+        kind !== "lines" &&
+        html`
         <button class="button cancel" onClick=${() => attempt(() => submit(""))}>${t("useDefault")}</button>
-      `}
+      `
+      }
     <//>
   `;
 }
 
 function IconEditor() {
   const [isWaiting, setWaiting] = useState(false);
-  const send = (method, body) => attempt(async () => {
-    setWaiting(true);
-    await call(method, "admin/icon", { body, ...SLOW }).finally(() => setWaiting(false));
-    await loadSite({ isFresh: true });
-    showNotice(t("saved"));
-  });
+  const send = (method, body) =>
+    attempt(async () => {
+      setWaiting(true);
+      await call(method, "admin/icon", { body, ...SLOW }).finally(() => setWaiting(false));
+      await loadSite({ isFresh: true });
+      showNotice(t("saved"));
+    });
   const choose = async ({ target }) => {
     if (target.files[0]) await send("PUT", target.files[0]);
     // The same file can then be chosen again.
     target.value = "";
   };
-  const remove = () => confirmFirst({ title: t("removeIcon"), text: "", action: t("remove"), run: () => send("DELETE") });
+  const remove = () =>
+    confirmFirst({ title: t("removeIcon"), text: "", action: t("remove"), run: () => send("DELETE") });
   return html`
     <li class="icon-editor" aria-busy=${isWaiting}>
       <span><b>${t("setting.site.icon")}</b><small>${t("iconHint")}</small></span>
@@ -136,7 +152,10 @@ export function SettingHistory() {
   const card = ({ id, name, old_value, value, admin_id, created_at }) => {
     // During an upgrade, another node may know more settings.
     const setting = settings.value.items.find((it) => it.name === name) ?? { name, default: "", revision: 0 };
-    const undo = () => attempt(() => save(name, old_value, setting.revision)).then(settings.refresh).then(changes.refresh);
+    const undo = () =>
+      attempt(() => save(name, old_value, setting.revision))
+        .then(settings.refresh)
+        .then(changes.refresh);
     return html`
       <li class="card change" key=${id}>
         <header><h2>${labelOf(setting)}</h2><small><time datetime=${created_at}>${moment(created_at)}</time></small></header>

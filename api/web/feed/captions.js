@@ -17,8 +17,9 @@ export const captionLanguage = persistentStore("captionLanguage", null);
 
 /** Returns the viewer's track of a video: in the chosen language, the viewer's own, the spoken one, or else the first. */
 export function trackOf({ captions, language: spoken = "" }) {
-  const match = (tag) => captions.find((it) => it.language === tag)
-    ?? captions.find((it) => it.language.split("-")[0] === tag?.split("-")[0]);
+  const match = (tag) =>
+    captions.find((it) => it.language === tag) ??
+    captions.find((it) => it.language.split("-")[0] === tag?.split("-")[0]);
   return [captionLanguage.value, language(), ...navigator.languages, spoken].map(match).find(Boolean) ?? captions[0];
 }
 
@@ -29,11 +30,15 @@ export async function loadCues({ url }) {
     return response.ok ? response.text() : checked(response.status, { code: response.status });
   });
   const seconds = (time) => time.split(":").reduce((sum, part) => sum * 60 + Number(part), 0);
-  return file.trim().split("\n\n").slice(1).map((block) => {
-    const [times, ...lines] = block.split("\n");
-    const [start, end] = times.split(" --> ").map(seconds);
-    return { start, end, text: lines.join("\n").replace(/&\w+;/g, (entity) => ENTITIES[entity]) };
-  });
+  return file
+    .trim()
+    .split("\n\n")
+    .slice(1)
+    .map((block) => {
+      const [times, ...lines] = block.split("\n");
+      const [start, end] = times.split(" --> ").map(seconds);
+      return { start, end, text: lines.join("\n").replace(/&\w+;/g, (entity) => ENTITIES[entity]) };
+    });
 }
 
 /**
@@ -55,9 +60,15 @@ export function Captions({ video, player }) {
       // A signed URL may have expired.
       (failure) => failure.isNotFound && reloadVideo(video),
     );
-    return () => { isOver = true; };
+    return () => {
+      isOver = true;
+    };
   }, [isDue, track?.url]);
-  return track && loaded?.url === track.url && html`<${Cues} cues=${loaded.cues} element=${player.element} lang=${track.language} />`;
+  return (
+    track &&
+    loaded?.url === track.url &&
+    html`<${Cues} cues=${loaded.cues} element=${player.element} lang=${track.language} />`
+  );
 }
 
 /** Shows those `cues` that belong to the current time of a <video> `element`. */
@@ -65,7 +76,13 @@ export function Cues({ cues, element, lang }) {
   const [text, setText] = useState("");
   useEffect(() => {
     const time = () => element.currentTime;
-    const show = () => setText(cues.filter((it) => it.start <= time() && time() < it.end).map((it) => it.text).join("\n"));
+    const show = () =>
+      setText(
+        cues
+          .filter((it) => it.start <= time() && time() < it.end)
+          .map((it) => it.text)
+          .join("\n"),
+      );
     show();
     element.addEventListener("timeupdate", show);
     return () => element.removeEventListener("timeupdate", show);

@@ -59,14 +59,18 @@ export function Feed({ list, onWatch, children }) {
       pauseAll();
     }
   }, [list, place, video, isAwaited]);
-  useEffect(() => { if (video) expect(videos, place); }, [videos]);
+  useEffect(() => {
+    if (video) expect(videos, place);
+  }, [videos]);
   useEffect(() => {
     if (list.entries.get(video?.id)?.reason?.kind !== "seen" || caughtUp === account.value?.id) return;
     caughtUp = account.value?.id;
     showNotice(t("caughtUp"));
   }, [video]);
   // Pages can be short, so one may not be enough.
-  useEffect(() => { if (videos.length - place <= LEFT_MIN && !list.failure) list.more(); }, [list, place, videos]);
+  useEffect(() => {
+    if (videos.length - place <= LEFT_MIN && !list.failure) list.more();
+  }, [list, place, videos]);
   useEffect(() => {
     if (!list.failure) return;
     addEventListener("online", list.more);
@@ -95,21 +99,29 @@ export function Feed({ list, onWatch, children }) {
       <div class="theatre">
         ${children}
         <div class="feed" role="feed" aria-label=${t("feed")} aria-busy=${list.isLoading} ref=${box} tabindex="-1">
-          ${videos.map((video, at) => html`
+          ${videos.map(
+            (video, at) => html`
             <article key=${video.id} tabindex=${at === place ? 0 : -1} aria-posinset=${at + 1} aria-setsize="-1"
               aria-label=${t("videoBy", { name: video.author.name, title: video.title })}>
-              ${Math.abs(at - place) <= DRAWN && html`
+              ${
+                Math.abs(at - place) <= DRAWN &&
+                html`
                 <${Slide} video=${video} player=${playerAt(at)} screen=${size} isCurrent=${at === place}
                   reason=${list.entries.get(video.id)?.reason} reposted_by=${list.entries.get(video.id)?.reposted_by} />
-              `}
+              `
+              }
             </article>
-          `)}
+          `,
+          )}
           <${End} list=${list} isDistant=${place < videos.length - 1} key=${`end ${videos.length}`} />
         </div>
-        ${videos.length > 0 && html`
+        ${
+          videos.length > 0 &&
+          html`
           <${SoundButton} />
           <${Steps} isFirst=${place === 0} isLast=${place >= videos.length} move=${(step) => scrollTo(place + step)} />
-        `}
+        `
+        }
       </div>
       ${isTalking && video && html`<${Later} page="pages/comments#Comments" onClose=${closePanel} video=${video} key=${video.id} />`}
     </div>
@@ -187,9 +199,11 @@ function NobodyFollowed() {
       <${Icon} name="people" />
       <h2>${t("noFollowed")}</h2>
       <p>${t("noFollowedHint")}</p>
-      ${account.value
-        ? html`<a class="button main" href="#/search/users">${t("findPeople")}</a>`
-        : html`<button class="button main" onClick=${isLoggedIn}>${t("logIn")}</button>`}
+      ${
+        account.value
+          ? html`<a class="button main" href="#/search/users">${t("findPeople")}</a>`
+          : html`<button class="button main" onClick=${isLoggedIn}>${t("logIn")}</button>`
+      }
     </article>
   `;
 }
@@ -227,7 +241,9 @@ function togglePlayer(place) {
 function jumpTo(box, place) {
   box.style.scrollSnapType = "none";
   box.scrollTop = place * box.clientHeight;
-  requestAnimationFrame(() => { box.style.scrollSnapType = ""; });
+  requestAnimationFrame(() => {
+    box.style.scrollSnapType = "";
+  });
 }
 
 function isCalm() {
@@ -236,10 +252,13 @@ function isCalm() {
 
 /** Calls `onPlace` with the place of the child that fills most of the box. */
 function followVisibility(box, onPlace) {
-  const observer = new IntersectionObserver((entries) => {
-    const shown = entries.find((entry) => entry.isIntersecting);
-    if (shown) onPlace([...box.children].indexOf(shown.target));
-  }, { root: box, threshold: 0.6 });
+  const observer = new IntersectionObserver(
+    (entries) => {
+      const shown = entries.find((entry) => entry.isIntersecting);
+      if (shown) onPlace([...box.children].indexOf(shown.target));
+    },
+    { root: box, threshold: 0.6 },
+  );
   for (const child of box.children) observer.observe(child);
   return () => observer.disconnect();
 }

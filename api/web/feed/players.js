@@ -56,10 +56,16 @@ class Player {
     Object.assign(element, { loop: true, playsInline: true, muted: true, preload: "auto", autoplay: false });
     element.disableRemotePlayback = true;
     element.addEventListener("playing", () => this.#playing());
-    element.addEventListener("pause", () => { this.state.value = "paused"; });
-    element.addEventListener("waiting", () => { if (!this.#hasFailed) this.state.value = "loading"; });
+    element.addEventListener("pause", () => {
+      this.state.value = "paused";
+    });
+    element.addEventListener("waiting", () => {
+      if (!this.#hasFailed) this.state.value = "loading";
+    });
     element.addEventListener("loadedmetadata", () => this.#measure());
-    element.addEventListener("progress", () => { this.#dataAt = performance.now(); });
+    element.addEventListener("progress", () => {
+      this.#dataAt = performance.now();
+    });
     for (const event of ["progress", "loadeddata", "timeupdate"]) {
       element.addEventListener(event, () => this.isAhead && this.#measureBandwidth());
     }
@@ -100,7 +106,8 @@ class Player {
     if (!video || this.#resumeAt === null) return;
     this.#dataAt = this.#progress.at = performance.now();
     // After a list has changed, another element may still have this video.
-    for (const other of players) if (other !== this && (other.video?.id ?? other.firstId) === video.id) other.load(null);
+    for (const other of players)
+      if (other !== this && (other.video?.id ?? other.firstId) === video.id) other.load(null);
     this.stream = isPlain ? null : scheduler.streamOf(video);
     if (this.stream) {
       this.stream.attach(element);
@@ -166,7 +173,9 @@ class Player {
       else {
         isLoud.value = false;
         this.element.muted = true;
-        await this.element.play().catch(() => { this.state.value = "paused"; });
+        await this.element.play().catch(() => {
+          this.state.value = "paused";
+        });
       }
     }
   }
@@ -225,7 +234,8 @@ class Player {
    */
   #prefetch() {
     const { element } = this;
-    const isDeclined = this.video && !this.stream && this !== current && element.readyState === HTMLMediaElement.HAVE_NOTHING;
+    const isDeclined =
+      this.video && !this.stream && this !== current && element.readyState === HTMLMediaElement.HAVE_NOTHING;
     const isCheap = this.#source?.bytes > 0 && this.#source.bytes <= PREFETCH_BYTES_MAX;
     if (!isDeclined || !isCheap || this.#prefetching) return;
     this.#prefetching = new AbortController();
@@ -349,11 +359,14 @@ function loadNext() {
 }
 
 for (const { element } of players) {
-  for (const event of ["progress", "timeupdate", "canplaythrough", "seeking"]) element.addEventListener(event, loadNext);
+  for (const event of ["progress", "timeupdate", "canplaythrough", "seeking"])
+    element.addEventListener(event, loadNext);
 }
 
 Object.assign(scheduler.options, { quality: quality.value, resolve: reachable, onError });
-quality.subscribe((value) => { scheduler.options.quality = value; });
+quality.subscribe((value) => {
+  scheduler.options.quality = value;
+});
 
 async function onError(url, count) {
   if (url.startsWith(currentNode.value)) leaveNode();
@@ -362,7 +375,7 @@ async function onError(url, count) {
   // A CDN that sends no CORS headers still serves plain files.
   const { stream } = current;
   const responds = (mode) => fetch(url, { method: "HEAD", mode, cache: "no-store" }).catch(() => null);
-  if (await responds("no-cors") && !(await responds("cors")) && stream === current.stream) current.reload(true);
+  if ((await responds("no-cors")) && !(await responds("cors")) && stream === current.stream) current.reload(true);
 }
 
 // A video that gets nothing from its node continues at the next one.
@@ -395,5 +408,7 @@ setInterval(() => {
   isProbing = true;
   withFailover((node, signal) => fetch(`${node}healthz`, { signal, cache: "no-store" }))
     .catch(() => {})
-    .then(() => { isProbing = false; });
+    .then(() => {
+      isProbing = false;
+    });
 }, HEDGE_MS / 4);

@@ -32,7 +32,12 @@ const CUT_MAX = 0.16;
 const LABELS = { sensitive: "eyeOff", ai_generated: "sparkle" };
 /** The icon of each kind of reason for a recommendation. */
 export const REASONS = {
-  similar: "sparkle", trending: "trend", new: "sparkle", following: "people", latest: "clock", seen: "eye",
+  similar: "sparkle",
+  trending: "trend",
+  new: "sparkle",
+  following: "people",
+  latest: "clock",
+  seen: "eye",
 };
 
 /**
@@ -61,16 +66,21 @@ export function Slide({ video, player, screen, isCurrent, reason, reposted_by })
     <div class="slide ${cut <= CUT_MAX ? "is-filling" : ""} ${hasVeil ? "is-veiled" : ""}"
       style=${{ "--ratio": ratio }} inert=${!isCurrent} onClick=${onTap}>
       <div class="stage">
-        ${hasCover && html`
+        ${
+          hasCover &&
+          html`
           <${Cover} video=${video} class="cover" isLarge=${isManual && isCurrent && conditions().quality !== "saver"}
             onLoad=${(event) => measure(video, event.target)} />
-        `}
+        `
+        }
         <${Picture} player=${player} video=${video} />
       </div>
       <div class="overlay">
-        ${hasVeil
-          ? html`<${SensitiveOverlay} video=${video} player=${player} />`
-          : html`<${State} name=${isCurrent ? state : "playing"} video=${video} player=${player} />`}
+        ${
+          hasVeil
+            ? html`<${SensitiveOverlay} video=${video} player=${player} />`
+            : html`<${State} name=${isCurrent ? state : "playing"} video=${video} player=${player} />`
+        }
         <${Caption} video=${video} reason=${reason} reposter=${reposted_by}>
           ${isCurrent && !hasVeil && video.captions.length > 0 && html`<${Captions} video=${video} player=${player} />`}
         <//>
@@ -183,11 +193,14 @@ function State({ name, video, player }) {
     <div class="failure" role="alert">
       <p>${t(name)}</p>
       ${name === UNREACHABLE && html`<button class="button" onClick=${() => player.retry()}>${t("retry")}</button>`}
-      ${name !== GONE && html`
+      ${
+        name !== GONE &&
+        html`
         <a class="button" href=${reachable(video.play_url)} download="" target="_blank" rel="noopener">
           ${t("download")}
         </a>
-      `}
+      `
+      }
     </div>
   `;
 }
@@ -205,17 +218,23 @@ function Caption({ video, reason, reposter, children }) {
   return html`
     <div class="caption">
       ${children}
-      ${REASONS[reason?.kind] && html`
+      ${
+        REASONS[reason?.kind] &&
+        html`
         <button class="reason" title=${t("whyThisVideo")} onClick=${() => showDialog("pages/recommendations#WhyThisVideo", { video, reason })}>
           <${Icon} name=${REASONS[reason.kind]} />
           <span>${t(reason.title ? "becauseYouWatched" : `recommended.${reason.kind}`, reason)}</span>
         </button>
-      `}
-      ${reposter && html`
+      `
+      }
+      ${
+        reposter &&
+        html`
         <a class="reason" href="#/user/${reposter.id}">
           <${Icon} name="repost" /><span>${t("repostedBy", { name: nameOf(reposter) })}</span>
         </a>
-      `}
+      `
+      }
       <${Badges} video=${video} />
       <div class="byline">
         <a class="author" href="#/user/${video.author.id}">${video.author.display_name || `@${video.author.name}`}</a>
@@ -225,11 +244,14 @@ function Caption({ video, reason, reposter, children }) {
       <p ref=${text} class=${isOpen ? "is-open" : "is-short"} tabindex=${isOpen ? 0 : undefined}>
         <${Linked} ...${video} text=${`${video.title}\n${video.description}`.trim()} />
       </p>
-      ${isLong && html`
+      ${
+        isLong &&
+        html`
         <button class="more" aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>
           ${t(isOpen ? "less" : "more")}
         </button>
-      `}
+      `
+      }
     </div>
   `;
 }
@@ -244,27 +266,36 @@ export function Badges({ video }) {
     video.audience !== "public" && AUDIENCES[video.audience] && [AUDIENCES[video.audience], `badge.${video.audience}`],
     ...video.labels.map((label) => LABELS[label] && [LABELS[label], `badge.${label}`]),
   ].filter(Boolean);
-  return badges.length > 0 && html`
+  return (
+    badges.length > 0 &&
+    html`
     <ul class="badges">${badges.map(([icon, text]) => html`<li><${Icon} name=${icon} />${t(text)}</li>`)}</ul>
-  `;
+  `
+  );
 }
 
 /** @param {Props} props */
 function Actions({ video, reason }) {
   const { author } = video;
   const openMenu = () => showDialog("pages/video_menu#VideoMenu", { video, reason });
-  const openShare = () => (account.value ? showDialog("pages/share_video#ShareVideo", { video }) : share(video.title, video.share_url));
+  const openShare = () =>
+    account.value ? showDialog("pages/share_video#ShareVideo", { video }) : share(video.title, video.share_url);
   return html`
     <div class="actions">
       <div class="portrait">
         <a href="#/user/${author.id}" aria-label=${`@${author.name}`}>
           <img class="avatar" src=${reachable(author.avatar_url)} alt="" />
         </a>
-        ${!isOwn(video) && !author.followed && !author.requested && html`
+        ${
+          !isOwn(video) &&
+          !author.followed &&
+          !author.requested &&
+          html`
           <button aria-label="${t("follow")} @${author.name}" onClick=${() => follow(author, true)}>
             <${Icon} name="plus" />
           </button>
-        `}
+        `
+        }
       </div>
       <button class="action like" aria-pressed=${video.liked} onClick=${() => like(video, !video.liked)}>
         <${Icon} name="heart" /><span class="off-screen">${t("like")}</span> ${short(video.like_count)}
@@ -272,11 +303,14 @@ function Actions({ video, reason }) {
       <button class="action" onClick=${() => openPanel("comments")}>
         <${Icon} name="comment" /><span class="off-screen">${t("comments")}</span> ${short(video.comment_count)}
       </button>
-      ${useFeature("everyday") && html`
+      ${
+        useFeature("everyday") &&
+        html`
         <button class="action bookmark" aria-pressed=${video.bookmarked} onClick=${() => bookmark(video, !video.bookmarked)}>
           <${Icon} name="bookmark" />${t("bookmark")}
         </button>
-      `}
+      `
+      }
       <button class="action" onClick=${openShare}>
         <${Icon} name="share" />${t("share")}
       </button>
@@ -308,11 +342,13 @@ function useHearts() {
     const heart = { id: event.timeStamp, left: event.clientX - box.left, top: event.clientY - box.top };
     setHearts((hearts) => [...hearts, heart]);
   };
-  const shown = hearts.map(({ id, left, top }) => html`
+  const shown = hearts.map(
+    ({ id, left, top }) => html`
     <span key=${id} class="burst" style=${{ left: `${left}px`, top: `${top}px` }}
       onAnimationEnd=${() => setHearts((hearts) => hearts.filter((heart) => heart.id !== id))}>
       <${Icon} name="heart" />
     </span>
-  `);
+  `,
+  );
   return { hearts: shown, burst };
 }

@@ -9,11 +9,13 @@ export function Tabs({ current }) {
   const open = (name, list) => (list === forYou ? name === current && list.restart() : list.showNewest());
   return html`
     <div class="feeds" role="group" aria-label=${t("feeds")}>
-      ${[...FEEDS].map(([name, list]) => html`
+      ${[...FEEDS].map(
+        ([name, list]) => html`
         <a href="#/${name}" aria-current=${name === current ? "page" : undefined} onClick=${() => open(name, list)}>
           ${t(`feed.${name || "for-you"}`)}
         </a>
-      `)}
+      `,
+      )}
     </div>
   `;
 }

@@ -46,18 +46,31 @@ export const forYou = new List((cursor) => pageOf("feeds/for-you", cursor, RECOM
   ...IN_FEEDS,
   isRanked: true,
   removes: { ...IN_FEEDS.removes, "PUT videos/*/not-interested": isSame },
-  edits: { "DELETE videos/*/not-interested": (videos, _, id) => videos.toSpliced(forYou.place, 0, knownVideo(id)).filter(Boolean) },
+  edits: {
+    "DELETE videos/*/not-interested": (videos, _, id) =>
+      videos.toSpliced(forYou.place, 0, knownVideo(id)).filter(Boolean),
+  },
   restartsAfter: [...IN_FEEDS.restartsAfter, "DELETE me/history"],
 });
-export const following = new List(async (cursor) => (account.value ? pageOf("feeds/following", cursor) : { items: [] }), {
-  ...IN_FEEDS,
-  removes: { ...IN_FEEDS.removes, "DELETE users/*/follow": (video, user, entry) => (entry.reposted_by ?? video.author).id === user },
-  staleAfter: [...IN_FEEDS.staleAfter, "reset"],
-});
+export const following = new List(
+  async (cursor) => (account.value ? pageOf("feeds/following", cursor) : { items: [] }),
+  {
+    ...IN_FEEDS,
+    removes: {
+      ...IN_FEEDS.removes,
+      "DELETE users/*/follow": (video, user, entry) => (entry.reposted_by ?? video.author).id === user,
+    },
+    staleAfter: [...IN_FEEDS.staleAfter, "reset"],
+  },
+);
 /** The videos of all users, newest first. */
 export const newest = new List((cursor) => pageOf("feeds/latest", cursor), IN_FEEDS);
 /** The tabs of the home page, by their route. */
-export const FEEDS = new Map([["following", following], ["", forYou], ["latest", newest]]);
+export const FEEDS = new Map([
+  ["following", following],
+  ["", forYou],
+  ["latest", newest],
+]);
 
 /** Older lists are forgotten: each search makes one. */
 const LISTS_MAX = 20;
@@ -89,7 +102,10 @@ export function startingWith(id, key) {
   if (shared?.id !== id || shared.key !== key) {
     if (key) linkKeys.set(id, key);
     // What only hides a video from the feeds does not apply to the one that the link names.
-    const others = Object.entries(IN_FEEDS.removes).map(([pattern, test]) => [pattern, (video, value, entry) => video.id !== id && test(video, value, entry)]);
+    const others = Object.entries(IN_FEEDS.removes).map(([pattern, test]) => [
+      pattern,
+      (video, value, entry) => video.id !== id && test(video, value, entry),
+    ]);
     const removes = { ...Object.fromEntries(others), ...EVERYWHERE.removes };
     shared = { id, key, list: new List(fetchPage, { ...EVERYWHERE, removes }) };
   }
@@ -108,7 +124,8 @@ async function pageOf(path, cursor, query) {
   const isPlaying = ({ id }) => Number(id === globalThis.firstVideo?.id);
   if (isFirstLoad) items.sort((one, other) => isPlaying(other) - isPlaying(one));
   // A guest's page includes the people whom the account has hidden.
-  const isHidden = ({ author: { id } }) => knownUser(id)?.blocked || (knownUser(id)?.muted && path.startsWith("feeds/"));
+  const isHidden = ({ author: { id } }) =>
+    knownUser(id)?.blocked || (knownUser(id)?.muted && path.startsWith("feeds/"));
   return { items: isCutOff.value ? items.filter((video) => !isHidden(video)) : items, next_cursor };
 }
 
@@ -122,11 +139,14 @@ function takeFirst(path) {
 
 /** Returns the result of `promise`, or `null` as soon as the node turns out to be cut off. */
 function unlessCutOff(promise) {
-  return watchingNode((signal) => new Promise((resolve) => {
-    const end = () => resolve(null);
-    signal.addEventListener("abort", end);
-    promise.then(resolve).finally(() => signal.removeEventListener("abort", end));
-  }));
+  return watchingNode(
+    (signal) =>
+      new Promise((resolve) => {
+        const end = () => resolve(null);
+        signal.addEventListener("abort", end);
+        promise.then(resolve).finally(() => signal.removeEventListener("abort", end));
+      }),
+  );
 }
 
 onAnyChange((change) => {

@@ -16,7 +16,10 @@ let timer = null;
 export function beginView(video) {
   if (current?.video === video) return;
   if (current) {
-    const { video: { id }, watched_ms } = current;
+    const {
+      video: { id },
+      watched_ms,
+    } = current;
     queue([{ video_id: id, watched_ms: Math.round(watched_ms), key: linkKeys.get(id) }]);
   }
   current = video && { video, watched_ms: 0 };

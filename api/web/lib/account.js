@@ -35,8 +35,17 @@ const LAG_MAX_MS = 10_000;
 const PUBLIC = /^(feeds\/(?!following)|videos\/(?!.*stats)|users|tags|search)/;
 /** The stored values that belong to the browser. All others belong to the account. */
 const OF_BROWSER = [
-  "account", "autoplay", "captionLanguage", "captions", "language", "pushPaused", "quality", "reauthenticate",
-  "receipts", "sound", "theme",
+  "account",
+  "autoplay",
+  "captionLanguage",
+  "captions",
+  "language",
+  "pushPaused",
+  "quality",
+  "reauthenticate",
+  "receipts",
+  "sound",
+  "theme",
 ];
 
 /** Counts the accounts that have left. Components below a key with this value lose their state. */
@@ -62,7 +71,8 @@ export async function withToken(send) {
   try {
     return await send(token);
   } catch (failure) {
-    if (failure.code === LOGIN_TOO_OLD && account.value?.token === token && (await isConfirmed())) return withToken(send);
+    if (failure.code === LOGIN_TOO_OLD && account.value?.token === token && (await isConfirmed()))
+      return withToken(send);
     // The node may have missed the login.
     if (failure.status === 401 && token && isCutOff.value) throw unavailable();
     if (failure.status === 401 && token && account.value?.token === token) {
@@ -151,7 +161,8 @@ async function get(path, options) {
   if (!account.value) return exchange("GET", path, options);
   return watchingNode((cutOff) => {
     const signal = AbortSignal.any([options.signal, cutOff]);
-    const retry = (failure) => (cutOff.aborted && !options.signal.aborted ? get(path, options) : Promise.reject(failure));
+    const retry = (failure) =>
+      cutOff.aborted && !options.signal.aborted ? get(path, options) : Promise.reject(failure);
     return exchange("GET", path, { ...options, signal, isFresh }).catch(retry);
   });
 }
@@ -162,7 +173,10 @@ async function getAsGuest(path, options) {
   const { cursor, ...query } = options.query;
   try {
     // The earliest time, so that it does not replace what is known about the account's likes and follows.
-    return setReadTime(await request("GET", /** @type {any} */ (`v1/${path}`), { ...options, isOnce: Boolean(cursor) }), 0);
+    return setReadTime(
+      await request("GET", /** @type {any} */ (`v1/${path}`), { ...options, isOnce: Boolean(cursor) }),
+      0,
+    );
   } catch (failure) {
     // A cursor may be valid only for the account, or at a node that is ahead.
     if (cursor && failure.code) return getAsGuest(path, { ...options, query });

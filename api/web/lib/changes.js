@@ -40,7 +40,9 @@ export function match(pattern, { kind }) {
 /** Returns a store that gets its initial value back when the account leaves. */
 export function accountStore(initial) {
   const store = new Store(initial);
-  onChanges(["left"], () => { store.value = initial; });
+  onChanges(["left"], () => {
+    store.value = initial;
+  });
   return store;
 }
 

@@ -44,6 +44,12 @@ function rulesOf(video) {
       [`DELETE videos/${video}/comments/*`]: (comment, id) => comment.id === id,
       "PUT users/*/block": (comment, user) => comment.author.id === user,
     },
-    staleAfter: ["reset", "comment_like_failed", "* users/*/block", `POST videos/${video}/comments`, `PATCH videos/${video}/comments/*`],
+    staleAfter: [
+      "reset",
+      "comment_like_failed",
+      "* users/*/block",
+      `POST videos/${video}/comments`,
+      `PATCH videos/${video}/comments/*`,
+    ],
   };
 }

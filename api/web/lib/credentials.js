@@ -106,7 +106,13 @@ export async function deleteAccount(password) {
     } catch (failure) {
       if (failure.status !== 401 || !failure.isRepeated) throw failure;
       // An attempt whose response was lost may have ended the session. Then the profile is gone.
-      if (!(await request("GET", `v1/users/${id}`).then(() => false, (error) => error.isNotFound))) throw failure;
+      if (
+        !(await request("GET", `v1/users/${id}`).then(
+          () => false,
+          (error) => error.isNotFound,
+        ))
+      )
+        throw failure;
     }
   });
   account.value = null;
@@ -115,7 +121,9 @@ export async function deleteAccount(password) {
 
 /** Returns the new recovery codes. `call` would drop them if the event stream reported the end of the session first. */
 async function resetSecurity(body) {
-  const { recovery_codes } = await withToken((token) => request("POST", "v1/me/security-reset", { body, token, ...SLOW }));
+  const { recovery_codes } = await withToken((token) =>
+    request("POST", "v1/me/security-reset", { body, token, ...SLOW }),
+  );
   account.value = null;
   return recovery_codes;
 }

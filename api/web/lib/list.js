@@ -140,7 +140,8 @@ export class List {
       if (change.isUncertain) continue;
       const stays = (item) => !rule(item, ids.at(-1), this.entries.get(key(item)));
       if (!edits[pattern]) this.#show(this.items.filter(stays));
-      else if (change.result) this.#show(this.#unique(edits[pattern](this.items, change.result, ids.at(-1))), this.place);
+      else if (change.result)
+        this.#show(this.#unique(edits[pattern](this.items, change.result, ids.at(-1))), this.place);
     }
     return this.#version !== before;
   }
@@ -206,7 +207,8 @@ export class List {
       pages.push(page);
       items.push(...this.#keep(page.items, entries));
       const canJoin = stale === HEAD && this.firstPage && page.next_cursor && items.length > 0;
-      if (canJoin) joint = this.items.findIndex((item) => this.entries.has(key(item)) && key(item) === key(items.at(-1)));
+      if (canJoin)
+        joint = this.items.findIndex((item) => this.entries.has(key(item)) && key(item) === key(items.at(-1)));
     } while (joint < 0 && pages.at(-1).next_cursor && items.length < this.items.length);
     if (joint < 0) this.#continueAfter(pages.at(-1));
     else items.push(...this.items.slice(joint + 1));

@@ -49,9 +49,12 @@ function connect({ steal }) {
   const user = account.value?.id;
   if (!user) return;
   if (!navigator.locks) return document.hidden || read(user, signal);
-  navigator.locks.request("yin.events", steal ? { steal } : { signal }, () => read(user, signal))
+  navigator.locks
+    .request("yin.events", steal ? { steal } : { signal }, () => read(user, signal))
     // Another tab has taken the lock.
-    .catch(() => { if (!signal.aborted) connect({ steal: false }); });
+    .catch(() => {
+      if (!signal.aborted) connect({ steal: false });
+    });
 }
 
 function reconnect() {

@@ -25,8 +25,12 @@ export async function loadMe() {
 export function useMe() {
   const [failure, setFailure] = useState(null);
   const reload = () => loadMe().then(() => setFailure(null), setFailure);
-  useEffect(() => { reload(); }, []);
+  useEffect(() => {
+    reload();
+  }, []);
   return { me: useStore(me), failure, reload };
 }
 
-me.subscribe((loaded) => { isModerator.value = ["moderator", "admin"].includes(loaded?.role); });
+me.subscribe((loaded) => {
+  isModerator.value = ["moderator", "admin"].includes(loaded?.role);
+});

@@ -29,7 +29,7 @@ async function lookForNearest() {
   const measured = ways.filter(({ time }) => time < Infinity).sort((one, other) => one.time - other.time);
   if (measured.length === 0) return;
   // After a failure, the next one is asked.
-  const rank = (node) => (measured.findIndex((way) => way.node === node) + 1) || nodes.length + 1;
+  const rank = (node) => measured.findIndex((way) => way.node === node) + 1 || nodes.length + 1;
   nodes.sort((one, other) => rank(one) - rank(other));
   const here = ways[0].time;
   const [nearest] = measured;

@@ -65,7 +65,9 @@ function coalesced(load) {
   let [running, queued] = [null, null];
   const start = () => {
     queued = null;
-    running = load().finally(() => { running = null; });
+    running = load().finally(() => {
+      running = null;
+    });
     return running;
   };
   return () => queued ?? (running ? (queued = running.then(start, start)) : start());

@@ -44,7 +44,10 @@ async function subscribe() {
   });
   const { endpoint, keys } = subscription.toJSON();
   if (isConfirmed && endpoint === pushEndpoint.value) return;
-  await call("POST", "me/push-subscriptions", { body: { endpoint, keys: { p256dh: keys.p256dh, auth: keys.auth } }, key: newKey() });
+  await call("POST", "me/push-subscriptions", {
+    body: { endpoint, keys: { p256dh: keys.p256dh, auth: keys.auth } },
+    key: newKey(),
+  });
   isConfirmed = true;
   pushEndpoint.value = endpoint;
   pausedFor.value = null;
@@ -93,6 +96,8 @@ if (isSupported) {
     unsubscribe().catch(() => {});
   });
   if (!account.value) pushEndpoint.value = null;
-  navigator.serviceWorker.addEventListener("message", ({ data }) => { location.hash = data.route; });
+  navigator.serviceWorker.addEventListener("message", ({ data }) => {
+    location.hash = data.route;
+  });
   navigator.serviceWorker.startMessages();
 }

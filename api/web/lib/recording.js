@@ -93,9 +93,11 @@ export class Camera extends Store {
     this.#set({ isLive: false });
     const ids = await listCameras();
     // A phone lists each lens of its back camera.
-    await this.connect(facingMode && matchMedia("(pointer: coarse)").matches
-      ? { facingMode: facingMode === "user" ? "environment" : "user" }
-      : { deviceId: { exact: ids[(ids.indexOf(deviceId) + 1) % ids.length] } });
+    await this.connect(
+      facingMode && matchMedia("(pointer: coarse)").matches
+        ? { facingMode: facingMode === "user" ? "environment" : "user" }
+        : { deviceId: { exact: ids[(ids.indexOf(deviceId) + 1) % ids.length] } },
+    );
     if (this.#shouldResume) this.record();
   }
 

@@ -9,12 +9,27 @@ const videos = new Map();
 const comments = new Map();
 const changes = new Store(0);
 const UNRELATED = {
-  followed: false, follows_you: false, requested: false, blocked: false, muted: false, suspended: false,
+  followed: false,
+  follows_you: false,
+  requested: false,
+  blocked: false,
+  muted: false,
+  suspended: false,
 };
 /** Defaults for fields that a response may omit, such as `liked` without a login. */
 const PLAIN_VIDEO = {
-  liked: false, audience: "public", comments_enabled: true, labels: [], tags: [], mentions: [],
-  description: "", language: "", captions: [], spoken: null, bookmarked: false, reposted: false,
+  liked: false,
+  audience: "public",
+  comments_enabled: true,
+  labels: [],
+  tags: [],
+  mentions: [],
+  description: "",
+  language: "",
+  captions: [],
+  spoken: null,
+  bookmarked: false,
+  reposted: false,
 };
 
 /** For each record, the logical time of each field. A response to an earlier request does not replace the field. */
@@ -74,7 +89,11 @@ export function cacheUser(user) {
 export function cacheVideo(video) {
   const key = new URL(video.share_url).searchParams.get("key");
   if (key) linkKeys.set(video.id, key);
-  return merged(videos, { ...PLAIN_VIDEO, thumbnail_url: null, ...video, author: cacheUser(video.author) }, readTimeOf(video));
+  return merged(
+    videos,
+    { ...PLAIN_VIDEO, thumbnail_url: null, ...video, author: cacheUser(video.author) },
+    readTimeOf(video),
+  );
 }
 
 /** @returns {Schemas["Comment"]} */
@@ -96,8 +115,12 @@ function merged(records, loaded, time) {
 }
 
 // In a later task, so that the read follows the writer's own changes of the record.
-onChanges(["* users/*/*", "* me/followers/*", "* me/follow-requests/*"], (_, id) => setTimeout(revalidate, 0, `users/${id}`));
-onChanges(["PATCH videos/*", "* videos/*/*", "DELETE videos/*/comments/*"], (_, id) => setTimeout(revalidate, 0, `videos/${id}`));
+onChanges(["* users/*/*", "* me/followers/*", "* me/follow-requests/*"], (_, id) =>
+  setTimeout(revalidate, 0, `users/${id}`),
+);
+onChanges(["PATCH videos/*", "* videos/*/*", "DELETE videos/*/comments/*"], (_, id) =>
+  setTimeout(revalidate, 0, `videos/${id}`),
+);
 onChanges(["video"], ({ video }) => revalidate(`videos/${video.id}`));
 onChanges(["left"], () => {
   for (const collection of [users, videos, comments, unconfirmed]) collection.clear();

@@ -25,7 +25,8 @@ import { onChanges } from "./changes.js";
 import { Store, readStored } from "./store.js";
 
 /** The end of such a route tells what a user has searched for, saved or watched, or with whom they talk. */
-const PRIVATE = /^(#\/(?:search|messages|moderation|settings\/history|user\/\d+\/(?:liked|bookmarks|reposts)|video\/\d+))[/?].*/;
+const PRIVATE =
+  /^(#\/(?:search|messages|moderation|settings\/history|user\/\d+\/(?:liked|bookmarks|reposts)|video\/\d+))[/?].*/;
 
 hideForeignRoute();
 
@@ -83,7 +84,10 @@ export function decoded(part) {
 }
 
 function readRoute() {
-  return location.hash.replace(/^#\/?|\?.*/g, "").split("/").filter(Boolean);
+  return location.hash
+    .replace(/^#\/?|\?.*/g, "")
+    .split("/")
+    .filter(Boolean);
 }
 
 function readQuery() {
@@ -97,7 +101,8 @@ function ownerId() {
 /** A page cannot delete entries of the history, so it shortens those of an account that has left when they are shown. */
 function hideForeignRoute() {
   const { owner, depth } = history.state ?? {};
-  if (owner && owner !== ownerId()) history.replaceState({ depth }, "", location.hash.replace(PRIVATE, "$1") || undefined);
+  if (owner && owner !== ownerId())
+    history.replaceState({ depth }, "", location.hash.replace(PRIVATE, "$1") || undefined);
 }
 
 function update() {

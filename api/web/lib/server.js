@@ -75,7 +75,11 @@ export class Failure extends Error {
  * With `isFresh`, a read sees every committed write. The other options are those of [withFailover].
  * @type {Send<"/">}
  */
-export function request(method, path, { query = {}, body, token, key, keepalive, isFresh, ...options } = /** @type {any} */ ({})) {
+export function request(
+  method,
+  path,
+  { query = {}, body, token, key, keepalive, isFresh, ...options } = /** @type {any} */ ({}),
+) {
   const search = new URLSearchParams(given(query)).toString();
   const isJson = body !== undefined && !(body instanceof Blob);
   const headers = given({
@@ -111,7 +115,8 @@ export function withFailover(send, { isSlow = false, isOnce = false, signal = un
   let timer;
 
   const reply = new Promise((resolve, reject) => {
-    const isEnough = () => attempts >= (isOnce ? 1 : ring.length * ROUNDS) || attempts - lost >= ring.length + REPEATS_MAX;
+    const isEnough = () =>
+      attempts >= (isOnce ? 1 : ring.length * ROUNDS) || attempts - lost >= ring.length + REPEATS_MAX;
     const tryNext = () => {
       // Nodes that never respond must not block what waits for this request.
       if (isEnough()) {
@@ -209,5 +214,8 @@ function given(parameters) {
 
 function otherNodes() {
   const list = document.querySelector("meta[name=yin-nodes]")?.getAttribute("content") ?? "";
-  return list.split(" ").filter(Boolean).map((url) => url.replace(/\/*$/, "/"));
+  return list
+    .split(" ")
+    .filter(Boolean)
+    .map((url) => url.replace(/\/*$/, "/"));
 }

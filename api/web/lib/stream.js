@@ -11,7 +11,7 @@ const STABLE_MS = 5_000;
 
 /** Calls `onEvent(data, id)` for each event until `signal` aborts. Each connection resumes after the id `position()`. */
 export async function followStream(position, onEvent, signal) {
-  for (let failures = 0; !signal.aborted;) {
+  for (let failures = 0; !signal.aborted; ) {
     const node = nodes[(nodes.indexOf(currentNode.value) + failures) % nodes.length];
     let [openedAt, backoffMs] = [Infinity, 0];
     const deliver = (data, id) => {
@@ -53,7 +53,12 @@ async function readStream(node, token, after, onEvent, signal) {
       const blocks = (rest + part.value).split("\n\n");
       rest = blocks.pop();
       for (const block of blocks) {
-        const field = (name) => block.split("\n").find((line) => line.startsWith(name))?.slice(name.length).trim();
+        const field = (name) =>
+          block
+            .split("\n")
+            .find((line) => line.startsWith(name))
+            ?.slice(name.length)
+            .trim();
         if (field("data:")) onEvent(JSON.parse(field("data:")), field("id:"));
       }
     }

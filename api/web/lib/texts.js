@@ -19,7 +19,11 @@ chosenLanguage.value &&= matchLanguage([chosenLanguage.value]);
 /** Resolves when `t` can be used. */
 export const textsLoaded = loadLocale();
 // After a failure, the choice shows the language that remains in use.
-chosenLanguage.subscribe(() => loadLocale().catch(() => { chosenLanguage.value = locale.value.tag; }));
+chosenLanguage.subscribe(() =>
+  loadLocale().catch(() => {
+    chosenLanguage.value = locale.value.tag;
+  }),
+);
 
 export function language() {
   return locale.value.tag;
@@ -85,10 +89,15 @@ async function loadLocale() {
   const wanted = () => matchLanguage([chosenLanguage.value, ...navigator.languages]);
   const tag = wanted();
   const path = new URL(`../locales/${tag}.json`, import.meta.url).href.slice(home.length);
-  const texts = await globalThis.firstTexts?.[tag] || await withFailover(async (node, signal) => {
-    const response = await fetch(node + path, { signal });
-    if (!response.ok) throw new Error(`status ${response.status}`);
-    return response.json();
-  }, { isSlow: true });
+  const texts =
+    (await globalThis.firstTexts?.[tag]) ||
+    (await withFailover(
+      async (node, signal) => {
+        const response = await fetch(node + path, { signal });
+        if (!response.ok) throw new Error(`status ${response.status}`);
+        return response.json();
+      },
+      { isSlow: true },
+    ));
   if (tag === wanted()) locale.value = { tag, texts };
 }

@@ -3,7 +3,11 @@ import { language, t } from "./texts.js";
 
 const MINUTE_MS = 60_000;
 /** @type {[Intl.RelativeTimeFormatUnit, number][]} */
-const UNITS = [["day", 24 * 60 * MINUTE_MS], ["hour", 60 * MINUTE_MS], ["minute", MINUTE_MS]];
+const UNITS = [
+  ["day", 24 * 60 * MINUTE_MS],
+  ["hour", 60 * MINUTE_MS],
+  ["minute", MINUTE_MS],
+];
 const WEEK_MS = 7 * UNITS[0][1];
 
 /** Returns "5m ago", or the date after a week. */

@@ -33,7 +33,10 @@ export async function transfer(file, id, { signal, report }) {
     report({ sent: start, isWaiting: false });
     if (start === file.size) return start;
     // An unreadable file would look like a network error. Phones delete the copy that they gave to the browser.
-    const chunk = await file.slice(start, start + chunkBytes).arrayBuffer().catch(unreadable);
+    const chunk = await file
+      .slice(start, start + chunkBytes)
+      .arrayBuffer()
+      .catch(unreadable);
     const headers = { ...TUS, "Upload-Offset": start, "Content-Type": "application/offset+octet-stream" };
     // These bytes may only have reached a buffer, so they never complete the file.
     const onProgress = ({ loaded }) => report({ sent: Math.min(start + loaded, file.size - 1), isWaiting: false });
@@ -84,9 +87,18 @@ export async function persistently(send, { signal, report }) {
 
 /** Calls `send` for one node after another, with a function that sends a request there. */
 function sendRequest(send, signal) {
-  return withToken((token) => withFailover((node, signal) => send((method, path, headers, body, options) => {
-    return exchange(method, node + path, { ...headers, Authorization: `Bearer ${token}` }, body, { ...options, signal });
-  }), { signal, isSlow: true }));
+  return withToken((token) =>
+    withFailover(
+      (node, signal) =>
+        send((method, path, headers, body, options) => {
+          return exchange(method, node + path, { ...headers, Authorization: `Bearer ${token}` }, body, {
+            ...options,
+            signal,
+          });
+        }),
+      { signal, isSlow: true },
+    ),
+  );
 }
 
 /**
@@ -137,7 +149,10 @@ function exchange(method, url, headers, body, { signal, onProgress, onSilence, t
     };
     if (signal.aborted) return reject(new Failure({ detail: "cancelled" }));
     // A connection does not survive a change of the network.
-    for (const [target, event] of [[signal, "abort"], [window, "offline"]]) {
+    for (const [target, event] of [
+      [signal, "abort"],
+      [window, "offline"],
+    ]) {
       target.addEventListener(event, () => request.abort(), { signal: ended.signal });
     }
     request.send(body);

@@ -134,10 +134,11 @@ async function postUpload(fields, signal, mayRestart = true) {
   const body = JSON.stringify({ ...fields, upload_id: await start() });
   store({ ...upload.value.stored, isPosted: true });
   set({ step: "checking" });
-  const post = (send) => send("POST", "v1/videos", { "Content-Type": "application/json" }, body, {
-    timeoutMs: CHECK_MS,
-    onProgress: () => set({ isWaiting: false }),
-  });
+  const post = (send) =>
+    send("POST", "v1/videos", { "Content-Type": "application/json" }, body, {
+      timeoutMs: CHECK_MS,
+      onProgress: () => set({ isWaiting: false }),
+    });
   try {
     return await persistently(post, { signal, report: set });
   } catch (failure) {

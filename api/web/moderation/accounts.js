@@ -33,10 +33,13 @@ export function Accounts() {
   };
   return html`
     <div class="stack">
-      ${invites.length > 0 && html`
+      ${
+        invites.length > 0 &&
+        html`
         <${Select} label=${t("invitation")} value=${invite} onChange=${setInvite}
           options=${[["", t("allAccounts")], ...invites.map((it) => [it.id, nameOfInvite(it)])]} />
-      `}
+      `
+      }
       <${List} key=${invite} invite=${invite} keep=${keep} />
     </div>
   `;
@@ -46,8 +49,15 @@ function List({ invite, keep }) {
   const query = { limit: 100, ...(invite && { invite_id: invite }) };
   const accounts = usePages("moderation/users", { keep, staleAfter: ["users_suspended *"] }, query);
   const [selected, setSelected] = useState([]);
-  const select = (items) => setSelected(items.filter(isRemovable).slice(0, SELECTED_MAX).map(({ id }) => id));
-  const toggle = (id) => setSelected(selected.includes(id) ? selected.filter((other) => other !== id) : [...selected, id]);
+  const select = (items) =>
+    setSelected(
+      items
+        .filter(isRemovable)
+        .slice(0, SELECTED_MAX)
+        .map(({ id }) => id),
+    );
+  const toggle = (id) =>
+    setSelected(selected.includes(id) ? selected.filter((other) => other !== id) : [...selected, id]);
   const selectAll = async () => {
     do await accounts.more();
     while (!accounts.isComplete && !accounts.failure && accounts.items.filter(isRemovable).length < SELECTED_MAX);
@@ -65,36 +75,52 @@ function List({ invite, keep }) {
   return html`
     ${invite && html`<${Form} action=${t("selectAll")} onSubmit=${selectAll} isSecondary />`}
     <ul class="rows flush selectable">
-      ${accounts.items.map((item) => html`
+      ${accounts.items.map(
+        (item) => html`
         <${PersonRow} key=${item.id} user=${item.user} to="moderation/user/${item.id}"
           detail=${[ago(item.created_at), item.invite && nameOfInvite(item.invite)].filter(Boolean).join(" · ")}>
-          ${item.user.suspended
-            ? html`<span class="status is-upheld">${t("suspendedTag")}</span>`
-            : item.open_cases > 0 && html`<span class="status is-open">${t("caseCount", { count: item.open_cases })}</span>`}
-          ${item.role === "user" && html`
+          ${
+            item.user.suspended
+              ? html`<span class="status is-upheld">${t("suspendedTag")}</span>`
+              : item.open_cases > 0 &&
+                html`<span class="status is-open">${t("caseCount", { count: item.open_cases })}</span>`
+          }
+          ${
+            item.role === "user" &&
+            html`
             <input type="checkbox" aria-label=${item.user.name} checked=${selected.includes(item.id)}
               onChange=${() => toggle(item.id)} />
-          `}
+          `
+          }
         <//>
-      `)}
+      `,
+      )}
     </ul>
     <${ListEnd} ...${accounts} />
-    ${selected.length > 0 && html`
+    ${
+      selected.length > 0 &&
+      html`
       <div class="selection">
         <${Form} action=${t("reviewSelected", { count: selected.length })} onSubmit=${preview}>
-          ${selected.length === 2 && range.length > 2 && html`
+          ${
+            selected.length === 2 &&
+            range.length > 2 &&
+            html`
             <button type="button" class="button" onClick=${() => select(range)}>${t("selectBetween")}</button>
-          `}
+          `
+          }
         <//>
       </div>
-    `}
+    `
+    }
   `;
 }
 
 function Removal({ body, counts, invite, onDone }) {
   const [revokes, setRevokes] = useState(Boolean(invite));
   const remove = async ({ reason }) => {
-    if (revokes) await call("DELETE", `invites/${invite}`).catch((failure) => failure.isNotFound || Promise.reject(failure));
+    if (revokes)
+      await call("DELETE", `invites/${invite}`).catch((failure) => failure.isNotFound || Promise.reject(failure));
     await call("POST", "moderation/bulk-actions", { body: { ...body, reason }, key: newKey() });
     announce({ kind: `users_suspended ${body.user_ids}`, isOwn: true });
     closeModal();
@@ -107,9 +133,12 @@ function Removal({ body, counts, invite, onDone }) {
       <${Form} action=${t("suspendAndRemove")} onSubmit=${remove}>
         <ul class="tiles">${["users", "videos", "comments", "likes", "follows", "open_cases"].map(tile)}</ul>
         <${Field} label=${t("reasonShown")} name="reason" maxlength=${TEXT_MAX} required defaultValue=${body.reason} />
-        ${invite && html`
+        ${
+          invite &&
+          html`
           <div class="switches"><${Switch} label=${t("revokeToo")} isOn=${revokes} onChange=${setRevokes} /></div>
-        `}
+        `
+        }
         <div class="warning"><${Icon} name="warning" /><p>${t("removeSpamHint")}</p></div>
       <//>
     <//>

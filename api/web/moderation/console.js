@@ -14,7 +14,11 @@ import { LinkRow } from "../ui/menu.js";
 import { Subpage } from "../ui/subpage.js";
 
 /** The field of the counts that has the length of each queue. */
-const QUEUES = new Map([["reports", "open_reports"], ["review", "held_videos"], ["appeals", "open_appeals"]]);
+const QUEUES = new Map([
+  ["reports", "open_reports"],
+  ["review", "held_videos"],
+  ["appeals", "open_appeals"],
+]);
 /** The component, title and icon of each tool. */
 const TOOLS = new Map([
   ["accounts", [Accounts, "newAccounts", "person"]],
@@ -36,7 +40,11 @@ export function Console({ id: page, tab: user, me }) {
 }
 
 function Tabs({ page, isAdmin }) {
-  const { value: counts, failure, refresh } = useResource("moderation/stats", { staleAfter: ["POST moderation/*", "notification"] });
+  const {
+    value: counts,
+    failure,
+    refresh,
+  } = useResource("moderation/stats", { staleAfter: ["POST moderation/*", "notification"] });
   // Deleted videos free their space a few seconds later.
   useEffect(() => {
     const timer = counts?.disk === "full" && setTimeout(refresh, 3_000);
@@ -49,16 +57,21 @@ function Tabs({ page, isAdmin }) {
   return html`
     <div class="page console">
       <h1>${t("moderation")}</h1>
-      ${["low", "full"].includes(counts?.disk) && html`
+      ${
+        ["low", "full"].includes(counts?.disk) &&
+        html`
         <p class="note" role="status"><${Icon} name="info" /><span><b>${t(`disk.${counts.disk}`)}</b> ${t("disk.hint")}</span></p>
-      `}
+      `
+      }
       <div class="tabs">
         ${[...QUEUES].map(([name, field]) => tab(name, length(counts?.[field])))}
         ${tab("manage", html`<${Icon} name="settings" />`)}
       </div>
-      ${QUEUES.has(page)
-        ? html`<${Queue} queue=${page} />`
-        : html`<${Overview} counts=${counts} failure=${failure} isAdmin=${isAdmin} />`}
+      ${
+        QUEUES.has(page)
+          ? html`<${Queue} queue=${page} />`
+          : html`<${Overview} counts=${counts} failure=${failure} isAdmin=${isAdmin} />`
+      }
     </div>
   `;
 }
@@ -67,15 +80,20 @@ function Overview({ counts, failure, isAdmin }) {
   const tile = (name, format) => html`<li><b>${counts ? format(counts[name]) : "–"}</b>${t(`count.${name}`)}</li>`;
   return html`
     ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
-    ${counts?.has_backups === false && html`
+    ${
+      counts?.has_backups === false &&
+      html`
       <p class="note"><${Icon} name="info" /><span>${t("noBackups")} <code>yin config set backup.to LOCATION --data DIR</code></span></p>
-    `}
+    `
+    }
     <ul class="tiles">${tile("users", short)}${tile("videos", short)}${tile("stored_bytes", sizeOf)}</ul>
     <ul class="sheet menu">
       ${isAdmin && html`<${LinkRow} to="admin" icon="settings" text=${t("administration")} />`}
-      ${[...TOOLS].map(([name, [, title, icon]]) => html`
+      ${[...TOOLS].map(
+        ([name, [, title, icon]]) => html`
         <${LinkRow} to="moderation/${name}" icon=${icon} text=${t(title)} />
-      `)}
+      `,
+      )}
     </ul>
   `;
 }

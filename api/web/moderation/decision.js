@@ -66,7 +66,9 @@ export function showDecision(properties) {
 
 /** @param {Props} props */
 export function Decision({ target, user, video, kinds = videoKinds(video), category: reported = "other" }) {
-  const [form, setForm] = useState(/** @type {Props} */ ({ kind: kinds[0], category: reported, days: "7", labels: video?.labels ?? [] }));
+  const [form, setForm] = useState(
+    /** @type {Props} */ ({ kind: kinds[0], category: reported, days: "7", labels: video?.labels ?? [] }),
+  );
   const set = (changes) => setForm({ ...form, ...changes });
   const { kind, category, days, labels, reason = suggestReason(kind, category) } = form;
   const hasScope = kind === "take_down" && !target.comment_id && hasFeature("bars");
@@ -88,24 +90,36 @@ export function Decision({ target, user, video, kinds = videoKinds(video), categ
   return html`
     <${Dialog} title=${t("decisionAbout", { name })} isSheet isSticky>
       <${Form} action=${t(`kind.${kind}`)} onSubmit=${send}>
-        ${kinds.length > 1 && html`
+        ${
+          kinds.length > 1 &&
+          html`
           <${Select} label=${t("decision")} value=${kind} options=${kinds.map((kind) => [kind, t(`kind.${kind}`)])}
             onChange=${(kind) => set({ kind, reason: undefined })} />
-        `}
-        ${kind === "suspend" && html`
+        `
+        }
+        ${
+          kind === "suspend" &&
+          html`
           <${Select} label=${t("duration")} value=${days} options=${durations} onChange=${(days) => set({ days })} />
-        `}
+        `
+        }
         ${kind === "label" && html`<div class="switches">${["sensitive", "ai_generated"].map(label)}</div>`}
-        ${["take_down", "warn", "suspend", ...IRREVERSIBLE].includes(kind) && html`
+        ${
+          ["take_down", "warn", "suspend", ...IRREVERSIBLE].includes(kind) &&
+          html`
           <${Select} label=${t("violation")} value=${category}
             options=${CATEGORIES.map((name) => [name, t(`category.${name}`)])}
             onChange=${(category) => set({ category, reason: undefined })} />
-        `}
-        ${hasScope && html`
+        `
+        }
+        ${
+          hasScope &&
+          html`
           <div class="switches">
             <${Switch} label=${t("barFile")} hint=${t("barFileHint")} isOn=${bars} onChange=${(bars) => set({ bars })} />
           </div>
-        `}
+        `
+        }
         ${kind === "lift_bar" && html`<p class="hint">${t("liftBarHint")}</p>`}
         <${Field} label=${t("reason")} name="reason" rows="3" maxlength=${TEXT_MAX} required value=${reason}
           hint=${t(kind.endsWith("_hold") ? "legalHoldHint" : kind === "lift_bar" ? "logOnlyHint" : "reasonHint")}

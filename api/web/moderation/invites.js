@@ -26,21 +26,28 @@ export function Invites() {
   const create = () => {
     modal.value = html`<${NewInvite} />`;
   };
-  const revoke = (invite) => confirmFirst({
-    title: t("confirmRevoke"), text: t("revokeHint"), action: t("revoke"),
-    run: async () => {
-      await call("DELETE", `invites/${invite.id}`).catch((failure) => failure.isNotFound || Promise.reject(failure));
-    },
-  });
+  const revoke = (invite) =>
+    confirmFirst({
+      title: t("confirmRevoke"),
+      text: t("revokeHint"),
+      action: t("revoke"),
+      run: async () => {
+        await call("DELETE", `invites/${invite.id}`).catch((failure) => failure.isNotFound || Promise.reject(failure));
+      },
+    });
   return html`
     <div class="stack">
-      ${["open", "provider", "closed"].includes(registration) && html`
+      ${
+        ["open", "provider", "closed"].includes(registration) &&
+        html`
         <p class="note"><${Icon} name="info" />${t(`invitesWhile.${registration}`)}</p>
-      `}
+      `
+      }
       <button class="button main" onClick=${create}><${Icon} name="plus" />${t("newInvite")}</button>
       ${invites.isEmpty && html`<${Empty} icon="mail" title=${t("noInvites")} />`}
       <ul class="sessions">
-        ${invites.items.map((invite) => html`
+        ${invites.items.map(
+          (invite) => html`
           <li key=${invite.id}>
             <${Icon} name="mail" />
             <span>
@@ -50,7 +57,8 @@ export function Invites() {
             </span>
             <button class="button" onClick=${() => revoke(invite)}>${t("revoke")}</button>
           </li>
-        `)}
+        `,
+        )}
       </ul>
       <${ListEnd} ...${invites} />
     </div>

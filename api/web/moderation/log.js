@@ -24,39 +24,57 @@ export function Log({ user }) {
   const [typed, setTyped] = useState("");
   const video = typed.match(/[1-9]\d*/)?.[0];
   return html`
-    ${useFeature("bars") && !user && html`
+    ${
+      useFeature("bars") &&
+      !user &&
+      html`
       <div class="filter">
         <${Field} label=${t("findByVideo")} inputmode="numeric" maxlength="18" value=${typed}
           onInput=${(event) => setTyped(event.target.value)} />
       </div>
-    `}
+    `
+    }
     <${Entries} query=${{ user_id: user, video_id: video }} />
   `;
 }
 
 function Entries({ query }) {
-  const actions = usePages("moderation/actions", { staleAfter: ["PUT users/*/role", "POST admin/users/*/reset-link"] }, query);
+  const actions = usePages(
+    "moderation/actions",
+    { staleAfter: ["PUT users/*/role", "POST admin/users/*/reset-link"] },
+    query,
+  );
   const isAdmin = useMe().me?.role === "admin";
   if (actions.isEmpty) return html`<${Empty} icon="list" title=${t("noDecisions")} />`;
   return html`
     <ul class="cards">
-      ${actions.items.map((action) => html`
+      ${actions.items.map(
+        (action) => html`
         <${ActionCard} key=${action.id} action=${withoutSetting(action)} title=${titleOf(action)} byline=${html`
           <p class="parties">
-            ${action.kind === "change_setting"
-              ? html`<span>${term("setting", action.reason)}</span>`
-              : html`<${UserLink} id=${action.target.user_id} />`}
+            ${
+              action.kind === "change_setting"
+                ? html`<span>${term("setting", action.reason)}</span>`
+                : html`<${UserLink} id=${action.target.user_id} />`
+            }
             <span>${t("decidedBy")}</span>
-            ${action.moderator_id
-              ? html`<${UserLink} id=${action.moderator_id} />`
-              : html`<span>${t(action.automated ? "aService" : "theOperator")}</span>`}
+            ${
+              action.moderator_id
+                ? html`<${UserLink} id=${action.moderator_id} />`
+                : html`<span>${t(action.automated ? "aService" : "theOperator")}</span>`
+            }
           </p>
         `}>
-          ${action.kind === "take_down" && action.target.kind === "video" && html`
+          ${
+            action.kind === "take_down" &&
+            action.target.kind === "video" &&
+            html`
             <${TakedownButtons} id=${action.target.video_id} isBarred=${action.barred} isAdmin=${isAdmin} />
-          `}
+          `
+          }
         <//>
-      `)}
+      `,
+      )}
     </ul>
     <${ListEnd} ...${actions} />
   `;
@@ -74,14 +92,18 @@ function TakedownButtons({ id, isBarred, isAdmin }) {
     setDeleted(true);
     showNotice(t("videoDeleted"));
   };
-  const confirm = () => confirmFirst({ title: t("confirmDeleteVideo"), text: t("deleteTakenDownHint"), action: t("delete"), run });
-  return (isBarred || hasFiles) && html`
+  const confirm = () =>
+    confirmFirst({ title: t("confirmDeleteVideo"), text: t("deleteTakenDownHint"), action: t("delete"), run });
+  return (
+    (isBarred || hasFiles) &&
+    html`
     <div class="buttons">
       ${isBarred && html`<button class="button small" onClick=${open("lift_bar")}>${t("kind.lift_bar")}</button>`}
       ${!isBarred && hasBars && html`<button class="button small" onClick=${open("take_down")}>${t("barFile")}</button>`}
       ${isAdmin && hasFiles && html`<button class="button small" onClick=${confirm}>${t("deleteVideo")}</button>`}
     </div>
-  `;
+  `
+  );
 }
 
 /**
@@ -94,12 +116,14 @@ export function History({ user }) {
     <div class="history" role="region" aria-label=${t("history")} tabindex="0">
       ${actions.isEmpty && html`<p class="hint">${t("noDecisions")}</p>`}
       <ul>
-        ${actions.items.map((action) => html`
+        ${actions.items.map(
+          (action) => html`
           <li key=${action.id}>
             <b>${titleOf(action)}</b> <small>${day(action.created_at)}</small>
             <p>${action.reason}</p>
           </li>
-        `)}
+        `,
+        )}
       </ul>
       ${!actions.isComplete && html`<${ListEnd} ...${actions} />`}
     </div>

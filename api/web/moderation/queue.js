@@ -33,27 +33,36 @@ export function Queue({ queue, user }) {
   const query = { queue, ...(user && { user_id: user }), ...(hasFilter && category && { category }) };
   const options = [["", t("allCategories")], ...CATEGORIES.map((name) => [name, t(`category.${name}`)])];
   return html`
-    ${hasFilter && html`
+    ${
+      hasFilter &&
+      html`
       <div class="filter"><${Select} label=${t("category")} value=${category} options=${options} onChange=${setCategory} /></div>
-    `}
+    `
+    }
     <${Cases} queue=${queue} query=${query} />
   `;
 }
 
 function Cases({ queue, query }) {
-  const cases = usePages("moderation/reports", {
-    keep: keepCase,
-    removes: { "case_closed *": (item, id) => encodeURIComponent(item.id) === id },
-    staleAfter: ["POST moderation/*", "case_changed"],
-  }, query);
+  const cases = usePages(
+    "moderation/reports",
+    {
+      keep: keepCase,
+      removes: { "case_closed *": (item, id) => encodeURIComponent(item.id) === id },
+      staleAfter: ["POST moderation/*", "case_changed"],
+    },
+    query,
+  );
   useRecords();
   if (cases.isEmpty && (query.user_id || query.category)) return html`<p class="hint">${t("noCases")}</p>`;
   if (cases.isEmpty) return html`<${Empty} icon="check" title=${t("queueEmpty")} hint=${t(`queueEmpty.${queue}`)} />`;
   return html`
     <ul class="cards">
-      ${cases.items.map((item) => html`
+      ${cases.items.map(
+        (item) => html`
         <${Case} key=${item.id} item=${item} queue=${queue} />
-      `)}
+      `,
+      )}
     </ul>
     <${ListEnd} ...${cases} />
   `;
@@ -66,7 +75,9 @@ function keepCase(item) {
 function Case({ item, ...choices }) {
   const { target, user, video, copied_text, report_count: count, appeal, created_at } = item;
   const { evidence = [], current_text } = item;
-  const texts = [...new Set([copied_text, ...evidence.map(({ text }) => text)])].filter((it) => it && it !== video?.title);
+  const texts = [...new Set([copied_text, ...evidence.map(({ text }) => text)])].filter(
+    (it) => it && it !== video?.title,
+  );
   const isEdited = Boolean(current_text) && texts.some((text) => text !== current_text);
   const [hasHistory, setHistory] = useState(false);
   return html`
@@ -81,9 +92,11 @@ function Case({ item, ...choices }) {
         ${video && html`<div><p class="quoted"><b>${video.title}</b></p><${Badges} video=${video} /></div>`}
         ${video?.description && html`<blockquote class="evidence">${video.description}</blockquote>`}
         ${video?.captions.map((track) => html`<${Transcript} key=${track.url} track=${track} />`)}
-        ${texts.map((text) => html`
+        ${texts.map(
+          (text) => html`
           <blockquote class="evidence">${isEdited && html`<small>${t("asReported")}</small>`}${text}</blockquote>
-        `)}
+        `,
+        )}
         ${isEdited && html`<blockquote class="evidence"><small>${t("asEdited")}</small>${current_text}</blockquote>`}
         ${evidence.map(({ avatar }) => avatar && !appeal && html`<${ReportedAvatar} user=${user.id} avatar=${avatar} />`)}
         ${target.kind === "video" && !video && html`<p class="hint">${t("videoDeleted")}</p>`}
@@ -134,16 +147,21 @@ function ReportedAvatar({ user, avatar }) {
 
 function Reports({ reports, categories = [] }) {
   const count = (name, group) => categories.find(({ category }) => category === name)?.count ?? group.length;
-  return reports.length > 0 && html`
+  return (
+    reports.length > 0 &&
+    html`
     <ul class="complaints">
-      ${[...byCategory(reports)].map(([category, group]) => html`
+      ${[...byCategory(reports)].map(
+        ([category, group]) => html`
         <li>
           <b><${Icon} name="flag" />${term("category", category)}${group.length > 1 && ` × ${count(category, group)}`}</b>
           ${group.map(({ text }) => text && html`<p>${text}</p>`)}
         </li>
-      `)}
+      `,
+      )}
     </ul>
-  `;
+  `
+  );
 }
 
 /** Returns pairs of a category and its reports, the most frequent first. */
@@ -165,7 +183,10 @@ function choicesOf({ target, user, video, appeal, reports }, queue) {
   if (appeal) {
     // For an appeal, `restore` reverses any kind of decision.
     const text = video?.status === "taken_down" ? "kind.restore" : "overturn";
-    return [{ kind: "restore", text, isMain: true }, { kind: "dismiss", text: "uphold" }];
+    return [
+      { kind: "restore", text, isMain: true },
+      { kind: "dismiss", text: "uphold" },
+    ];
   }
   if (queue === "review") return [{ kind: "approve", isMain: true }, { kind: "take_down" }];
   const dismiss = { kind: "dismiss" };
@@ -180,7 +201,12 @@ function choicesOf({ target, user, video, appeal, reports }, queue) {
 }
 
 function Choices({ item, queue }) {
-  const { target: { user_id, video_id, comment_id, message_id }, user, video, appeal } = item;
+  const {
+    target: { user_id, video_id, comment_id, message_id },
+    user,
+    video,
+    appeal,
+  } = item;
   const target = { user_id, video_id, comment_id, message_id, version: item.version };
   const choices = choicesOf(item, queue).filter(Boolean);
   const category = byCategory(item.reports)[0]?.[0];
@@ -213,10 +239,12 @@ function Choices({ item, queue }) {
       onInput=${(event) => setEdited(event.target.value)} />
     ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
     <div class="buttons choices">
-      ${choices.map((choice) => html`
+      ${choices.map(
+        (choice) => html`
         <button class="button ${choice.isMain ? "main" : ""}" disabled=${isWaiting}
           onClick=${(event) => isSingle(event) && send(choice)}>${t(choice.text ?? `kind.${choice.kind}`)}</button>
-      `)}
+      `,
+      )}
       ${!appeal && html`<button class="button" disabled=${isWaiting} onClick=${more}>${t("otherDecision")}</button>`}
     </div>
   `;

@@ -42,12 +42,14 @@ function Found({ query }) {
   if (accounts.isEmpty) return html`<${Empty} icon="people" title=${t("noUsersFound")} />`;
   return html`
     <ul class="rows flush">
-      ${accounts.items.map(({ id, user, role, stored_bytes }) => html`
+      ${accounts.items.map(
+        ({ id, user, role, stored_bytes }) => html`
         <${PersonRow} key=${id} user=${user} to="moderation/user/${id}" detail=${sizeOf(stored_bytes)}>
           ${user.suspended && html`<span class="status is-upheld">${t("suspendedTag")}</span>`}
           ${role !== "user" && html`<span class="status">${term("role", role)}</span>`}
         <//>
-      `)}
+      `,
+      )}
     </ul>
     <${ListEnd} ...${accounts} />
   `;
@@ -68,19 +70,28 @@ export function UserPage({ id, me }) {
 }
 
 function Comments({ user }) {
-  const comments = usePages(`moderation/users/${user}/comments`, { ...DECISIONS, keep: ({ comment, video_id }) => ({ ...comment, video_id }) });
-  return !comments.isEmpty && !comments.failure?.isNotFound && html`
+  const comments = usePages(`moderation/users/${user}/comments`, {
+    ...DECISIONS,
+    keep: ({ comment, video_id }) => ({ ...comment, video_id }),
+  });
+  return (
+    !comments.isEmpty &&
+    !comments.failure?.isNotFound &&
+    html`
     <h2>${t("comments")}</h2>
     <ul class="cards">
-      ${comments.items.map(({ id, text, video_id, created_at }) => html`
+      ${comments.items.map(
+        ({ id, text, video_id, created_at }) => html`
         <li class="card" key=${id}>
           <p class="quoted"><small>${ago(created_at)}</small>${text}</p>
           <${VideoLink} id=${video_id} isComment />
         </li>
-      `)}
+      `,
+      )}
     </ul>
     <${ListEnd} ...${comments} />
-  `;
+  `
+  );
 }
 
 function Account({ id, isAdmin }) {
@@ -109,10 +120,14 @@ function Account({ id, isAdmin }) {
     ${user.bio && html`<p class="quoted">${user.bio}</p>`}
     ${identity && html`<p class="quoted"><small>${t("identityAt", identity)}</small>${identity.subject}</p>`}
     <div class="buttons choices">
-      ${first && (isAdmin || role === "user") && html`
+      ${
+        first &&
+        (isAdmin || role === "user") &&
+        html`
         ${button(`kind.${first}`, decide([first]), "main")}
         ${others.length > 0 && button("otherDecision", decide(others))}
-      `}
+      `
+      }
       ${isAdmin && user.name && button("changeRole", () => chooseRole({ ...user, role }))}
       ${isAdmin && user.name && role === "user" && !site.value?.provider_only && button("resetLink", () => offerResetLink(user))}
     </div>
@@ -129,15 +144,18 @@ function offerResetLink(user) {
 }
 
 function chooseRole(user) {
-  const confirm = (role) => confirmFirst({
-    title: t(`confirmRole.${role}`, user), text: t(`roleHint.${role}`), action: t("changeRole"),
-    run: async () => {
-      await call("PUT", `users/${user.id}/role`, { body: { role }, key: newKey() });
-      showNotice(t("roleSet", { role: t(`role.${role}`) }));
-      // An admin can also give up their own role.
-      await loadMe();
-    },
-  });
+  const confirm = (role) =>
+    confirmFirst({
+      title: t(`confirmRole.${role}`, user),
+      text: t(`roleHint.${role}`),
+      action: t("changeRole"),
+      run: async () => {
+        await call("PUT", `users/${user.id}/role`, { body: { role }, key: newKey() });
+        showNotice(t("roleSet", { role: t(`role.${role}`) }));
+        // An admin can also give up their own role.
+        await loadMe();
+      },
+    });
   const item = ([role, icon]) => role !== user.role && { icon, text: t(`role.${role}`), run: () => confirm(role) };
   showMenu(t("changeRole"), Object.entries(ROLES).map(item));
 }

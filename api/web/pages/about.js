@@ -16,23 +16,30 @@ const ADDRESS = /(https?:\/\/[!-~]*[\w/]|[\w.+-]+@[\w-]+(?:\.[\w-]+)+)/;
 /** `id` limits it to one text: `terms` or `privacy`. */
 export function About({ id }) {
   const loaded = useStore(site);
-  useEffect(() => { loadSite(); }, []);
+  useEffect(() => {
+    loadSite();
+  }, []);
   const only = { terms: "rules", privacy: "privacy" }[id];
   const sections = (only ? [only, "contact"] : SECTIONS).filter((name) => loaded?.[name]);
   return html`
     <${Subpage} title=${t("about")} parent=${only ? "/about" : "/settings"}>
       ${!loaded && html`<${ListEnd} failure=${{}} more=${loadSite} />`}
-      ${loaded && html`
+      ${
+        loaded &&
+        html`
         <div class="stack site">
           <span class="sign"><${Icon} name="logo" /></span>
           <h2>${loaded.name}</h2>
           ${loaded.description && html`<p>${loaded.description}</p>`}
           ${(only ? !loaded[only] : sections.length === 0) && html`<p class="hint">${t("noSiteTexts")}</p>`}
         </div>
-      `}
-      ${sections.map((name) => html`
+      `
+      }
+      ${sections.map(
+        (name) => html`
         <section class="sheet stack"><h2>${t(`site.${name}`)}</h2><${Prose} text=${loaded[name]} /></section>
-      `)}
+      `,
+      )}
     <//>
   `;
 }
@@ -41,16 +48,21 @@ export function About({ id }) {
 export function SiteTexts() {
   const loaded = useStore(site);
   const sections = SECTIONS.filter((name) => loaded?.[name]);
-  return sections.length > 0 && html`
+  return (
+    sections.length > 0 &&
+    html`
     <div class="folds">
-      ${sections.map((name) => html`
+      ${sections.map(
+        (name) => html`
         <details>
           <summary>${t(`site.${name}`)}<${Icon} name="down" /></summary>
           <${Prose} text=${loaded[name]} />
         </details>
-      `)}
+      `,
+      )}
     </div>
-  `;
+  `
+  );
 }
 
 function Prose({ text }) {

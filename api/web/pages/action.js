@@ -29,12 +29,15 @@ export function ActionCard({ action, title, byline, children }) {
       ${target.video_id && html`<${VideoLink} id=${target.video_id} isComment=${target.kind === "comment"} />`}
       ${reason && html`<p class="quoted"><small>${t("reason")}</small>${reason}</p>`}
       ${facts.length > 0 && html`<ul class="chips">${facts.map((fact) => html`<li>${fact}</li>`)}</ul>`}
-      ${appeal && html`
+      ${
+        appeal &&
+        html`
         <div class="appeal">
           <span class="status is-${appeal.status}">${term("appealStatus", appeal.status)}</span>
           ${appeal.text && html`<blockquote>${appeal.text}</blockquote>`}
         </div>
-      `}
+      `
+      }
       ${children}
     </li>
   `;

@@ -20,12 +20,17 @@ const LIFETIMES_DAYS = [7, 30, 90, 365];
 /** @param {Props} props */
 export function ApiTokens({ me }) {
   const tokens = useResource("me/tokens");
-  const revoke = ({ id, name }) => confirmFirst({
-    title: t("confirmRevokeToken", { name }), text: t("revokeTokenHint"), action: t("revoke"),
-    run: async () => {
-      await call("DELETE", `me/tokens/${id}`).catch((failure) => { if (!failure.isNotFound) throw failure; });
-    },
-  });
+  const revoke = ({ id, name }) =>
+    confirmFirst({
+      title: t("confirmRevokeToken", { name }),
+      text: t("revokeTokenHint"),
+      action: t("revoke"),
+      run: async () => {
+        await call("DELETE", `me/tokens/${id}`).catch((failure) => {
+          if (!failure.isNotFound) throw failure;
+        });
+      },
+    });
   const create = () => {
     modal.value = html`<${Dialog} title=${t("newToken")} isSticky><${NewToken} me=${me} /><//>`;
   };
@@ -35,11 +40,15 @@ export function ApiTokens({ me }) {
       ${site.value?.provider_only && html`<p class="hint">${t("providerTokensHint")}</p>`}
       <button class="button main" onClick=${create}><${Icon} name="plus" />${t("newToken")}</button>
       <ul class="sessions">
-        ${tokens.value?.items.map((token) => html`
+        ${tokens.value?.items.map(
+          (token) => html`
           <${Row} key=${token.id} icon="key" name=${token.name} action=${t("revoke")} onClick=${() => revoke(token)}
-            lines=${[token.scopes.map((scope) => term("scope", scope)).join(" · "),
-              token.expires_at ? t("expiresAt", { time: day(token.expires_at) }) : t("noExpiry")]} />
-        `)}
+            lines=${[
+              token.scopes.map((scope) => term("scope", scope)).join(" · "),
+              token.expires_at ? t("expiresAt", { time: day(token.expires_at) }) : t("noExpiry"),
+            ]} />
+        `,
+        )}
       </ul>
       ${!tokens.value && html`<${ListEnd} ...${tokens} />`}
     </div>
@@ -71,10 +80,12 @@ function NewToken({ me }) {
     <${Form} action=${t("createToken")} onSubmit=${create}>
       <${Field} label=${t("label")} name="name" required maxlength="100" />
       <div class="switches">
-        ${["read", "write", "upload", ...(me.role === "user" ? [] : ["moderate"])].map((scope) => html`
+        ${["read", "write", "upload", ...(me.role === "user" ? [] : ["moderate"])].map(
+          (scope) => html`
           <${Switch} label=${t(`scope.${scope}`)} hint=${t(`scopeHint.${scope}`)} isOn=${scopes.includes(scope)}
             onChange=${(isOn) => setScopes(isOn ? [...scopes, scope] : scopes.filter((it) => it !== scope))} />
-        `)}
+        `,
+        )}
       </div>
       <${Select} label=${t("tokenLifetime")} options=${lifetimes} value=${days} onChange=${setDays} />
       <${OwnPassword} />

@@ -41,13 +41,21 @@ function itemsOf({ comment, video }) {
   const method = comment.pinned ? "DELETE" : "PUT";
   const pin = () => asUser(() => call(method, `videos/${video.id}/comments/${id}/pin`, { key: newKey() }));
   const isOthers = own !== author.id;
-  const edit = () => { modal.value = html`<${EditComment} comment=${comment} video=${video} />`; };
+  const edit = () => {
+    modal.value = html`<${EditComment} comment=${comment} video=${video} />`;
+  };
   const canChange = hasFeature("everyday");
   return [
-    canChange && !comment.reply_to && isOwn(video)
-      && { icon: "pin", text: t(comment.pinned ? "unpinComment" : "pinComment"), run: pin },
+    canChange &&
+      !comment.reply_to &&
+      isOwn(video) && { icon: "pin", text: t(comment.pinned ? "unpinComment" : "pinComment"), run: pin },
     canChange && !isOthers && video.comments_enabled && { icon: "pencil", text: t("editComment"), run: edit },
-    (!isOthers || own === video.author.id) && { icon: "trash", text: t("deleteComment"), run: confirmDelete, isGrave: true },
+    (!isOthers || own === video.author.id) && {
+      icon: "trash",
+      text: t("deleteComment"),
+      run: confirmDelete,
+      isGrave: true,
+    },
     isOthers && blockItem(author),
     isOthers && { icon: "flag", text: t("report.comment"), run: () => showReport("comment", target), isGrave: true },
     isOthers && isModerator.value && { icon: "shield", text: t("moderate"), run: moderate },
@@ -57,7 +65,8 @@ function itemsOf({ comment, video }) {
 /** @param {Props} props */
 function EditComment({ comment, video }) {
   const save = async ({ text }) => {
-    const send = () => call("PATCH", `videos/${video.id}/comments/${comment.id}`, { body: { text: text.trim() }, key: newKey() });
+    const send = () =>
+      call("PATCH", `videos/${video.id}/comments/${comment.id}`, { body: { text: text.trim() }, key: newKey() });
     const edited = text.trim() !== comment.text && (await asUser(send));
     if (edited) change(comment, { text: edited.text, mentions: edited.mentions, edited_at: edited.edited_at });
     closeModal();

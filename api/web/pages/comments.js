@@ -27,7 +27,10 @@ export function Comments({ video }) {
   // The comment that is being replied to.
   const [target, setTarget] = useState(null);
   useEffect(() => onChanges(["DELETE videos/*/comments/*"], () => setTarget(null)), []);
-  useEffect(() => onChanges(["PUT videos/*/comments/*/pin"], () => panel.current?.querySelector(".scroll").scrollTo(0, 0)), []);
+  useEffect(
+    () => onChanges(["PUT videos/*/comments/*/pin"], () => panel.current?.querySelector(".scroll").scrollTo(0, 0)),
+    [],
+  );
   useEffect(() => {
     reloadVideo(video);
     const before = /** @type {HTMLElement} */ (document.activeElement);
@@ -50,13 +53,20 @@ export function Comments({ video }) {
         <button class="plain" aria-label=${t("close")} onClick=${closePanel}><${Icon} name="close" /></button>
       </header>
       <div class="scroll" tabindex="0" role="region" aria-label=${t("comments")}>
-        ${comments.isEmpty && html`
+        ${
+          comments.isEmpty &&
+          html`
           <${Empty} title=${t("noComments")} hint=${video.comments_enabled && t("noCommentsHint")} />
-        `}
+        `
+        }
         <ul class="comments">
-          ${comments.items.toSorted((one, other) => +other.pinned - +one.pinned).map((comment) => html`
+          ${comments.items
+            .toSorted((one, other) => +other.pinned - +one.pinned)
+            .map(
+              (comment) => html`
             <${Thread} key=${comment.id} comment=${comment} video=${video} onReply=${setTarget} />
-          `)}
+          `,
+            )}
         </ul>
         <${ListEnd} ...${comments} />
       </div>
@@ -72,12 +82,15 @@ function Writing({ video, target, send, onCancel }) {
   return html`
     <${Composer} key=${draft} name=${draft} label=${t(target ? "writeReply" : "writeComment")} send=${send}
       quota="comments" isFocused=${target}>
-      ${target && html`
+      ${
+        target &&
+        html`
         <p class="replying">
           <span>${t("replyingTo", { name: nameOf(target.author) })}</span>
           <button type="button" class="link" onClick=${onCancel}>${t("cancel")}</button>
         </p>
-      `}
+      `
+      }
     <//>
   `;
 }
@@ -98,15 +111,20 @@ function Thread({ comment, video, onReply }) {
     <li>
       <${Comment} comment=${comment} video=${video} onReply=${onReply} />
       <div class="replies">
-        ${shown.map((reply) => html`
+        ${shown.map(
+          (reply) => html`
           <${Comment} key=${reply.id} comment=${reply} video=${video} onReply=${onReply} />
-        `)}
+        `,
+        )}
         ${replies.failure && html`<p class="problem" role="alert">${explain(replies.failure)}</p>`}
-        ${hidden > 0 && html`
+        ${
+          hidden > 0 &&
+          html`
           <button class="unfold" disabled=${isLoading} onClick=${more}>
             ${t(shown.length ? "moreReplies" : "showReplies", { count: hidden })}
           </button>
-        `}
+        `
+        }
       </div>
     </li>
   `;
@@ -131,12 +149,15 @@ function Comment({ comment, video, onReply }) {
           <time datetime=${created_at} title=${moment(created_at)}>${ago(created_at)}</time>
           ${edited_at && html`<span class="edited" title=${moment(edited_at)}>${t("edited")}</span>`}
           ${video.comments_enabled && html`<button onClick=${() => onReply(comment)}>${t("reply")}</button>`}
-          ${useFeature("everyday") && html`
+          ${
+            useFeature("everyday") &&
+            html`
             <button class="like" aria-pressed=${liked} onClick=${() => likeComment(video, comment, !liked)}>
               <${Icon} name="heart" /><span class="off-screen">${t("likeComment", { name: nameOf(author) })}</span>
               ${like_count > 0 && ` ${short(like_count)}`}
             </button>
-          `}
+          `
+          }
         </small>
       </div>
       <button class="plain" aria-label=${t("commentActions", { name: nameOf(author) })}

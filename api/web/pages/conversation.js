@@ -42,7 +42,9 @@ export function Conversation({ peer, own }) {
   useRecords();
   // If the user does not exist, loading the messages reports it. One who blocks the viewer is known from the inbox.
   // After an outage, the request is repeated when the messages arrive.
-  useEffect(() => { if (!loaded || !user) read(`users/${peer}`).then(cacheUser, () => {}); }, [Boolean(loaded)]);
+  useEffect(() => {
+    if (!loaded || !user) read(`users/${peer}`).then(cacheUser, () => {});
+  }, [Boolean(loaded)]);
 
   const send = async (text, key) => {
     const message = await asUser(() => call("POST", path, { body: { text }, key }));
@@ -63,10 +65,16 @@ export function Conversation({ peer, own }) {
   const lastRead = messages.findLast((message) => message.sender_id === own && Number(message.id) <= readUpTo);
   // A response implies that the messages before it were read.
   const hasResponse = messages.at(-1)?.sender_id === peer;
-  const receiptOf = (message) => !hasResponse && (message === lastRead ? "seen" : message === messages.at(-1) && "sent");
+  const receiptOf = (message) =>
+    !hasResponse && (message === lastRead ? "seen" : message === messages.at(-1) && "sent");
   // A deleted message can still be reported.
-  const pickItem = (sender, kind, icon, text) => messages.some((it) => it.sender_id === sender && (kind === "report" || !it.deleted))
-    && { icon, text, run: () => setPicking(kind), isGrave: true };
+  const pickItem = (sender, kind, icon, text) =>
+    messages.some((it) => it.sender_id === sender && (kind === "report" || !it.deleted)) && {
+      icon,
+      text,
+      run: () => setPicking(kind),
+      isGrave: true,
+    };
   const items = [
     pickItem(peer, "report", "flag", t("reportAMessage")),
     canDelete && pickItem(own, "delete", "trash", t("deleteAMessage")),
@@ -79,32 +87,50 @@ export function Conversation({ peer, own }) {
         ${!loaded && !failure && html`<${Spinner} />`}
         ${loaded && messages.length === 0 && html`<p class="hello">${t("sayHello", { name })}</p>`}
         ${loaded && !list.isComplete && html`<${ListEnd} ...${list} />`}
-        ${messages.map((message, at) => html`
+        ${messages.map(
+          (message, at) => html`
           <${Message} key=${message.id} ...${message} isOwn=${message.sender_id === own} previous=${messages[at - 1]}
             receipt=${receiptOf(message)} onReport=${() => report(message)}
             onDelete=${canDelete && (() => confirmDelete(message))} />
-        `)}
+        `,
+        )}
       </div>
-      ${picking && html`
+      ${
+        picking &&
+        html`
         <p class="footnote" role="status">
           ${t(picking === "report" ? "pickMessage" : "pickOwnMessage")}
           <button class="link" onClick=${() => setPicking(null)}>${t("cancel")}</button>
         </p>
-      `}
-      ${user?.blocked && html`
+      `
+      }
+      ${
+        user?.blocked &&
+        html`
         <p class="footnote">
           ${t("youBlocked", user)}
           <button class="link" onClick=${() => attempt(() => block(user, false))}>${t("unblock")}</button>
         </p>
-      `}
-      ${!picking && !user?.blocked && isRequest && html`
+      `
+      }
+      ${
+        !picking &&
+        !user?.blocked &&
+        isRequest &&
+        html`
         <${Request} peer=${peer} user=${user} isDeclined=${folder === "declined"} onAccepted=${list.refresh} />
-      `}
-      ${!picking && !user?.blocked && !isRequest && html`
+      `
+      }
+      ${
+        !picking &&
+        !user?.blocked &&
+        !isRequest &&
+        html`
         <${Composer} name="message.${peer}" label=${t("writeMessage")} send=${send} quota="conversations">
           ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
         <//>
-      `}
+      `
+      }
     </section>
   `;
 }
@@ -118,7 +144,8 @@ function Request({ peer, user, isDeclined, onAccepted }) {
   const decide = async (isAccepted) => {
     setWaiting(true);
     await attempt(async () => {
-      if (!(await asUser(() => call(isAccepted ? "PUT" : "DELETE", `me/message-requests/${peer}`, { key: newKey() })))) return;
+      if (!(await asUser(() => call(isAccepted ? "PUT" : "DELETE", `me/message-requests/${peer}`, { key: newKey() }))))
+        return;
       if (isAccepted) return onAccepted();
       if (route.value[1] === peer) goBack("/messages/requests");
     });
@@ -148,13 +175,16 @@ function Head({ user, items }) {
       <button class="plain back" aria-label=${t("back")} onClick=${() => goBack("/messages")}>
         <${Icon} name="back" />
       </button>
-      ${user && html`
+      ${
+        user &&
+        html`
         <a href="#/user/${user.id}">
           <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
           <span><b>${nameOf(user)}</b><small>@${user.name}</small></span>
         </a>
         <button class="plain last" aria-label=${t("moreActions")} onClick=${openMenu}><${Icon} name="dots" /></button>
-      `}
+      `
+      }
     </header>
   `;
 }
@@ -169,17 +199,25 @@ function Message({ text, video, video_id, created_at, isOwn, previous, receipt, 
   return html`
     ${isAfterGap && html`<time datetime=${created_at}>${moment(created_at)}</time>`}
     <div class="line" tabindex="-1">
-      ${isOwn && !isGone && onDelete && html`
+      ${
+        isOwn &&
+        !isGone &&
+        onDelete &&
+        html`
         <button class="plain delete" aria-label=${t("deleteMessage")} onClick=${onDelete}><${Icon} name="trash" /></button>
-      `}
+      `
+      }
       <div class="parts ${isOwn ? "is-own" : ""}" title=${moment(created_at)}>
         ${video_id && html`<${SharedVideo} loaded=${video} />`}
         ${text && html`<p class="bubble ${isOwn ? "is-own" : ""}">${text}</p>`}
         ${isGone && html`<p class="bubble is-gone">${t("messageRemoved")}</p>`}
       </div>
-      ${!isOwn && html`
+      ${
+        !isOwn &&
+        html`
         <button class="plain report" aria-label=${t("report.message")} onClick=${onReport}><${Icon} name="flag" /></button>
-      `}
+      `
+      }
     </div>
     ${receipt && !isGone && html`<small class="receipt">${t(receipt)}</small>`}
   `;
@@ -220,7 +258,9 @@ function useScrolling(messages, sentCount) {
     ref.current.scrollTop = ref.current.scrollHeight - ref.current.clientHeight - distance;
   };
   useLayoutEffect(() => scrollTo(fromEnd), [messages[0]?.id]);
-  useLayoutEffect(() => { if (fromEnd <= NEAR_END_PX) scrollTo(0); }, [messages.length]);
+  useLayoutEffect(() => {
+    if (fromEnd <= NEAR_END_PX) scrollTo(0);
+  }, [messages.length]);
   useLayoutEffect(() => scrollTo(0), [sentCount]);
   return ref;
 }

@@ -21,7 +21,9 @@ const QUOTAS = ["stored_bytes", "uploads_per_day", "comments_per_day", "conversa
 export function Usage() {
   const usage = useResource("me/usage");
   const quotas = useStore(site)?.quotas ?? {};
-  useEffect(() => { loadSite(); }, []);
+  useEffect(() => {
+    loadSite();
+  }, []);
   if (!usage.value) return html`<${ListEnd} ...${usage} />`;
   // The server counts daily actions only if it limits them.
   const row = (name) => {
@@ -72,14 +74,17 @@ export function Export() {
 
 /** @param {Props} props */
 export function DeleteAccount({ me }) {
-  const confirm = ({ password }) => confirmFirst({
-    title: t("confirmDeleteAccount", me), text: t("cannotUndo"), action: t("deleteForever"),
-    run: async () => {
-      await deleteAccount(password);
-      go("/", { isReplacing: true });
-      showNotice(t("accountDeleted"));
-    },
-  });
+  const confirm = ({ password }) =>
+    confirmFirst({
+      title: t("confirmDeleteAccount", me),
+      text: t("cannotUndo"),
+      action: t("deleteForever"),
+      run: async () => {
+        await deleteAccount(password);
+        go("/", { isReplacing: true });
+        showNotice(t("accountDeleted"));
+      },
+    });
   return html`
     <${Form} action=${t("deleteAccount")} onSubmit=${confirm}>
       <div class="warning"><${Icon} name="warning" /><p><b>${t("cannotUndo")}</b></p></div>

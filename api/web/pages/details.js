@@ -12,12 +12,15 @@ import { html } from "../ui/html.js";
 export const TITLE_MAX = 100;
 const DESCRIPTION_MAX = 2_200;
 /** The languages that the app offers. The API accepts any. */
-const TAGS = `ar bg bn ca cs cy da de el en eo es et eu fa fi fil fr gl gu he hi hr hu hy id is it ja ka kk km kn ko lt lv
+const TAGS =
+  `ar bg bn ca cs cy da de el en eo es et eu fa fi fil fr gl gu he hi hr hu hy id is it ja ka kk km kn ko lt lv
   ml mr ms my nb ne nl pa pl pt ro ru sk sl sr sv sw ta te th tr uk ur uz vi yue zh zh-Hant`.split(/\s+/);
 
 /** Returns the name of a language in the app's language. */
 export function nameOfLanguage(tag) {
-  return tag === "und" ? t("captions.unknownLanguage") : new Intl.DisplayNames(language(), { type: "language" }).of(tag);
+  return tag === "und"
+    ? t("captions.unknownLanguage")
+    : new Intl.DisplayNames(language(), { type: "language" }).of(tag);
 }
 
 export function nameOfTrack(track) {
@@ -32,20 +35,30 @@ export function languageOptions(...extra) {
 }
 
 /** `values` are named as in the API. `onChange` gets an object with the changed field. */
-export function DetailFields({ values: { description = "", language = "", automatic_captions = true }, onChange, disabled }) {
+export function DetailFields({
+  values: { description = "", language = "", automatic_captions = true },
+  onChange,
+  disabled,
+}) {
   const features = useStore(site)?.features ?? [];
-  return features.includes("captions") && html`
+  return (
+    features.includes("captions") &&
+    html`
     <${Field} label=${t("description")} name="description" rows="3" maxlength=${DESCRIPTION_MAX} value=${description}
       placeholder=${t("descriptionHint")} readonly=${disabled} onInput=${({ target }) => onChange({ description: target.value })} />
     <${Select} label=${t("spokenLanguage")} value=${language} disabled=${disabled}
       options=${[["", t("languageUnset")], ...languageOptions(language)]} onChange=${(language) => onChange({ language })} />
-    ${features.includes("automatic_captions") && html`
+    ${
+      features.includes("automatic_captions") &&
+      html`
       <div class="switches">
         <${Switch} label=${t("captions.allowAutomatic")} hint=${t("captions.allowAutomaticHint")} isOn=${automatic_captions}
           disabled=${disabled} onChange=${(automatic_captions) => onChange({ automatic_captions })} />
       </div>
-    `}
-  `;
+    `
+    }
+  `
+  );
 }
 
 /** @param {Props} props */
@@ -55,9 +68,13 @@ export function CaptionChoice({ video }) {
   return html`
     <${Dialog} title=${t("captions")} isSheet>
       <${Select} label=${t("captions.show")} options=${modes} value=${useStore(showCaptions) ?? ""}
-        onChange=${(mode) => { showCaptions.value = mode || null; }} />
+        onChange=${(mode) => {
+          showCaptions.value = mode || null;
+        }} />
       <${Select} label=${t("language")} options=${video.captions.map((it) => [it.language, nameOfTrack(it)])}
-        value=${trackOf(video)?.language} onChange=${(tag) => { captionLanguage.value = tag; }} />
+        value=${trackOf(video)?.language} onChange=${(tag) => {
+          captionLanguage.value = tag;
+        }} />
     <//>
   `;
 }
@@ -65,7 +82,10 @@ export function CaptionChoice({ video }) {
 /** The whole text of a track, for moderators. It loads when it is opened. */
 export function Transcript({ track }) {
   const [text, setText] = useState(null);
-  const load = () => loadCues(track).then((cues) => cues.map((it) => it.text).join(" "), explain).then(setText);
+  const load = () =>
+    loadCues(track)
+      .then((cues) => cues.map((it) => it.text).join(" "), explain)
+      .then(setText);
   return html`
     <details onToggle=${load}>
       <summary>${t("captions")}: ${nameOfTrack(track)}</summary>

@@ -25,7 +25,9 @@ const NEW_CUE_S = 2;
 export function EditCaptions({ id }) {
   const loaded = useResource(`videos/${id}`);
   const [video, setVideo] = useState(null);
-  useEffect(() => { if (loaded.value) setVideo(cacheVideo(loaded.value)); }, [loaded.value]);
+  useEffect(() => {
+    if (loaded.value) setVideo(cacheVideo(loaded.value));
+  }, [loaded.value]);
   useStore(account);
   const isGone = loaded.failure?.isNotFound || (video && !isOwn(video));
   return html`
@@ -38,7 +40,9 @@ export function EditCaptions({ id }) {
 /** @param {Props} props */
 function Tracks({ video }) {
   useRecords();
-  const [language, setLanguage] = useState(video.captions[0]?.language ?? (video.language || appLanguage().split("-")[0]));
+  const [language, setLanguage] = useState(
+    video.captions[0]?.language ?? (video.language || appLanguage().split("-")[0]),
+  );
   const track = video.captions.find((it) => it.language === language);
   const existing = video.captions.map((it) => [it.language, `${nameOfTrack(it)} ✓`]);
   const others = languageOptions(language).filter(([tag]) => !existing.some((it) => it[0] === tag));
@@ -57,7 +61,9 @@ function Editor({ video, language, track }) {
   const [cues, setCues] = useState(readStored(draft) ?? (track ? null : []));
   const [failure, setFailure] = useState(null);
   const [element, setElement] = useState(null);
-  useEffect(() => { if (!cues) loadCues(track).then(setCues, setFailure); }, []);
+  useEffect(() => {
+    if (!cues) loadCues(track).then(setCues, setFailure);
+  }, []);
   const edit = (cues) => {
     keep(draft, cues);
     setCues(cues);
@@ -75,13 +81,17 @@ function Editor({ video, language, track }) {
     if (file) await send("PUT", file).catch(setFailure);
   };
   const add = () => {
-    const start = Math.round(Math.max(element.currentTime, element.currentTime ? 0 : cues.at(-1)?.end ?? 0) * 10) / 10;
+    const start =
+      Math.round(Math.max(element.currentTime, element.currentTime ? 0 : (cues.at(-1)?.end ?? 0)) * 10) / 10;
     edit([...cues, { start, end: start + NEW_CUE_S, text: "" }].sort((one, other) => one.start - other.start));
   };
-  const remove = () => confirmFirst({
-    title: t("captions.confirmRemove", { name: nameOfLanguage(language) }), text: "",
-    action: t("remove"), run: () => send("DELETE"),
-  });
+  const remove = () =>
+    confirmFirst({
+      title: t("captions.confirmRemove", { name: nameOfLanguage(language) }),
+      text: "",
+      action: t("remove"),
+      run: () => send("DELETE"),
+    });
   const save = () => (cues.length > 0 ? send("PUT", new Blob([vttOf(cues)])) : remove());
   return html`
     <div class="cue-preview">
@@ -93,24 +103,35 @@ function Editor({ video, language, track }) {
       <label class="button small">
         <input type="file" class="off-screen" onChange=${upload} /><${Icon} name="plus" />${t("captions.upload")}
       </label>
-      ${track && html`
+      ${
+        track &&
+        html`
         <a class="button small" href=${reachable(track.url)} download="${video.id}.${language}.vtt" target="_blank" rel="noopener">
           ${t("download")}
         </a>
         <button class="button small" onClick=${remove}>${t("remove")}</button>
-      `}
+      `
+      }
     </div>
     ${failure && html`<p class="problem" role="alert">${explainFile(failure)}</p>`}
-    ${!cues ? !failure && html`<${Spinner} />` : html`
+    ${
+      !cues
+        ? !failure && html`<${Spinner} />`
+        : html`
       ${cues.length === 0 && html`<p class="hint">${t("captions.none")}</p>`}
       <${Form} action=${t("save")} onSubmit=${() => (cues.length > 0 || track) && save()}>
-        ${cues.map((cue, at) => html`
-          <${CueFields} cue=${cue} number=${at + 1} language=${language} onFocus=${() => { element.currentTime = cue.start + 0.01; }}
+        ${cues.map(
+          (cue, at) => html`
+          <${CueFields} cue=${cue} number=${at + 1} language=${language} onFocus=${() => {
+            element.currentTime = cue.start + 0.01;
+          }}
             onChange=${(...changed) => edit(cues.toSpliced(at, 1, ...changed))} />
-        `)}
+        `,
+        )}
         <button type="button" class="button" onClick=${add}><${Icon} name="plus" />${t("captions.addLine")}</button>
       <//>
-    `}
+    `
+    }
   `;
 }
 
@@ -139,6 +160,10 @@ function explainFile(failure) {
 function vttOf(cues) {
   const time = (seconds) => new Date(Math.round(seconds * 1_000)).toISOString().slice(11, 23);
   // An empty line would end the cue.
-  const escaped = (text) => text.trim().replace(/\n+/g, "\n").replace(/[&<>]/g, (it) => `&#${it.charCodeAt(0)};`);
+  const escaped = (text) =>
+    text
+      .trim()
+      .replace(/\n+/g, "\n")
+      .replace(/[&<>]/g, (it) => `&#${it.charCodeAt(0)};`);
   return `WEBVTT\n\n${cues.map((it) => `${time(it.start)} --> ${time(it.end)}\n${escaped(it.text)}\n`).join("\n")}`;
 }

@@ -33,7 +33,9 @@ export function EditProfile({ me }) {
   };
   return html`
     <${Form} action=${t("save")} onSubmit=${save}>
-      <${Avatar} me=${me} onChange=${(avatar) => { chosen.current = avatar; }} />
+      <${Avatar} me=${me} onChange=${(avatar) => {
+        chosen.current = avatar;
+      }} />
       <${Field} label=${t("displayName")} name="display_name" maxlength=${DISPLAY_NAME_MAX} autocomplete="nickname"
         defaultValue=${me.display_name} placeholder=${me.name} hint=${t("displayNameHint", { name: me.name })} />
       <${Field} label=${t("bio")} name="bio" rows="4" maxlength=${BIO_MAX} defaultValue=${me.bio}
@@ -68,9 +70,13 @@ function Avatar({ me, onChange }) {
     <div class="portrait-editor">
       ${!avatar && html`<img class="avatar" src=${reachable(me.avatar_url)} alt="" />`}
       ${avatar?.canvas && html`<${Preview} canvas=${avatar.canvas} />`}
-      ${avatar && !avatar.canvas && html`
+      ${
+        avatar &&
+        !avatar.canvas &&
+        html`
         <small class="avatar">${t(avatar === REMOVED ? "defaultPhoto" : "noPhotoPreview")}</small>
-      `}
+      `
+      }
       <div class="buttons">
         <label class="button">
           <input type="file" accept="image/*" class="off-screen" onChange=${choose} />${t("choosePhoto")}

@@ -42,11 +42,14 @@ function Tile({ video, to, hasTitle }) {
           ${audience && html`<i role="img" aria-label=${t(`badge.${video.audience}`)}><${Icon} name=${audience} /></i>`}
         </span>
       </a>
-      ${hasTitle && html`
+      ${
+        hasTitle &&
+        html`
         <p aria-hidden="true">${video.title}</p>
         ${video.spoken && html`<q lang=${video.spoken.language}><b>${clock(video.spoken.start_ms)}</b> ${video.spoken.text}</q>`}
         <small><img class="avatar" src=${reachable(video.author.avatar_url)} alt="" /><b>${nameOf(video.author)}</b></small>
-      `}
+      `
+      }
     </li>
   `;
 }

@@ -27,7 +27,9 @@ export function SignUp() {
     const next = isForAdmin() ? "/admin" : "/";
     if (await isLoggedIn()) go(next, { isReplacing: true });
   };
-  useEffect(() => { start(); }, []);
+  useEffect(() => {
+    start();
+  }, []);
   return html`
     <div class="page empty">
       <span class="sign"><${Icon} name="logo" /></span>
@@ -40,7 +42,9 @@ export function SignUp() {
 export function Login() {
   const [isNew, setNew] = useState(route.value[0] === "signup");
   const { registration, rules, provider_only, oidc_provider: provider } = useStore(site) ?? {};
-  useEffect(() => { if (isNew || provider) loadSite(); }, [isNew]);
+  useEffect(() => {
+    if (isNew || provider) loadSite();
+  }, [isNew]);
   const [codes, setCodes] = useState(null);
   const [ended] = useState(endedName.value);
   const close = () => loginRequest.value?.();
@@ -49,7 +53,8 @@ export function Login() {
     close();
   };
   const { logIn, secondStep } = usePasswordLogin(adopt);
-  if (secondStep) return html`<${Dialog} title=${t("secondStep")} icon="shield" onClose=${close} isSticky key="code">${secondStep}<//>`;
+  if (secondStep)
+    return html`<${Dialog} title=${t("secondStep")} icon="shield" onClose=${close} isSticky key="code">${secondStep}<//>`;
   if (codes) {
     return html`
       <${Dialog} title=${t("saveCodes")} icon="key" onClose=${close} isSticky key="codes">
@@ -70,9 +75,13 @@ export function Login() {
       ${ended && !isNew && html`<p class="hint">${t("sessionEnded")}</p>`}
       <${NameField} defaultValue=${ended} autofocus />
       <${PasswordField} isNew=${isNew} />
-      ${isNew && registration === "invite" && html`
+      ${
+        isNew &&
+        registration === "invite" &&
+        html`
         <${InviteField} defaultValue=${new URLSearchParams(query.value).get("invite")} />
-      `}
+      `
+      }
       ${isNew && html`<${SiteTexts} />`}
       ${isNew && rules && html`<small class="other">${t("agreeToRules")}</small>`}
       ${!isNew && html`<a class="link forgot" href="#/reset-password" onClick=${close}>${t("forgotPassword")}</a>`}
@@ -110,11 +119,16 @@ export function ConfirmLogin() {
   const end = (isConfirmed) => confirmationRequest.value?.(isConfirmed);
   const adopt = (session) => confirmSession(session).then(() => end(true));
   const { logIn, secondStep } = usePasswordLogin(adopt);
-  const methods = me && html`
+  const methods =
+    me &&
+    html`
     <p class="hint">${t("confirmLoginHint")}</p>
-    ${me.has_password && html`
+    ${
+      me.has_password &&
+      html`
       <${Form} action=${t("confirm")} onSubmit=${({ password }) => logIn(me.name, password)}><${PasswordField} /><//>
-    `}
+    `
+    }
     ${me.passkey_count > 0 && (me.has_password || !site.value?.provider_only) && html`<${PasskeyButton} onSession=${adopt} />`}
     ${me.identity_issuer && html`<${ProviderButton} purpose="confirm" />`}
   `;
@@ -142,20 +156,27 @@ export function InviteField({ defaultValue }) {
 /** `secondStep` is the form that must follow `logIn`, if any. */
 function usePasswordLogin(onSession) {
   const [pending, setPending] = useState(null);
-  const logIn = (name, password) => createSession(name, password).then(onSession, (failure) => {
-    if (failure.code !== SECOND_FACTOR_REQUIRED) throw failure;
-    setPending({ logIn: (code) => createSession(name, password, code) });
-  });
+  const logIn = (name, password) =>
+    createSession(name, password).then(onSession, (failure) => {
+      if (failure.code !== SECOND_FACTOR_REQUIRED) throw failure;
+      setPending({ logIn: (code) => createSession(name, password, code) });
+    });
   return { logIn, secondStep: pending && html`<${SecondFactor} ...${pending} onSession=${onSession} />` };
 }
 
 function PasskeyButton({ onSession }) {
-  return canUsePasskeys && html`<${Form} action=${t("usePasskey")} isSecondary onSubmit=${() => logInWithPasskey().then(onSession)} />`;
+  return (
+    canUsePasskeys &&
+    html`<${Form} action=${t("usePasskey")} isSecondary onSubmit=${() => logInWithPasskey().then(onSession)} />`
+  );
 }
 
 function ProviderButton({ purpose, isMain }) {
   const provider = useStore(site)?.oidc_provider;
-  return provider && html`<${Form} action=${t("continueWith", { provider })} isSecondary=${!isMain} onSubmit=${() => visitProvider(purpose)} />`;
+  return (
+    provider &&
+    html`<${Form} action=${t("continueWith", { provider })} isSecondary=${!isMain} onSubmit=${() => visitProvider(purpose)} />`
+  );
 }
 
 /** People also paste the whole link of an invitation. */

@@ -45,40 +45,57 @@ export function LoginMethods({ me }) {
     };
     modal.value = html`<${Dialog} title=${t(title)} isSticky><${Steps} onDone=${done} /><//>`;
   };
-  const remove = (path, name) => () => confirmFirst({
-    title: t("confirmRemoveMethod", { name }), text: t("removeMethodHint"), action: t("remove"),
-    run: () => call("DELETE", path).then(reload),
-  });
+  const remove = (path, name) => () =>
+    confirmFirst({
+      title: t("confirmRemoveMethod", { name }),
+      text: t("removeMethodHint"),
+      action: t("remove"),
+      run: () => call("DELETE", path).then(reload),
+    });
   const app = t("authenticatorApp");
   const identity = provider ?? me.identity_issuer;
   return html`
     <div class="stack">
       <p class="hint">${t(provider_only ? "providerMethodsHint" : "methodsHint", { provider })}</p>
       ${me.needs_second_factor && html`<p class="note"><${Icon} name="shield" />${t("error2041")}</p>`}
-      ${(me.has_totp || me.passkey_count > 0) && me.recovery_code_count === 0 && html`
+      ${
+        (me.has_totp || me.passkey_count > 0) &&
+        me.recovery_code_count === 0 &&
+        html`
         <div class="warning">
           <${Icon} name="warning" /><p>${t("needCodes")}<a href="#/settings/recovery-codes">${t("newCodes")}</a></p>
         </div>
-      `}
-      ${me.totp_exposed && html`
+      `
+      }
+      ${
+        me.totp_exposed &&
+        html`
         <div class="warning"><${Icon} name="warning" /><p>${t("totpExposed")}</p></div>
         <button class="button main" onClick=${add(NewTotp, "authenticatorApp")}>${t("replaceTotp")}</button>
-      `}
+      `
+      }
       <ul class="sessions">
-        ${passkeys.value?.items.map(({ id, name, domain, created_at, last_used_at }) => html`
+        ${passkeys.value?.items.map(
+          ({ id, name, domain, created_at, last_used_at }) => html`
           <${Row} key=${id} icon="key" name=${name} action=${t("remove")} onClick=${remove(`me/passkeys/${id}`, name)}
-            lines=${[t("passkeyFor", { domain }),
-              last_used_at ? t("lastUsed", { time: moment(last_used_at) }) : t("addedAt", { time: day(created_at) })]} />
-        `)}
+            lines=${[
+              t("passkeyFor", { domain }),
+              last_used_at ? t("lastUsed", { time: moment(last_used_at) }) : t("addedAt", { time: day(created_at) }),
+            ]} />
+        `,
+        )}
         <${Row} icon="plus" name=${t("passkey")} lines=${[t(canUsePasskeys ? "passkeyHint" : "error2030")]}
           action=${canUsePasskeys && t("add")} onClick=${add(NewPasskey, "addPasskey")} />
         <${Row} icon="phone" name=${app} lines=${[t(me.has_totp ? "totpOn" : "totpHint")]}
           action=${t(me.has_totp ? "remove" : "add")} onClick=${me.has_totp ? remove("me/totp", app) : add(NewTotp, "authenticatorApp")} />
-        ${identity && html`
+        ${
+          identity &&
+          html`
           <${Row} icon="globe" name=${identity} lines=${[t(me.identity_issuer ? "identityLinked" : "identityHint")]}
             action=${me.identity_issuer ? !provider_only && t("remove") : t("link")}
             onClick=${me.identity_issuer ? remove("me/identity", identity) : () => attempt(() => visitProvider("link"))} />
-        `}
+        `
+        }
       </ul>
       ${!passkeys.value && html`<${ListEnd} ...${passkeys} />`}
     </div>
@@ -112,9 +129,12 @@ function NewTotp({ onDone }) {
   const begin = (password) => call("POST", "me/totp", { body: { password }, ...SLOW }).then(setEnrolment);
   if (!enrolment) return html`<${Confirmation} onSubmit=${begin} />`;
   const { secret, uri, qr_code: rows } = enrolment;
-  const path = rows.flatMap((row, y) => [...row.matchAll(/1+/g)].map((run) => `M${run.index} ${y}h${run[0].length}v1H${run.index}z`));
+  const path = rows.flatMap((row, y) =>
+    [...row.matchAll(/1+/g)].map((run) => `M${run.index} ${y}h${run[0].length}v1H${run.index}z`),
+  );
   const side = rows.length + 2 * MARGIN;
-  const activate = ({ code }) => call("PUT", "me/totp", { body: { code }, ...SLOW }).then((added) => onDone("totpAdded", added ?? {}));
+  const activate = ({ code }) =>
+    call("PUT", "me/totp", { body: { code }, ...SLOW }).then((added) => onDone("totpAdded", added ?? {}));
   return html`
     <${Form} action=${t("turnOn")} onSubmit=${activate}>
       <p class="hint">${t("scanHint")}</p>

@@ -52,20 +52,31 @@ function Frame({ current, isActivity, pane }) {
 function Notices({ isActivity, isRequests }) {
   const { requests, decisions, unseen } = useStore(notices);
   const { notifications, requests: count } = useStore(unread);
-  useEffect(() => { refreshNotices(); }, []);
+  useEffect(() => {
+    refreshNotices();
+  }, []);
   return html`
     <ul class="sheet menu">
       <${LinkRow} to="inbox" icon="bell" text=${t("activity")} count=${notifications} isCurrent=${isActivity} />
-      ${useFeature("everyday") && html`
+      ${
+        useFeature("everyday") &&
+        html`
         <${LinkRow} to="messages/requests" icon="mail" text=${t("folder.requests")} value=${count > 0 && short(count)}
           isCurrent=${isRequests} />
-      `}
-      ${requests > 0 && html`
+      `
+      }
+      ${
+        requests > 0 &&
+        html`
         <${LinkRow} to="settings/follow-requests" icon="people" text=${t("followRequests")} count=${requests} />
-      `}
-      ${decisions.length > 0 && html`
+      `
+      }
+      ${
+        decisions.length > 0 &&
+        html`
         <${LinkRow} to="settings/status" icon="shield" text=${t("accountStatus")} count=${unseen} />
-      `}
+      `
+      }
     </ul>
   `;
 }

@@ -10,7 +10,6 @@ import { attempt } from "../ui/menu.js";
 
 const CHARACTERS_MAX = 50;
 
-
 export function MutedWords() {
   const loaded = useResource("me/feed-preferences");
   if (!loaded.value) return html`<${ListEnd} ...${loaded} />`;
@@ -40,12 +39,14 @@ export function MutedWords() {
     <//>
     ${words.length === 0 && html`<${Empty} icon="hash" title=${t("mutedWords.none")} />`}
     <ul class="chips words">
-      ${words.map((word) => html`
+      ${words.map(
+        (word) => html`
         <li key=${word}>
           ${word}
           <button class="plain" aria-label="${t("unmute")} ${word}" onClick=${() => remove(word)}><${Icon} name="close" /></button>
         </li>
-      `)}
+      `,
+      )}
     </ul>
   `;
 }

@@ -22,8 +22,15 @@ import { Preferences } from "../ui/preferences.js";
 
 /** The icon of each kind. Kinds that only a newer release knows are not shown. */
 const KINDS = {
-  like: "heart", comment: "comment", reply: "comment", mention: "at", follow: "person", follow_request: "person",
-  upload: "film", moderation: "shield", alert: "warning",
+  like: "heart",
+  comment: "comment",
+  reply: "comment",
+  mention: "at",
+  follow: "person",
+  follow_request: "person",
+  upload: "film",
+  moderation: "shield",
+  alert: "warning",
 };
 const PREFERENCES = ["likes", "comments", "replies", "mentions", "follows", "uploads"];
 
@@ -48,7 +55,13 @@ function List() {
   const list = usePages("notifications", {
     keep: kept,
     growsAfter: ["notification", "PUT notifications/read"],
-    staleAfter: ["fewer_notifications", "* users/*/block", "* users/*/mute", "DELETE videos/*", "* me/follow-requests/*"],
+    staleAfter: [
+      "fewer_notifications",
+      "* users/*/block",
+      "* users/*/mute",
+      "DELETE videos/*",
+      "* me/follow-requests/*",
+    ],
   });
   // Those that were unread during this visit stay highlighted.
   const fresh = useRef(new Set()).current;
@@ -64,9 +77,13 @@ function List() {
   if (list.isEmpty) return html`<${Empty} icon="bell" title=${t("noActivity")} hint=${t("noActivityHint")} />`;
   return html`
     <ul class="rows">
-      ${list.items.filter((item) => KINDS[item.kind]).map((item) => html`
+      ${list.items
+        .filter((item) => KINDS[item.kind])
+        .map(
+          (item) => html`
         <${Row} key=${item.id} item=${item} isFresh=${fresh.has(item.id)} />
-      `)}
+      `,
+        )}
     </ul>
     <${ListEnd} ...${list} />
   `;
@@ -88,19 +105,24 @@ function Row({ item, isFresh }) {
     <li class=${isFresh ? "is-fresh" : ""}>
       <a href="#${route}" onClick=${comment && video ? openComments : undefined}>
         <div class="actor">
-          ${actor
-            ? html`<img class="avatar" src=${reachable(actor.avatar_url)} alt="" />
+          ${
+            actor
+              ? html`<img class="avatar" src=${reachable(actor.avatar_url)} alt="" />
               <i class="is-${kind}"><${Icon} name=${KINDS[kind]} /></i>`
-            : html`<div class="avatar symbol"><${Icon} name=${KINDS[kind]} /></div>`}
+              : html`<div class="avatar symbol"><${Icon} name=${KINDS[kind]} /></div>`
+          }
         </div>
         <span>
           <p>${isFresh && html`<span class="off-screen">${t("newActivity")}</span>`}<${Sentence} ...${item} /></p>
           ${comment?.text && html`<q>${comment.text}</q>`}
           <small><time datetime=${created_at}>${ago(created_at)}</time></small>
         </span>
-        ${video && html`
+        ${
+          video &&
+          html`
           <div class="thumbnail ${isVeiled(video) ? "is-veiled" : ""}"><${Cover} video=${video} alt=${video.title} /></div>
-        `}
+        `
+        }
       </a>
       ${kind === "follow" && actor && item.actor_count === 1 && html`<${FollowButton} user=${actor} />`}
     </li>
@@ -115,7 +137,12 @@ function Sentence({ kind, action_kind, role, alert, actor, actor_count, video })
   if (alert) return term("pushed", alert);
   if (kind === "upload") return t(video?.status === "failed" ? "notified.failed" : "notified.upload");
   if (kind === "moderation") {
-    const names = [`pushed.role.${role}`, `pushed.decision.${action_kind}`, `told.${action_kind}`, "notified.moderation"];
+    const names = [
+      `pushed.role.${role}`,
+      `pushed.decision.${action_kind}`,
+      `told.${action_kind}`,
+      "notified.moderation",
+    ];
     return t(names.find((name) => name in locale.value.texts));
   }
   const count = actor_count - 1;
@@ -139,16 +166,21 @@ export function NotificationSettings() {
   const change = async (isOn) => {
     setWanted(isOn);
     // The browser's own errors have no status.
-    await setPush(isOn).catch((failure) => showNotice(failure.status === undefined ? t("pushFailed") : explain(failure)));
+    await setPush(isOn).catch((failure) =>
+      showNotice(failure.status === undefined ? t("pushFailed") : explain(failure)),
+    );
     setWanted(null);
   };
   return html`
-    ${useStore(site)?.push_public_key && html`
+    ${
+      useStore(site)?.push_public_key &&
+      html`
       <div class="sheet">
         <${Switch} label=${t("push")} hint=${t(obstacle ?? "pushHint")} isOn=${wanted ?? (isOn && !obstacle)}
           disabled=${Boolean(obstacle) || wanted !== null} onChange=${change} />
       </div>
-    `}
+    `
+    }
     <${Preferences} path="me/notification-preferences" names=${PREFERENCES} />
   `;
 }

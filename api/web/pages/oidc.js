@@ -40,15 +40,21 @@ export function ProviderReturn() {
     rename("/oidc");
     if (!visit || !code) throw new Failure({ code: visit ? PROVIDER_REJECTED : CHALLENGE_EXPIRED });
     const body = { ceremony: visit.ceremony, code, state };
-    const { ticket, linked, suggested_name } = await request("POST", "v1/oidc/tickets", { body, ...SLOW }).catch((failure) => {
-      // The next attempt lets the person choose another identity.
-      if (failure.code === NOT_MEMBER) needsReauthentication.value = true;
-      throw failure;
-    });
-    if (visit.purpose === "link" && account.value) return setContent(html`<${Link} ticket=${ticket} onDone=${leave} />`);
+    const { ticket, linked, suggested_name } = await request("POST", "v1/oidc/tickets", { body, ...SLOW }).catch(
+      (failure) => {
+        // The next attempt lets the person choose another identity.
+        if (failure.code === NOT_MEMBER) needsReauthentication.value = true;
+        throw failure;
+      },
+    );
+    if (visit.purpose === "link" && account.value)
+      return setContent(html`<${Link} ticket=${ticket} onDone=${leave} />`);
     if (!linked && visit.purpose === "confirm") throw new Failure({ code: IDENTITY_UNKNOWN });
     const invite = new URLSearchParams(visit.route.split("?")[1]).get("invite");
-    if (!linked) return setContent(html`<${NewAccount} ticket=${ticket} name=${suggested_name} invite=${invite} onDone=${leave} />`);
+    if (!linked)
+      return setContent(
+        html`<${NewAccount} ticket=${ticket} name=${suggested_name} invite=${invite} onDone=${leave} />`,
+      );
     const logIn = (code) => request("POST", "v1/oidc/sessions", { body: { ticket, code }, ...SLOW });
     await logIn().then(adopt, (failure) => {
       if (failure.code !== SECOND_FACTOR_REQUIRED) throw failure;
@@ -56,10 +62,12 @@ export function ProviderReturn() {
     });
   };
   useEffect(() => {
-    run().catch((failure) => setContent(html`
+    run().catch((failure) =>
+      setContent(html`
       <p class="problem" role="alert">${explain(failure)}${visit && /^\w{1,40}$/.test(error ?? "") && ` (${error})`}</p>
       <button class="button" onClick=${leave}>${t("back")}</button>
-    `));
+    `),
+    );
   }, []);
   return html`
     <div class="page narrow">
@@ -73,7 +81,8 @@ function NewAccount({ ticket, name, invite, onDone }) {
   const [created, setCreated] = useState(null);
   if (created) return html`<${Codes} name=${created.user.name} codes=${created.recovery_codes} onDone=${onDone} />`;
   const hint = html`<small class="other">${t(provider_only ? "askToLink" : "linkInstead")}</small>`;
-  if (registration === "closed") return html`<p class="note"><${Icon} name="lock" />${t("registrationClosed")}</p>${hint}`;
+  if (registration === "closed")
+    return html`<p class="note"><${Icon} name="lock" />${t("registrationClosed")}</p>${hint}`;
   const create = async ({ name, invite }) => {
     const body = { ticket, name: name.trim(), invite: invite && codeOf(invite) };
     const session = await request("POST", "v1/oidc/users", { body, ...SLOW });
@@ -96,7 +105,10 @@ function NewAccount({ ticket, name, invite, onDone }) {
 function Link({ ticket, onDone }) {
   const { me } = useMe();
   const link = ({ password }) => call("PUT", "me/identity", { body: { ticket, password }, ...SLOW }).then(onDone);
-  return me && html`
+  return (
+    me &&
+    html`
     <${Form} action=${t("link")} onSubmit=${link}><p class="hint">${t("linkHint", me)}</p><${OwnPassword} /><//>
-  `;
+  `
+  );
 }

@@ -25,17 +25,23 @@ export function People({ user, kind }) {
     <${Subpage} title=${title} parent="/user/${user.id}">
       ${people.isEmpty && html`<${Empty} title=${t("noPeople")} />`}
       <ul class="rows flush">
-        ${people.items.map((person) => html`
+        ${people.items.map(
+          (person) => html`
           <${PersonRow} key=${person.id} user=${person}
             detail="${short(person.follower_count)} ${t("followers", { count: person.follower_count })}">
             ${own !== person.id && html`<${FollowButton} user=${person} />`}
-            ${own === user.id && kind === "followers" && html`
+            ${
+              own === user.id &&
+              kind === "followers" &&
+              html`
               <button class="plain" aria-label="${t("remove")} @${person.name}" onClick=${() => confirmRemoveFollower(person)}>
                 <${Icon} name="close" />
               </button>
-            `}
+            `
+            }
           <//>
-        `)}
+        `,
+        )}
       </ul>
       <${ListEnd} ...${people} />
     <//>

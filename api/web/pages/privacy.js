@@ -31,10 +31,12 @@ export function Privacy({ me }) {
   const privacy = { ...me.privacy, ...unsaved };
   const save = (body) => {
     setUnsaved((unsaved) => ({ ...unsaved, ...body }));
-    const request = attempt(() => inOrder("me/privacy", async () => {
-      const saved = await call("PATCH", "me/privacy", { body, key: newKey() });
-      cacheMe({ ...me, ...latest.value, private: saved.private, privacy: saved });
-    }));
+    const request = attempt(() =>
+      inOrder("me/privacy", async () => {
+        const saved = await call("PATCH", "me/privacy", { body, key: newKey() });
+        cacheMe({ ...me, ...latest.value, private: saved.private, privacy: saved });
+      }),
+    );
     saving = request;
     return request.then(() => saving === request && setUnsaved({}));
   };
@@ -47,7 +49,9 @@ export function Privacy({ me }) {
   };
   const limitReach = (isOn) => {
     setUnsaved((unsaved) => ({ ...unsaved, reach: isOn }));
-    const request = attempt(() => inOrder("me/privacy", () => call(isOn ? "PUT" : "DELETE", "me/reach-limit", { key: newKey() }).then(loadMe)));
+    const request = attempt(() =>
+      inOrder("me/privacy", () => call(isOn ? "PUT" : "DELETE", "me/reach-limit", { key: newKey() }).then(loadMe)),
+    );
     saving = request;
     request.then(() => saving === request && setUnsaved({}));
   };
@@ -76,17 +80,22 @@ export function Privacy({ me }) {
 }
 
 export function FollowRequests() {
-  const people = usePages("me/follow-requests", { keep: cacheUser, removes: { "* me/follow-requests/*": isSame, "PUT users/*/block": isSame }, staleAfter: ["notification"] });
-  const response = (user, isAccepted) => attempt(async () => {
-    try {
-      await call(isAccepted ? "PUT" : "DELETE", `me/follow-requests/${user.id}`, { key: newKey() });
-      change(user, { follows_you: isAccepted });
-      showNotice(t(isAccepted ? "requestAccepted" : "requestDeclined", user));
-    } catch (failure) {
-      if (!failure.isNotFound) throw failure;
-      showNotice(t("requestWithdrawn"));
-    }
+  const people = usePages("me/follow-requests", {
+    keep: cacheUser,
+    removes: { "* me/follow-requests/*": isSame, "PUT users/*/block": isSame },
+    staleAfter: ["notification"],
   });
+  const response = (user, isAccepted) =>
+    attempt(async () => {
+      try {
+        await call(isAccepted ? "PUT" : "DELETE", `me/follow-requests/${user.id}`, { key: newKey() });
+        change(user, { follows_you: isAccepted });
+        showNotice(t(isAccepted ? "requestAccepted" : "requestDeclined", user));
+      } catch (failure) {
+        if (!failure.isNotFound) throw failure;
+        showNotice(t("requestWithdrawn"));
+      }
+    });
   const buttons = (user) => html`
     <button class="button main small" aria-label="${t("accept")} @${user.name}" onClick=${() => response(user, true)}>
       ${t("accept")}
@@ -101,7 +110,11 @@ export function FollowRequests() {
 }
 
 export function Blocked() {
-  const people = usePages("me/blocks", { keep: cacheUser, removes: { "DELETE users/*/block": isSame }, staleAfter: ["PUT users/*/block"] });
+  const people = usePages("me/blocks", {
+    keep: cacheUser,
+    removes: { "DELETE users/*/block": isSame },
+    staleAfter: ["PUT users/*/block"],
+  });
   const buttons = (user) => undoButton("unblock", user, () => block(user, false));
   return html`
     <${Accounts} people=${people} icon="ban" empty=${t("noBlocks")} hint=${t("blocksHint")} buttons=${buttons} />
@@ -109,7 +122,11 @@ export function Blocked() {
 }
 
 export function Muted() {
-  const people = usePages("me/mutes", { keep: cacheUser, removes: { "DELETE users/*/mute": isSame }, staleAfter: ["PUT users/*/mute"] });
+  const people = usePages("me/mutes", {
+    keep: cacheUser,
+    removes: { "DELETE users/*/mute": isSame },
+    staleAfter: ["PUT users/*/mute"],
+  });
   const buttons = (user) => undoButton("unmute", user, () => mute(user, false));
   return html`
     <${Accounts} people=${people} icon="soundOff" empty=${t("noMutes")} hint=${t("mutesHint")} buttons=${buttons} />

@@ -15,7 +15,6 @@ import { showNotice } from "../ui/notice.js";
 
 const RELOAD_MS = 1_500;
 
-
 /** Reloads a video while its progress is on the screen. The event stream reports only the outcome. */
 export function useProcessing(video) {
   useRecords();
@@ -67,7 +66,9 @@ export function CoverChooser({ video }) {
     <${Form} action=${t("useAsCover")} onSubmit=${save} isSecondary>
       <div class="preview"><video ref=${preview} src=${reachable(video.play_url)} muted playsinline></video></div>
       <input type="range" name="time_ms" max=${video.duration_ms} step="50" defaultValue="0"
-        aria-label=${t("coverFrame")} onInput=${(event) => { preview.current.currentTime = event.target.value / 1000; }} />
+        aria-label=${t("coverFrame")} onInput=${(event) => {
+          preview.current.currentTime = event.target.value / 1000;
+        }} />
     <//>
   `;
 }

@@ -24,12 +24,22 @@ import { share } from "../ui/share.js";
 
 const BIO_LINES_MAX = 6;
 /** The tabs that only the profile's owner has, and their icons. */
-const OWN_TABS = new Map([["reposts", "repost"], ["bookmarks", "lock"]]);
+const OWN_TABS = new Map([
+  ["reposts", "repost"],
+  ["bookmarks", "lock"],
+]);
 
 /** @param {Props} props */
 export function Profile({ id, tab = "video" }) {
   const own = useStore(account)?.id;
-  const staleAfter = ["* videos/*/like", "* users/*/*", "* me/followers/*", "* me/follow-requests/*", "* videos/*", "PATCH me"];
+  const staleAfter = [
+    "* videos/*/like",
+    "* users/*/*",
+    "* me/followers/*",
+    "* me/follow-requests/*",
+    "* videos/*",
+    "PATCH me",
+  ];
   const { failure, more: load } = useResource(`users/${id}`, { keep: cacheUser, staleAfter });
   useRecords();
   const user = knownUser(id);
@@ -40,11 +50,15 @@ export function Profile({ id, tab = "video" }) {
     <div class="page profile">
       ${own === id && html`<${Suspension} />`}
       <${Head} user=${user} isOwn=${own === id} />
-      ${own === id && requests > 0 && html`
+      ${
+        own === id &&
+        requests > 0 &&
+        html`
         <ul class="sheet menu requests">
           <${LinkRow} to="settings/follow-requests" icon="people" text=${t("followRequests")} count=${requests} />
         </ul>
-      `}
+      `
+      }
       <${Content} user=${user} tab=${tab} own=${own} />
     </div>
   `;
@@ -66,9 +80,11 @@ function Content({ user, tab, own }) {
     <div class="tabs">
       <a href="#/user/${id}" aria-current=${tab === "video" ? "page" : undefined}>${t("videos")}</a>
       <a href="#/user/${id}/liked" aria-current=${tab === "liked" ? "page" : undefined}>${t("liked")}</a>
-      ${ownTabs.map((name) => html`
+      ${ownTabs.map(
+        (name) => html`
         <a href="#/user/${id}/${name}" aria-current=${tab === name ? "page" : undefined}>${t(name)}</a>
-      `)}
+      `,
+      )}
     </div>
     <${Videos} user=${id} kind=${tab} isOwn=${own === id} key="${tab} ${own} ${user.followed}" />
   `;
@@ -78,7 +94,9 @@ function Content({ user, tab, own }) {
 export function NamedProfile({ id = "" }) {
   const [failure, setFailure] = useState(null);
   const open = async () => {
-    const { items: [user] } = await read("users", { name: decoded(id) });
+    const {
+      items: [user],
+    } = await read("users", { name: decoded(id) });
     if (user) go(`/user/${cacheUser(user).id}`, { isReplacing: true });
     else setFailure({ isNotFound: true });
   };
@@ -102,7 +120,9 @@ function Placeholder({ failure, onRetry }) {
 /** @param {Props} props */
 function Head({ user, isOwn }) {
   const tags = [
-    user.suspended && "suspendedTag", user.private && "badge.private", user.follows_you && "followsYou",
+    user.suspended && "suspendedTag",
+    user.private && "badge.private",
+    user.follows_you && "followsYou",
     user.muted && "mutedTag",
   ].filter(Boolean);
   const relation = user.blocked
@@ -123,20 +143,25 @@ function Head({ user, isOwn }) {
       </ul>
       ${user.bio && html`<p class="bio">${compact(user.bio)}</p>`}
       <div class="buttons">
-        ${isOwn
-          ? html`
+        ${
+          isOwn
+            ? html`
             <a class="button" href="#/settings/profile">${t("editProfile")}</a>
             <a class="button" href="#/settings">${t("settings")}</a>
           `
-          : relation}
+            : relation
+        }
         <button class="round" aria-label=${t("shareProfile")} onClick=${() => share(nameOf(user), user.share_url)}>
           <${Icon} name="share" />
         </button>
-        ${!isOwn && html`
+        ${
+          !isOwn &&
+          html`
           <button class="round" aria-label=${t("moreActions")} onClick=${() => showMenu(nameOf(user), [feed(), ...userItems(user)])}>
             <${Icon} name="dots" />
           </button>
-        `}
+        `
+        }
       </div>
     </header>
   `;
@@ -177,6 +202,10 @@ export function VideosOf({ user, kind, start }) {
 /** The videos that a user published (`"video"`) or likes (`"liked"`), or those of one of `OWN_TABS`. */
 function videosOf(user, kind) {
   const isOwnTab = OWN_TABS.has(kind) && user === account.value?.id;
-  const list = videosAt(isOwnTab ? `me/${kind === "reposts" ? "reposts" : "bookmarks"}` : `users/${user}/${kind === "liked" ? "likes" : "videos"}`);
+  const list = videosAt(
+    isOwnTab
+      ? `me/${kind === "reposts" ? "reposts" : "bookmarks"}`
+      : `users/${user}/${kind === "liked" ? "likes" : "videos"}`,
+  );
   return { list, to: (id) => `/user/${user}/${kind}/${id}` };
 }

@@ -29,7 +29,9 @@ export function WhyThisVideo({ video, reason }) {
 
 /** The items that a recommended video adds to its menu. */
 export function recommendationItems(video, reason) {
-  const explain = () => { modal.value = html`<${WhyThisVideo} video=${video} reason=${reason} />`; };
+  const explain = () => {
+    modal.value = html`<${WhyThisVideo} video=${video} reason=${reason} />`;
+  };
   return [notInterestedItem(video), REASONS[reason.kind] && { icon: "info", text: t("whyThisVideo"), run: explain }];
 }
 
@@ -56,7 +58,8 @@ export function History() {
     await call("DELETE", "me/history", { key: newKey() });
     showNotice(t("historyCleared"));
   };
-  const confirmClear = () => confirmFirst({ title: t("confirmClearHistory"), text: t("clearHistoryHint"), action: t("clear"), run });
+  const confirmClear = () =>
+    confirmFirst({ title: t("confirmClearHistory"), text: t("clearHistoryHint"), action: t("clear"), run });
   return html`
     <${Preferences} path="me/feed-preferences" names=${["personalized"]} />
     <div class="heading">

@@ -18,10 +18,17 @@ export function RecordButton() {
   const label = html`<${Icon} name="camera" />${t(useStore(take) ? "record.review" : "record")}`;
   if (!useFeature("everyday")) return null;
   if (canRecord()) return html`<a class="button" href="#/upload/record">${label}</a>`;
-  const onChange = ({ target: { files: [file] } }) => file && choose(file);
-  return matchMedia("(pointer: coarse)").matches && html`
+  const onChange = ({
+    target: {
+      files: [file],
+    },
+  }) => file && choose(file);
+  return (
+    matchMedia("(pointer: coarse)").matches &&
+    html`
     <label class="button"><input type="file" accept="video/*" capture="user" class="off-screen" onChange=${onChange} />${label}</label>
-  `;
+  `
+  );
 }
 
 export function confirmDiscard(run) {
@@ -32,7 +39,9 @@ export function Recorder() {
   const recorded = useStore(take);
   const [attempt, setAttempt] = useState(0);
   if (!canRecord()) return html`<div class="page"><${Empty} icon="camera" title=${t("record.unsupported")} /></div>`;
-  return recorded ? html`<${Review} ...${recorded} />` : html`<${Live} key=${attempt} restart=${() => setAttempt(attempt + 1)} />`;
+  return recorded
+    ? html`<${Review} ...${recorded} />`
+    : html`<${Live} key=${attempt} restart=${() => setAttempt(attempt + 1)} />`;
 }
 
 function Live({ restart }) {
@@ -64,27 +73,36 @@ function Live({ restart }) {
           ${limit && step !== "ready" && html`<progress value=${ms} max=${limit} aria-hidden="true"></progress>`}
         </div>
         ${!isLive && !problem && html`<${Spinner} />`}
-        ${problem && html`
+        ${
+          problem &&
+          html`
           <div class="empty" role="alert">
             <${Icon} name="camera" />
             <h2>${t(`record.${problem}`)}</h2>
             <p>${t(`record.${problem}Hint`)}</p>
             <button class="button" onClick=${() => (step === "finished" ? restart() : camera.connect())}>${t("retry")}</button>
           </div>
-        `}
+        `
+        }
       </div>
       <footer>
-        ${canSwitch && html`
+        ${
+          canSwitch &&
+          html`
           <button class="round" aria-label=${t("record.switch")} disabled=${!isLive} onClick=${() => camera.switch()}>
             <${Icon} name="flip" />
           </button>
-        `}
+        `
+        }
         <button class="shutter" aria-label=${t(isRecording ? "record.pause" : step === "ready" ? "record.start" : "record.resume")}
           disabled=${!isLive} onClick=${() => (isRecording ? camera.pause() : camera.record())}></button>
-        ${step !== "ready" && html`
+        ${
+          step !== "ready" &&
+          html`
           <button class="round finish" aria-label=${t("record.finish")} disabled=${ms < DURATION_MIN_MS || step === "finished"}
             onClick=${() => camera.finish()}><${Icon} name="check" /></button>
-        `}
+        `
+        }
       </footer>
     <//>
   `;
@@ -94,8 +112,12 @@ function Review({ file, ms, ratio, isAtLimit }) {
   const url = useMemo(() => URL.createObjectURL(file), [file]);
   useEffect(() => () => URL.revokeObjectURL(url), [url]);
   // A browser's recording has no duration until its end has been read.
-  const measure = ({ target }) => { target.currentTime = target.duration === Infinity ? 1e6 : 0; };
-  const forget = () => { take.value = null; };
+  const measure = ({ target }) => {
+    target.currentTime = target.duration === Infinity ? 1e6 : 0;
+  };
+  const forget = () => {
+    take.value = null;
+  };
   // Otherwise the camera would start again until the page is left.
   const leaveAndForget = () => {
     const stop = route.subscribe(() => {

@@ -38,7 +38,10 @@ export function ResetPassword() {
   if (login) {
     return html`
       <${Subpage} title=${t("logIn")} parent="/">
-        <div class="stack"><${SecondFactor} ...${login} onSession=${(session) => { begin(session); leave(); }} /></div>
+        <div class="stack"><${SecondFactor} ...${login} onSession=${(session) => {
+          begin(session);
+          leave();
+        }} /></div>
       <//>
     `;
   }
@@ -50,9 +53,11 @@ export function ResetPassword() {
   `;
   const byCode = html`
     <${Form} action=${t("resetPassword")} onSubmit=${reset} key="code">
-      ${mailedName
-        ? html`<p class="note" role="status"><${Icon} name="mail" />${t("codeMailed")}</p>`
-        : html`<p class="hint">${t(link.code ? "resetLinkHint" : provider_only ? "operatorCodeHint" : "resetHint")}</p>`}
+      ${
+        mailedName
+          ? html`<p class="note" role="status"><${Icon} name="mail" />${t("codeMailed")}</p>`
+          : html`<p class="hint">${t(link.code ? "resetLinkHint" : provider_only ? "operatorCodeHint" : "resetHint")}</p>`
+      }
       <${NameField} defaultValue=${mailedName ?? link.name} />
       <${CodeField} label=${t("resetCode")} defaultValue=${link.code} />
       <${PasswordField} label=${t("newPassword")} name="new_password" isNew />
@@ -62,11 +67,14 @@ export function ResetPassword() {
     <${Subpage} title=${t("resetPassword")} parent="/">
       <div class="stack">
         ${wantsMail ? byMail : byCode}
-        ${hasEmail && html`
+        ${
+          hasEmail &&
+          html`
           <button class="link" onClick=${() => setWantsMail(!wantsMail)}>
             ${t(wantsMail ? "haveCode" : "mailCode")}
           </button>
-        `}
+        `
+        }
         <small class="other">${t("noCodeHint")}</small>
       </div>
     <//>

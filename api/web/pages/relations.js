@@ -16,10 +16,14 @@ export function muteItem(user) {
 
 export function blockItem(user) {
   if (user.blocked) return { icon: "ban", text: t("unblockUser", user), run: () => block(user, false) };
-  const run = async () => (await isLoggedIn()) && confirmFirst({
-    title: t("confirmBlock", user), text: t("blockHint"), action: t("block"),
-    run: () => block(user, true),
-  });
+  const run = async () =>
+    (await isLoggedIn()) &&
+    confirmFirst({
+      title: t("confirmBlock", user),
+      text: t("blockHint"),
+      action: t("block"),
+      run: () => block(user, true),
+    });
   return { icon: "ban", text: t("blockUser", user), run, isGrave: true };
 }
 

@@ -15,8 +15,17 @@ import { Empty, ListEnd, useList, usePages } from "../ui/lists.js";
 import { closeModal, modal } from "../ui/modal.js";
 
 export const CATEGORIES = [
-  "spam", "harassment", "hate", "violence", "sexual", "child_safety", "intimate_image", "self_harm", "copyright",
-  "illegal", "other",
+  "spam",
+  "harassment",
+  "hate",
+  "violence",
+  "sexual",
+  "child_safety",
+  "intimate_image",
+  "self_harm",
+  "copyright",
+  "illegal",
+  "other",
 ];
 export const TEXT_MAX = 1_000;
 /** A guest's receipts are kept in the browser, up to this number. */
@@ -58,9 +67,12 @@ function Report({ kind, target }) {
             <b>${t(`category.${category}`)}</b>
             <button type="button" class="link" onClick=${() => setCategory(null)}>${t("change")}</button>
           </p>
-          ${["child_safety", "self_harm", "violence"].includes(category) && html`
+          ${
+            ["child_safety", "self_harm", "violence"].includes(category) &&
+            html`
             <p class="note"><${Icon} name="info" />${t("emergency")}</p>
-          `}
+          `
+          }
           <${Field} label=${t("reportDetails")} name="text" rows="3" maxlength=${TEXT_MAX} value=${text}
             hint=${t(kind === "message" ? "reportMessageHint" : "reportHint")}
             onInput=${(event) => setText(event.target.value)} />
@@ -72,13 +84,15 @@ function Report({ kind, target }) {
     <${Dialog} title=${t(`report.${kind}`)} isSheet key="categories">
       <p class="hint">${t("whyReport")}</p>
       <ul class="menu options categories">
-        ${CATEGORIES.map((name) => html`
+        ${CATEGORIES.map(
+          (name) => html`
           <li>
             <button onClick=${() => setCategory(name)}>
               <span>${t(`category.${name}`)}</span><${Icon} name="forward" />
             </button>
           </li>
-        `)}
+        `,
+        )}
       </ul>
     <//>
   `;
@@ -95,10 +109,13 @@ function AccountReports() {
 
 function GuestReports() {
   // A report that has expired is omitted.
-  const load = ({ id, receipt }) => read(`reports/${id}`, { receipt }).catch((failure) => {
-    if (!failure.isNotFound) throw failure;
+  const load = ({ id, receipt }) =>
+    read(`reports/${id}`, { receipt }).catch((failure) => {
+      if (!failure.isNotFound) throw failure;
+    });
+  const fetchPage = async () => ({
+    items: (await Promise.all((readStored("receipts") ?? []).map(load))).filter(Boolean),
   });
-  const fetchPage = async () => ({ items: (await Promise.all((readStored("receipts") ?? []).map(load))).filter(Boolean) });
   return html`<${ReportList} reports=${useList(() => new List(fetchPage))} />`;
 }
 
@@ -106,7 +123,8 @@ function ReportList({ reports }) {
   if (reports.isEmpty) return html`<${Empty} icon="flag" title=${t("noReports")} hint=${t("noReportsHint")} />`;
   return html`
     <ul class="cards">
-      ${reports.items.map(({ id, target, category, text, status, created_at }) => html`
+      ${reports.items.map(
+        ({ id, target, category, text, status, created_at }) => html`
         <li class="card" key=${id}>
           <header>
             <h2>${term("category", category)}</h2>
@@ -116,7 +134,8 @@ function ReportList({ reports }) {
           ${text && html`<blockquote>${text}</blockquote>`}
           <p>${term("reportOutcome", status)}</p>
         </li>
-      `)}
+      `,
+      )}
     </ul>
     <${ListEnd} ...${reports} />
   `;

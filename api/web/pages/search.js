@@ -33,16 +33,20 @@ export function Search({ id, tab: start }) {
       <h1 class="off-screen">${t("search")}</h1>
       <${SearchField} label=${t("searchHint")} value=${q} onSearch=${(q) => show(kind, q)} />
       <div class="tabs">
-        ${Object.keys(KINDS).map((name) => html`
+        ${Object.keys(KINDS).map(
+          (name) => html`
           <a href="#${routeOf(name, q)}" aria-current=${name === kind ? "page" : undefined} onClick=${onTab(name)}>
             ${t(`search.${name}`)}
           </a>
-        `)}
+        `,
+        )}
       </div>
-      ${q || kind === "videos"
-        ? html`<${KINDS[kind]} q=${q} key=${q} />`
-        : html`<${Empty} icon=${kind === "tags" ? "hash" : "people"} title=${t(`find.${kind}`)}
-            hint=${t(`findHint.${kind}`)} />`}
+      ${
+        q || kind === "videos"
+          ? html`<${KINDS[kind]} q=${q} key=${q} />`
+          : html`<${Empty} icon=${kind === "tags" ? "hash" : "people"} title=${t(`find.${kind}`)}
+            hint=${t(`findHint.${kind}`)} />`
+      }
     </div>
   `;
 }
@@ -113,9 +117,12 @@ export function Tag({ id = "", tab: start }) {
       <header class="bar">
         <button class="plain" aria-label=${t("back")} onClick=${() => goBack("/search")}><${Icon} name="back" /></button>
         <h1>#${name}</h1>
-        ${feed && html`
+        ${
+          feed &&
+          html`
           <button class="plain last" aria-label=${feed.text} onClick=${() => attempt(feed.run)}><${Icon} name="rss" /></button>
-        `}
+        `
+        }
       </header>
       <${Grid} ...${videos} hasTitles><${Empty} icon="hash" title=${t("noTagged")} /><//>
     </div>

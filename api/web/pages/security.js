@@ -50,7 +50,9 @@ export function SecureAccount({ me }) {
   };
   const save = ({ old_password, new_password }) => {
     const keep_email = keepsEmail ? me.email : undefined;
-    return usesProvider ? secureProviderAccount(keep_email, show) : secureAccount({ old_password, new_password, keep_email }, show);
+    return usesProvider
+      ? secureProviderAccount(keep_email, show)
+      : secureAccount({ old_password, new_password, keep_email }, show);
   };
   return html`
     <${Form} action=${t("secureAccount")} onSubmit=${save}>
@@ -58,11 +60,14 @@ export function SecureAccount({ me }) {
       <input hidden autocomplete="username" value=${me.name} />
       <${OwnPassword} label=${t("currentPassword")} name="old_password" />
       ${!usesProvider && html`<${PasswordField} label=${t("newPassword")} name="new_password" isNew />`}
-      ${me.email && html`
+      ${
+        me.email &&
+        html`
         <div class="switches">
           <${Switch} label=${t("keepEmail", me)} hint=${t("keepEmailHint")} isOn=${keepsEmail} onChange=${setKeepsEmail} />
         </div>
-      `}
+      `
+      }
     <//>
   `;
 }
@@ -99,18 +104,23 @@ export function Email({ me }) {
   };
   const hasAddress = Boolean(me.email ?? me.pending_email);
   const page = useRef(null);
-  useEffect(() => { page.current.querySelector("[name=code]")?.focus(); }, [me.pending_email]);
+  useEffect(() => {
+    page.current.querySelector("[name=code]")?.focus();
+  }, [me.pending_email]);
   return html`
     <div class="stack" ref=${page}>
       <p class="hint">${t("emailPurpose")}</p>
       ${me.email && html`<p class="note"><${Icon} name="check" />${t("emailIs", { email: me.email })}</p>`}
-      ${me.pending_email && html`
+      ${
+        me.pending_email &&
+        html`
         <${Form} action=${t("confirm")} onSubmit=${verify}>
           <p class="note" role="status"><${Icon} name="mail" />${t("emailSent", { email: me.pending_email })}</p>
           <${CodeField} />
         <//>
         <hr />
-      `}
+      `
+      }
       <${Form} action=${t("save")} onSubmit=${save} isSecondary=${me.pending_email}>
         <${Field} label=${t(hasAddress ? "newEmail" : "emailAddress")} name="email" type="email" autocomplete="email"
           required=${!hasAddress} hint=${hasAddress ? t("removeEmailHint") : undefined} />

@@ -10,10 +10,19 @@ import { showNotice } from "../ui/notice.js";
 
 /** The first match counts, because user agents also name the products that they imitate. */
 const BROWSERS = {
-  Edge: /Edg\w*\//, Opera: /OPR\//, Firefox: /Firefox|FxiOS/, Chrome: /Chrome|CriOS/, Safari: /Safari/,
+  Edge: /Edg\w*\//,
+  Opera: /OPR\//,
+  Firefox: /Firefox|FxiOS/,
+  Chrome: /Chrome|CriOS/,
+  Safari: /Safari/,
 };
 const SYSTEMS = {
-  iPhone: /iPhone/, iPad: /iPad/, Android: /Android/, Windows: /Windows/, macOS: /Macintosh/, ChromeOS: /CrOS/,
+  iPhone: /iPhone/,
+  iPad: /iPad/,
+  Android: /Android/,
+  Windows: /Windows/,
+  macOS: /Macintosh/,
+  ChromeOS: /CrOS/,
   Linux: /Linux/,
 };
 
@@ -31,9 +40,13 @@ export function Sessions() {
     <div class="stack">
       <p class="hint">${t("sessionsHint")}</p>
       <ul class="sessions">
-        ${sessions.items.toSorted((one, other) => +other.current - +one.current).map((session) => html`
+        ${sessions.items
+          .toSorted((one, other) => +other.current - +one.current)
+          .map(
+            (session) => html`
           <${Session} key=${session.id} session=${session} onEnd=${session.current ? logOut : () => end(session)} />
-        `)}
+        `,
+          )}
       </ul>
       <${ListEnd} ...${sessions} />
     </div>

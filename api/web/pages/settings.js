@@ -48,7 +48,8 @@ const THEMES = ["light", "dark"];
 export function Settings({ id, tab }) {
   const own = useStore(account);
   if (!SUBPAGES.has(id)) return html`<${Overview} own=${own} />`;
-  if (!own && id === "reports") return html`<${Subpage} title=${t("yourReports")} parent="/settings"><${Later} page="pages/report#Reports" /><//>`;
+  if (!own && id === "reports")
+    return html`<${Subpage} title=${t("yourReports")} parent="/settings"><${Later} page="pages/report#Reports" /><//>`;
   if (!own) return html`<${Invitation} icon="lock" text=${t("logInToManage")} />`;
   if (id === "history" && tab) return html`<${Later} page="pages/recommendations#WatchedVideos" start=${tab} />`;
   return html`<${AccountPage} id=${id} key=${own.token} />`;
@@ -57,7 +58,9 @@ export function Settings({ id, tab }) {
 function AccountPage({ id }) {
   const [page, title] = SUBPAGES.get(id);
   const { me, failure, reload } = useMe();
-  const content = me ? html`<${Later} page=${page} me=${me} />` : html`<${ListEnd} failure=${failure} more=${reload} />`;
+  const content = me
+    ? html`<${Later} page=${page} me=${me} />`
+    : html`<${ListEnd} failure=${failure} more=${reload} />`;
   return html`
     <${Subpage} title=${t(title)} parent="/settings">
       ${content}
@@ -78,21 +81,26 @@ function Overview({ own }) {
         <${Choice} title=${t("language")} store=${chosenLanguage} options=${LANGUAGES} nameOf=${languageName} />
         <${Choice} title=${t("quality")} store=${quality} options=${["saver", "best"]} nameOf=${(it) => t(`quality.${it}`)}
           automatic="quality.auto" />
-        <${Switch} label=${t("autoplay")} isOn=${useStore(autoplay)} onChange=${(isOn) => { autoplay.value = isOn; }} />
+        <${Switch} label=${t("autoplay")} isOn=${useStore(autoplay)} onChange=${(isOn) => {
+          autoplay.value = isOn;
+        }} />
       </div>
       <ul class="sheet menu">
         ${own && html`<${Entry} to="status" icon="shield" count=${unseen} />`}
         <${Entry} to="reports" icon="flag" />
         <${LinkRow} to="about" icon="info" text=${t("about")} value=${useStore(siteName)} />
       </ul>
-      ${own && html`
+      ${
+        own &&
+        html`
         <ul class="sheet menu">
           <${Entry} to="storage" icon="disk" />
           <${Entry} to="tokens" icon="link" />
           <${Entry} to="export" icon="download" />
           <${Entry} to="delete" icon="trash" />
         </ul>
-      `}
+      `
+      }
       <div class="sheet">
         <div class="setting">
           <span><b>${t("server")}</b><small>${t("serverHint")}</small></span>
@@ -143,12 +151,16 @@ function Choice({ title, store, options, nameOf, automatic = "system" }) {
     <fieldset class="setting">
       <legend>${title}</legend>
       <div class="choice">
-        ${[null, ...options].map((value) => html`
+        ${[null, ...options].map(
+          (value) => html`
           <label>
-            <input type="radio" name=${title} checked=${value === chosen} onChange=${() => { store.value = value; }} />
+            <input type="radio" name=${title} checked=${value === chosen} onChange=${() => {
+              store.value = value;
+            }} />
             <span>${value ? nameOf(value) : t(automatic)}</span>
           </label>
-        `)}
+        `,
+        )}
       </div>
     </fieldset>
   `;

@@ -48,7 +48,12 @@ function repostItem(video) {
 /** @param {Props} props */
 function Recipients({ video, q }) {
   const [{ people, failure }, setResult] = useState(/** @type {Props} */ ({}));
-  useEffect(() => { findPeople(q).then((people) => setResult({ people }), (failure) => setResult({ failure })); }, []);
+  useEffect(() => {
+    findPeople(q).then(
+      (people) => setResult({ people }),
+      (failure) => setResult({ failure }),
+    );
+  }, []);
   if (failure) return html`<p class="hint" role="alert">${explain(failure)}</p>`;
   if (!people) return html`<${Spinner} />`;
   if (people.length === 0) return html`<p class="hint">${q ? t("noResults", { q }) : t("noRecipients")}</p>`;
@@ -60,9 +65,14 @@ async function findPeople(q) {
   const own = account.value?.id;
   const load = async (path, query) => (await readPage(path, undefined, { ...PEOPLE, ...query })).items;
   const [recent, others] = await Promise.all(
-    q ? [[], load("search/users", { q })] : [load("conversations", folderQuery("accepted")), load(`users/${own}/following`)],
+    q
+      ? [[], load("search/users", { q })]
+      : [load("conversations", folderQuery("accepted")), load(`users/${own}/following`)],
   );
-  const people = joined(recent.map((item) => item.user), others).map(cacheUser);
+  const people = joined(
+    recent.map((item) => item.user),
+    others,
+  ).map(cacheUser);
   return people.filter((user) => user.id !== own && user.name && !user.blocked);
 }
 
@@ -75,7 +85,12 @@ function Recipient({ user, video }) {
     setState({ step: "sending" });
     const body = { video_id: video.id, key: linkKeys.get(video.id) };
     const request = call("POST", `conversations/${user.id}/messages`, { body, key });
-    setState(await request.then(() => ({ step: "sent" }), (failure) => ({ failure })));
+    setState(
+      await request.then(
+        () => ({ step: "sent" }),
+        (failure) => ({ failure }),
+      ),
+    );
   };
   const label = t(step === "sent" ? "sent" : "send");
   return html`

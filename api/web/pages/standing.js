@@ -23,25 +23,35 @@ export function Standing() {
   const contact = useStore(site)?.contact;
   useRecords();
   const isLoaded = actions.items.length > 0;
-  useEffect(() => { if (isLoaded) markSeen(actions.items); }, [actions.items]);
+  useEffect(() => {
+    if (isLoaded) markSeen(actions.items);
+  }, [actions.items]);
   if (actions.isEmpty) return html`<${Empty} icon="shield" title=${t("goodStanding")} hint=${t("goodStandingHint")} />`;
   return html`
     <${Suspension} hasLink=${false} />
     <ul class="cards">
-      ${actions.items.map((action) => html`
+      ${actions.items.map(
+        (action) => html`
         <${ActionCard} key=${action.id} action=${action} title=${titleOf(action)}>
-          ${action.can_appeal && html`
+          ${
+            action.can_appeal &&
+            html`
             <button class="button" onClick=${() => {
               modal.value = html`<${Appeal} action=${action} />`;
             }}>${t("appeal")}</button>
-          `}
+          `
+          }
         <//>
-      `)}
+      `,
+      )}
     </ul>
     <${ListEnd} ...${actions} />
-    ${isLoaded && html`
+    ${
+      isLoaded &&
+      html`
       <p class="other"><a class="link" href="#/about">${t(contact ? "rulesAndContact" : "about")}</a></p>
-    `}
+    `
+    }
   `;
 }
 

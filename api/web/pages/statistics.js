@@ -73,12 +73,14 @@ function Days({ days }) {
     <${Chart} label=${t("stats.daySummary", { date: t("stats.since", { date: rows[0][0] }), users, guests })}
       x=${[dateAt(0), dateAt(count - 1)]} y=${[0, top / 2, top].map(short)}
       head=${[t("stats.day"), t("stats.users"), t("stats.guests")]} rows=${rows.toReversed()}>
-      ${rows.map(([date, users, guests], at) => html`
+      ${rows.map(
+        ([date, users, guests], at) => html`
         <g>
           <title>${t("stats.daySummary", { date, users, guests })}</title>
           ${bar("by-users", at, 0, users)}${bar("by-guests", at, users, guests)}
         </g>
-      `)}
+      `,
+      )}
     <//>
     <small>${t("stats.byDayHint")}</small>
   `;
@@ -104,7 +106,8 @@ function Retention({ plays, durationMs }) {
 
 /** `children` draw in a square of 100 by 100. `x` and `y` label the axes. `head` and `rows` are the data as a table. */
 function Chart({ label, x, y, head, rows, children }) {
-  const axis = (name, labels) => html`<div class=${name} aria-hidden="true">${labels.map((text) => html`<span>${text}</span>`)}</div>`;
+  const axis = (name, labels) =>
+    html`<div class=${name} aria-hidden="true">${labels.map((text) => html`<span>${text}</span>`)}</div>`;
   return html`
     <div class="chart">
       ${axis("y", y)}
@@ -129,5 +132,10 @@ function percent(part) {
 }
 
 function seconds(ms) {
-  return (ms / 1_000).toLocaleString(language(), { style: "unit", unit: "second", unitDisplay: "narrow", maximumFractionDigits: 1 });
+  return (ms / 1_000).toLocaleString(language(), {
+    style: "unit",
+    unit: "second",
+    unitDisplay: "narrow",
+    maximumFractionDigits: 1,
+  });
 }

@@ -15,8 +15,12 @@ import { showDialog } from "../ui/later.js";
 export function Suspension({ hasLink = true }) {
   const isSuspended = useStore(me)?.suspended;
   const until = useStore(notices).decisions.find(({ kind }) => kind === "suspend")?.expires_at;
-  useEffect(() => { if (isSuspended) refreshNotices(); }, [isSuspended]);
-  return isSuspended && html`
+  useEffect(() => {
+    if (isSuspended) refreshNotices();
+  }, [isSuspended]);
+  return (
+    isSuspended &&
+    html`
     <div class="warning" role="status">
       <${Icon} name="warning" />
       <p>
@@ -25,7 +29,8 @@ export function Suspension({ hasLink = true }) {
         ${hasLink && html`<a href="#/settings/status">${t("seeWhy")}</a>`}
       </p>
     </div>
-  `;
+  `
+  );
 }
 
 /** Tells the user about a suspension once, wherever they are in the app. */

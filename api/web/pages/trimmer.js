@@ -27,14 +27,16 @@ export function Trimmer({ preview, origin, durationMs, trim, onChange, disabled 
     const timer = setInterval(keepWithin, 30);
     return () => clearInterval(timer);
   }, [start, end]);
-  const move = (isStart) => ({ target }) => {
-    const ms = isStart ? Math.min(target.value, end - PART_MIN_MS) : Math.max(target.value, start + PART_MIN_MS);
-    const [from, to] = isStart ? [ms, end] : [start, ms];
-    target.value = ms;
-    preview.pause();
-    preview.currentTime = origin + (isStart ? ms : ms - 1) / 1_000;
-    onChange({ ...(from > 0 && { trim_start_ms: from }), ...(to < max && { trim_end_ms: to }) });
-  };
+  const move =
+    (isStart) =>
+    ({ target }) => {
+      const ms = isStart ? Math.min(target.value, end - PART_MIN_MS) : Math.max(target.value, start + PART_MIN_MS);
+      const [from, to] = isStart ? [ms, end] : [start, ms];
+      target.value = ms;
+      preview.pause();
+      preview.currentTime = origin + (isStart ? ms : ms - 1) / 1_000;
+      onChange({ ...(from > 0 && { trim_start_ms: from }), ...(to < max && { trim_end_ms: to }) });
+    };
   const handle = (isStart, value) => html`
     <input type="range" min="0" max=${max} step=${STEP_MS} value=${value} disabled=${disabled}
       aria-label=${t(isStart ? "trim.start" : "trim.end")} aria-valuetext=${seconds(value)}
@@ -54,7 +56,12 @@ export function Trimmer({ preview, origin, durationMs, trim, onChange, disabled 
 }
 
 function seconds(ms) {
-  return (ms / 1_000).toLocaleString(language(), { style: "unit", unit: "second", unitDisplay: "narrow", minimumFractionDigits: 2 });
+  return (ms / 1_000).toLocaleString(language(), {
+    style: "unit",
+    unit: "second",
+    unitDisplay: "narrow",
+    minimumFractionDigits: 2,
+  });
 }
 
 /** Draws evenly spaced frames side by side. Returns a function that cancels it. */
@@ -65,7 +72,9 @@ function drawFrames(canvas, src, origin, durationMs) {
     video.removeAttribute("src");
     video.load();
   };
-  const seek = () => { video.currentTime = origin + ((drawn + 0.5) * durationMs) / FRAMES / 1_000; };
+  const seek = () => {
+    video.currentTime = origin + ((drawn + 0.5) * durationMs) / FRAMES / 1_000;
+  };
   video.addEventListener("loadedmetadata", seek);
   video.addEventListener("seeked", () => {
     const side = Math.min(video.videoWidth, video.videoHeight);

@@ -29,7 +29,9 @@ const OUTCOMES = {
 };
 /** The language and the choice of automatic captions at the last upload. */
 const habits = persistentStore("draft.habits", null);
-onChanges(["left"], () => { habits.value = null; });
+onChanges(["left"], () => {
+  habits.value = null;
+});
 
 export function Upload({ id }) {
   const own = useStore(account);
@@ -40,14 +42,16 @@ export function Upload({ id }) {
     <div class="page upload">
       <h1>${t("upload")}</h1>
       <${Suspension} />
-      ${current.step === "done"
-        ? html`<${Done} video=${current.video} />`
-        : html`
+      ${
+        current.step === "done"
+          ? html`<${Done} video=${current.video} />`
+          : html`
           <div class="sheet">
             ${current.file ? html`<${Preview} ...${current} />` : html`<${Chooser} stored=${current.stored} />`}
             <${Form} ...${current} />
           </div>
-        `}
+        `
+      }
     </div>
   `;
 }
@@ -74,9 +78,11 @@ function Chooser({ stored }) {
         <${FileInput} />
         <${Icon} name="film" />
         <b>${t(stored ? "upload.continue" : "chooseVideo")}</b>
-        ${stored
-          ? html`<small>${t("upload.continueHint", stored)}</small>`
-          : html`<span class="for-mouse">${t("dropVideo")}</span><small>${t(canConvert ? "videoKindsConverted" : "videoKinds")}</small>`}
+        ${
+          stored
+            ? html`<small>${t("upload.continueHint", stored)}</small>`
+            : html`<span class="for-mouse">${t("dropVideo")}</span><small>${t(canConvert ? "videoKindsConverted" : "videoKinds")}</small>`
+        }
       </label>
       <${RecordButton} />
       ${stored && html`<button class="button small" onClick=${discard}>${t("upload.discard")}</button>`}
@@ -122,28 +128,41 @@ function Preview(current) {
   const controls = matchMedia("(min-width: 48rem)").matches ? { controls: true } : { onClick: toggle };
   return html`
     <div class="preview picked">
-      ${isUnknown
-        ? html`<div class="no-picture" role="img" aria-label=${t("noPreview")}><${Icon} name="film" /></div>`
-        : html`<video src=${url} muted loop playsinline ...${controls} onError=${() => setUnknown(true)}
-            onDurationChange=${measure} onLoadedData=${({ target }) => setUnknown(target.videoWidth === 0)}></video>`}
+      ${
+        isUnknown
+          ? html`<div class="no-picture" role="img" aria-label=${t("noPreview")}><${Icon} name="film" /></div>`
+          : html`<video src=${url} muted loop playsinline ...${controls} onError=${() => setUnknown(true)}
+            onDurationChange=${measure} onLoadedData=${({ target }) => setUnknown(target.videoWidth === 0)}></video>`
+      }
       <div class="details">
         <b class="file">${file.name}</b>
         <${Progress} ...${current} />
-        ${step === "editing" && isRecorded(file) && html`
+        ${
+          step === "editing" &&
+          isRecorded(file) &&
+          html`
           <div class="buttons">
             <button class="button small" onClick=${() => confirmDiscard(discard)}>${t("record.discard")}</button>
           </div>
-        `}
-        ${step === "editing" && !isRecorded(file) && html`
+        `
+        }
+        ${
+          step === "editing" &&
+          !isRecorded(file) &&
+          html`
           <div class="buttons">
             <label class="button small"><${FileInput} />${t("otherVideo")}</label>
             <button class="round" aria-label=${t("upload.remove")} onClick=${discard}><${Icon} name="trash" /></button>
           </div>
-        `}
+        `
+        }
       </div>
-      ${canTrim && html`
+      ${
+        canTrim &&
+        html`
         <${Trimmer} ...${measured} trim=${trim} disabled=${step !== "editing"} onChange=${(trim) => edit({ trim })} />
-      `}
+      `
+      }
     </div>
   `;
 }
@@ -200,14 +219,16 @@ function Form({ file, title, access, step, failure }) {
         onChange=${(field) => edit({ access: { ...access, ...field } })} />
       <${AccessFields} access=${{ ...accessOf({ audience: audience ?? "public" }), ...access }} disabled=${!isEditing}
         onChange=${(field) => edit({ access: { ...access, ...field } })} />
-      ${isEditing
-        ? html`<button class="button main" disabled=${!file || isRejected}>${t("publish")}</button>`
-        : html`
+      ${
+        isEditing
+          ? html`<button class="button main" disabled=${!file || isRejected}>${t("publish")}</button>`
+          : html`
           <div class="posting">
             <p role="status">${t(step === "checking" ? "upload.posting" : "upload.willPost")}</p>
             <button type="button" class="button" onClick=${cancel}>${t("cancel")}</button>
           </div>
-        `}
+        `
+      }
     </form>
   `;
 }
@@ -217,9 +238,12 @@ function Done({ video }) {
   useProcessing(video);
   const isReady = !["processing", "failed"].includes(video.status);
   // Once the user has seen the outcome, the next visit begins with an empty form.
-  useEffect(() => () => {
-    if (upload.value.video === video && video.status !== "processing") resetUpload();
-  }, [video]);
+  useEffect(
+    () => () => {
+      if (upload.value.video === video && video.status !== "processing") resetUpload();
+    },
+    [video],
+  );
   const [icon, title, hint] = OUTCOMES[video.status] ?? ["check", "published", `audienceHint.${video.audience}`];
   return html`
     <div class="empty">
@@ -230,12 +254,19 @@ function Done({ video }) {
       <${Processing} video=${video} />
       <div class="buttons">
         ${isReady && html`<a class="button main" href="#/video/${video.id}" onClick=${resetUpload}>${t("watchIt")}</a>`}
-        ${isReady && site.value?.features.includes("captions") && html`
+        ${
+          isReady &&
+          site.value?.features.includes("captions") &&
+          html`
           <a class="button" href="#/captions/${video.id}">${t("captions.edit")}</a>
-        `}
-        ${video.audience === "unlisted" && html`
+        `
+        }
+        ${
+          video.audience === "unlisted" &&
+          html`
           <button class="button" onClick=${() => share(video.title, video.share_url)}>${t("shareLink")}</button>
-        `}
+        `
+        }
         <button class="button" onClick=${resetUpload}>${t("anotherUpload")}</button>
       </div>
       <${CoverChooser} video=${video} />

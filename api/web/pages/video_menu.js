@@ -36,8 +36,12 @@ function ownItems(video) {
     { icon: "pencil", text: t("editVideoAndPrivacy"), run: edit },
     hasFeature("everyday") && { icon: "chart", text: t("statistics"), run: () => go(`/statistics/${video.id}`) },
     embedItem(video),
-    site.value?.features.includes("captions") && video.status !== "taken_down"
-      && { icon: "list", text: t("captions.edit"), run: () => go(`/captions/${video.id}`) },
+    site.value?.features.includes("captions") &&
+      video.status !== "taken_down" && {
+        icon: "list",
+        text: t("captions.edit"),
+        run: () => go(`/captions/${video.id}`),
+      },
     { icon: "trash", text: t("deleteVideo"), run: () => confirmDelete(video), isGrave: true },
   ];
 }

@@ -20,7 +20,18 @@ const heightOf = ({ width, height }) => Math.min(width, height) || 0;
 export function chooseVideo(videos, { quality, isUnsteady }) {
   const isSaver = quality === "saver";
   const buffer = Math.min(isSaver ? 3 : 5, 2 + videos[0].position / 4) + (isUnsteady && !isSaver ? 2 : 0);
-  const goals = [[0, URGENT_S], [1, 0.9], [0, 2], ...(isSaver ? [] : [[1, 1.9], [2, 0.9]]), [0, buffer]];
+  const goals = [
+    [0, URGENT_S],
+    [1, 0.9],
+    [0, 2],
+    ...(isSaver
+      ? []
+      : [
+          [1, 1.9],
+          [2, 0.9],
+        ]),
+    [0, buffer],
+  ];
   if (videos[0].isPending && videos[0].ahead < URGENT_S) return -1;
   return goals.find(([at, goal]) => videos[at]?.ahead < goal && !videos[at].isPending)?.[0] ?? -1;
 }
@@ -44,7 +55,9 @@ export function shouldAbandon({ missingBytes, lighterBytes, ahead }, { rate, lat
 
 /** Returns the sources of a video that any browser plays, each with its `rate`. With `hasAv1`, also AV1. */
 export function sourcesOf({ sources = [], play_url, duration_ms = 1 }, hasAv1 = false) {
-  const usable = sources.filter(({ kind, url }) => url === play_url || kind === "rendition" || (hasAv1 && kind === "av1"));
+  const usable = sources.filter(
+    ({ kind, url }) => url === play_url || kind === "rendition" || (hasAv1 && kind === "av1"),
+  );
   const all = usable.length > 0 ? usable : [{ url: play_url, bytes: 0 }];
   return all.map((source) => ({ ...source, rate: (1_000 * source.bytes) / Math.max(duration_ms, 1) }));
 }

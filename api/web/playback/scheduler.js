@@ -31,25 +31,41 @@ let wanted = [];
 let [errors, retryAt, timer, hasAv1] = [0, 0, null, false];
 
 // The headers of a video arrive together with its first data. Taking that wait for the latency would inflate the rate.
-for (const { requestStart, responseStart } of /** @type {PerformanceNavigationTiming[]} */ (performance.getEntriesByType("navigation"))) {
+for (const { requestStart, responseStart } of /** @type {PerformanceNavigationTiming[]} */ (
+  performance.getEntriesByType("navigation")
+)) {
   if (responseStart > requestStart) link.responded((responseStart - requestStart) / 1_000);
 }
 
-navigator.mediaCapabilities?.decodingInfo({
-  type: "media-source",
-  video: { contentType: 'video/mp4; codecs="av01.0.05M.08"', width: 1280, height: 720, bitrate: 1e6, framerate: 30 },
-}).then((it) => { hasAv1 = it.supported && it.powerEfficient; }, () => {});
+navigator.mediaCapabilities
+  ?.decodingInfo({
+    type: "media-source",
+    video: { contentType: 'video/mp4; codecs="av01.0.05M.08"', width: 1280, height: 720, bitrate: 1e6, framerate: 30 },
+  })
+  .then(
+    (it) => {
+      hasAv1 = it.supported && it.powerEfficient;
+    },
+    () => {},
+  );
 
 /** Returns the conditions that the policy decides by. */
 export function conditions() {
   const quality = options.quality ?? (navigator.connection?.saveData ? "saver" : null);
-  return { quality, rate: link.rivals > 0 ? link.rate / 2 : link.rate, latency: link.latency, isUnsteady: link.isUnsteady(now()) };
+  return {
+    quality,
+    rate: link.rivals > 0 ? link.rate / 2 : link.rate,
+    latency: link.latency,
+    isUnsteady: link.isUnsteady(now()),
+  };
 }
 
 /** Returns the stream of a video, or `null` if it must be played as a plain file. */
 export function streamOf(video) {
   if (!streams.has(video.id)) {
-    const sources = sourcesOf(video, hasAv1).filter((it) => it.index_range && MediaSourceClass?.isTypeSupported(typeOf(it)));
+    const sources = sourcesOf(video, hasAv1).filter(
+      (it) => it.index_range && MediaSourceClass?.isTypeSupported(typeOf(it)),
+    );
     if (sources.length === 0) return null;
     streams.set(video.id, new Stream(sources));
   }
@@ -114,8 +130,12 @@ function tick() {
 }
 
 function supervise(stream) {
-  const { request, gap: { number, count, ahead } } = stream;
-  if (silenceOf(stream) > (stream === wanted[0] ? TIMEOUT_S : PREFETCH.timeoutS + link.latency)) return request.abort("timeout");
+  const {
+    request,
+    gap: { number, count, ahead },
+  } = stream;
+  if (silenceOf(stream) > (stream === wanted[0] ? TIMEOUT_S : PREFETCH.timeoutS + link.latency))
+    return request.abort("timeout");
   if (request.fragments.length === 0) return;
   // The viewer has moved elsewhere in the video.
   if (number !== request.number) return request.abort();
@@ -125,7 +145,11 @@ function supervise(stream) {
   const lighterBytes = lighter.rate * (group.at(-1).end - group[0].start);
   // During an outage, no source is faster.
   const isFlowing = count === 0 || silenceOf(stream) < 0.5;
-  if (lighter.rate < request.source.rate && isFlowing && shouldAbandon({ missingBytes, lighterBytes, ahead }, conditions())) {
+  if (
+    lighter.rate < request.source.rate &&
+    isFlowing &&
+    shouldAbandon({ missingBytes, lighterBytes, ahead }, conditions())
+  ) {
     request.abort();
     stream.abandon();
   }
@@ -149,7 +173,9 @@ function sendNext() {
 async function send(stream) {
   const { gap } = stream;
   const source = gap.source ?? chooseSource(stream.sources, conditions(), gap.ahead);
-  const fragments = source.groups ? stream.nextFragments(source, Math.max(REQUEST_BYTES, 3 * link.rate * link.latency)) : [];
+  const fragments = source.groups
+    ? stream.nextFragments(source, Math.max(REQUEST_BYTES, 3 * link.rate * link.latency))
+    : [];
   const [offset, end] = source.groups
     ? [fragments[0].offset, fragments.at(-1).offset + fragments.at(-1).bytes]
     : [parseInt(source.init_range, 10), Number(source.index_range.split("-")[1]) + 1];
@@ -182,7 +208,8 @@ async function receive(stream, url, signal) {
   const early = globalThis.firstIndex?.url === url && globalThis.firstIndex.response;
   globalThis.firstIndex = null;
   // A response from the browser's cache would say nothing about the link.
-  const response = await early || await fetch(url, { headers: { Range: `bytes=${first}-${end - 1}` }, cache: "no-store", signal });
+  const response =
+    (await early) || (await fetch(url, { headers: { Range: `bytes=${first}-${end - 1}` }, cache: "no-store", signal }));
   if (!early) link.responded(now() - request.dataAt);
   // The URL of a replaced file redirects to another one, and some proxies ignore ranges.
   const size = Number(response.headers.get("Content-Range")?.split("/")[1] ?? source.bytes);
@@ -198,7 +225,12 @@ async function receive(stream, url, signal) {
     link.received(chunk.length, now());
     while (fragments.length > 0 && fragments[0].offset + fragments[0].bytes <= request.offset) {
       const fragment = fragments.shift();
-      stream.addFragment(source, request.number, fragment, bytes.subarray(fragment.offset - first).subarray(0, fragment.bytes));
+      stream.addFragment(
+        source,
+        request.number,
+        fragment,
+        bytes.subarray(fragment.offset - first).subarray(0, fragment.bytes),
+      );
     }
     sendNext();
   }

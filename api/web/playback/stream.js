@@ -58,7 +58,10 @@ export class Stream {
    */
   get gap() {
     const [groups, { position }] = [this.#groups, this];
-    const first = Math.max(0, groups.findLastIndex(({ start }) => start <= position));
+    const first = Math.max(
+      0,
+      groups.findLastIndex(({ start }) => start <= position),
+    );
     for (let step = 0; step < groups.length; step++) {
       const number = (first + step) % groups.length;
       if (groups[number].isLoaded) continue;
@@ -72,7 +75,9 @@ export class Stream {
   /** Returns the fragments of `source` to request for the gap. */
   nextFragments(source, bytesMax) {
     const { number, count, ahead } = this.gap;
-    const rest = source.groups[number].slice(count).filter((it, at, all) => at === 0 || it.offset + it.bytes - all[0].offset <= bytesMax);
+    const rest = source.groups[number]
+      .slice(count)
+      .filter((it, at, all) => at === 0 || it.offset + it.bytes - all[0].offset <= bytesMax);
     // With an empty buffer, a second request would cost a round trip too many.
     const isUrgent = this.element?.paused === false && ahead < 0.5;
     const end = rest[0].start + REQUEST_S;
@@ -86,8 +91,9 @@ export class Stream {
     source.groups = parseIndex(new DataView(bytes.buffer, bytes.byteOffset + source.init.length), last + 1);
     const spans = source.groups.map((it) => ({ start: it[0].start, end: it.at(-1).end, isLoaded: false }));
     if (this.#groups.length === 0) this.#groups = spans;
-    const isAligned = spans.length === this.#groups.length
-      && spans.every(({ start }, number) => Math.abs(start - this.#groups[number].start) < 0.05);
+    const isAligned =
+      spans.length === this.#groups.length &&
+      spans.every(({ start }, number) => Math.abs(start - this.#groups[number].start) < 0.05);
     if (!isAligned) this.sources = this.sources.filter((it) => it !== source);
   }
 
@@ -114,7 +120,9 @@ export class Stream {
     this.#open = null;
     this.#enqueue(() => this.#buffer.remove(start, end));
     // The decoder must begin again at the key frame.
-    this.#enqueue(() => { if (this.position > start - 0.3) this.element.currentTime = this.position; });
+    this.#enqueue(() => {
+      if (this.position > start - 0.3) this.element.currentTime = this.position;
+    });
   }
 
   /** Skips a small hole, and notices data that the browser has evicted. Call this while the element waits. */
@@ -126,7 +134,9 @@ export class Stream {
     const next = ranges.find(([start]) => start > this.position && start < this.position + HOLE_MAX_S);
     if (next && this.gap.ahead > HOLE_MAX_S) this.element.currentTime = next[0] + 0.001;
     const has = (time) => ranges.some(([start, end]) => start <= time && time <= end);
-    const lost = this.#groups.filter(({ isLoaded, start, end }) => isLoaded && end - start > 0.6 && !has((start + end) / 2));
+    const lost = this.#groups.filter(
+      ({ isLoaded, start, end }) => isLoaded && end - start > 0.6 && !has((start + end) / 2),
+    );
     for (const group of lost) group.isLoaded = false;
     if (lost.length === 0) return;
     // If the browser drops the same data again and again, it does not accept it.

@@ -32,8 +32,16 @@ export function Composer({ name, label, send, quota, isFocused, children }) {
     setText(text);
   };
   // This field may be a new one: its page was left and opened again while the text was being sent.
-  useLayoutEffect(() => sentKey.subscribe((key) => { if (draft.current.key === key) change(""); }), []);
-  useLayoutEffect(() => { if (isFocused) field.current.focus(); }, [isFocused]);
+  useLayoutEffect(
+    () =>
+      sentKey.subscribe((key) => {
+        if (draft.current.key === key) change("");
+      }),
+    [],
+  );
+  useLayoutEffect(() => {
+    if (isFocused) field.current.focus();
+  }, [isFocused]);
   const submit = async (event) => {
     event.preventDefault();
     if (!text.trim() || isSending) return;

@@ -31,7 +31,9 @@ export function Dialog({ title, icon, onClose = closeModal, isSticky, isSheet, c
   };
   return html`
     <dialog class=${isSheet ? "is-sheet" : ""} aria-label=${title} ref=${dialog} onCancel=${onClose}
-      onPointerDown=${(event) => { pressed.current = event.target; }} onClickCapture=${ignoreSecondTap} onClick=${closeOutside}>
+      onPointerDown=${(event) => {
+        pressed.current = event.target;
+      }} onClickCapture=${ignoreSecondTap} onClick=${closeOutside}>
       <div class="stack">
         <button class="plain close" aria-label=${t("close")} onClick=${onClose}><${Icon} name="close" /></button>
         ${icon && html`<span class="sign"><${Icon} name=${icon} /></span>`}

@@ -53,7 +53,9 @@ function Loaded({ page, onClose, properties }) {
     clearTimeout(timer);
     setState(modules.has(name) ? "loaded" : "failed");
   };
-  useLayoutEffect(() => { if (!modules.has(name)) load(console.warn); }, []);
+  useLayoutEffect(() => {
+    if (!modules.has(name)) load(console.warn);
+  }, []);
   if (modules.has(name)) return html`<${modules.get(name)[component]} ...${properties} />`;
   if (state === "loading") return html`<div class="later"><${Spinner} /></div>`;
   // Browsers may remember a failed import until the page is reloaded, and one from a silent node never ends.
@@ -73,7 +75,12 @@ function Failed({ text, onRetry, onClose }) {
 }
 
 async function loadStyles() {
-  const links = STYLES.map((name) => Object.assign(document.createElement("link"), { rel: "stylesheet", href: new URL(`../style/${name}.css`, import.meta.url).href }));
+  const links = STYLES.map((name) =>
+    Object.assign(document.createElement("link"), {
+      rel: "stylesheet",
+      href: new URL(`../style/${name}.css`, import.meta.url).href,
+    }),
+  );
   document.head.append(...links);
   try {
     await Promise.all(links.map((link) => new Promise((onload, onerror) => Object.assign(link, { onload, onerror }))));
@@ -88,7 +95,9 @@ async function loadStyles() {
 async function reload() {
   // First here, where the person is logged in.
   currentNode.value = home;
-  const response = await withFailover((node, signal) => fetch(`${node}healthz`, { signal, cache: "no-store" })).catch(() => null);
+  const response = await withFailover((node, signal) => fetch(`${node}healthz`, { signal, cache: "no-store" })).catch(
+    () => null,
+  );
   if (!response) showNotice(t("error0"));
   else if (currentNode.value === home) location.reload();
   else location.href = currentNode.value + location.hash;

@@ -3,9 +3,9 @@ import { html } from "./html.js";
 
 /** `tags` and `mentions` are those that the server found in `text`, without their `#` or `@`. */
 export function Linked({ text, tags = [], mentions = [] }) {
-  const patterns = Object.entries({ "[#＃]": tags, "[@＠]": mentions }).flatMap(([sign, names]) => (
-    names.toSorted((one, other) => other.length - one.length).map((name) => sign + escaped(name))
-  ));
+  const patterns = Object.entries({ "[#＃]": tags, "[@＠]": mentions }).flatMap(([sign, names]) =>
+    names.toSorted((one, other) => other.length - one.length).map((name) => sign + escaped(name)),
+  );
   if (patterns.length === 0) return text;
   // Every second part is a match.
   return text.split(new RegExp(`(${patterns.join("|")})`, "i")).map((part, at) => {

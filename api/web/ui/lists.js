@@ -52,7 +52,10 @@ export function usePages(path, rules = {}, query = {}) {
 export function useResource(path, rules = {}, query = undefined) {
   const fetchPage = async () => ({ items: [await read(path, query)] });
   const edits = { [`PATCH ${path}`]: (_, result) => [rules.keep?.(result) ?? result] };
-  const { items, failure, more, refresh } = useList(() => new List(fetchPage, { ...withOwnWrites(path, rules), edits }), [path]);
+  const { items, failure, more, refresh } = useList(
+    () => new List(fetchPage, { ...withOwnWrites(path, rules), edits }),
+    [path],
+  );
   return { value: items[0], failure, more, refresh };
 }
 

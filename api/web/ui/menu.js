@@ -19,13 +19,15 @@ export function Options({ items }) {
   };
   return html`
     <ul class="menu options">
-      ${items.filter(Boolean).map(({ icon, text, run, isGrave }) => html`
+      ${items.filter(Boolean).map(
+        ({ icon, text, run, isGrave }) => html`
         <li>
           <button class=${isGrave ? "is-grave" : ""} onClick=${() => choose(run)}>
             <${Icon} name=${icon} /><b>${text}</b>
           </button>
         </li>
-      `)}
+      `,
+      )}
     </ul>
   `;
 }

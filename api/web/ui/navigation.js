@@ -31,9 +31,12 @@ export function Navigation() {
       <${Entry} icon="messages" to="messages" isHere=${page === "messages" || page === "inbox"} count=${count}>
         ${t("inbox")}
       <//>
-      ${useStore(isModerator) && html`
+      ${
+        useStore(isModerator) &&
+        html`
         <${Entry} icon="shield" to="moderation" isHere=${page === "moderation" || page === "admin"}>${t("moderation")}<//>
-      `}
+      `
+      }
       <${Entry} icon="person" to=${own ? `user/${own}` : "me"} isHere=${isOwn || page === "me"}>${t("me")}<//>
       <${Entry} icon="settings" to="settings" isHere=${page === "settings"}>${t("settings")}<//>
     </nav>

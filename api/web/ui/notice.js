@@ -14,7 +14,12 @@ let timer;
 export function showNotice(text, undo) {
   notice.value = { text, undo };
   clearTimeout(timer);
-  timer = setTimeout(() => { notice.value = null; }, undo ? 2 * SHOWN_MS : SHOWN_MS);
+  timer = setTimeout(
+    () => {
+      notice.value = null;
+    },
+    undo ? 2 * SHOWN_MS : SHOWN_MS,
+  );
 }
 
 export function Notice() {
@@ -28,4 +33,6 @@ export function Notice() {
 }
 
 // What could be undone is no longer on the screen.
-route.subscribe(() => { if (notice.value?.undo) notice.value = null; });
+route.subscribe(() => {
+  if (notice.value?.undo) notice.value = null;
+});

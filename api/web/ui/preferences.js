@@ -26,10 +26,12 @@ export function Preferences({ path, names }) {
   const values = { ...loaded.value, ...unsaved };
   return html`
     <div class="sheet">
-      ${names.map((name) => html`
+      ${names.map(
+        (name) => html`
         <${Switch} label=${t(`preference.${name}`)} hint=${t(`preferenceHint.${name}`)} isOn=${values[name]}
           onChange=${(isOn) => save({ [name]: isOn })} />
-      `)}
+      `,
+      )}
     </div>
   `;
 }

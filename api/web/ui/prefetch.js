@@ -6,7 +6,18 @@ import { conditions, shareLink, untilBuffered } from "../playback/scheduler.js";
 import "../lib/nearest.js";
 
 /** The dialogs and pages that these name are loaded too, except for those of staff. */
-const pages = new Set(["messages", "profile", "video_menu", "comment_menu", "share_video", "search", "login", "me", "upload", "settings"]);
+const pages = new Set([
+  "messages",
+  "profile",
+  "video_menu",
+  "comment_menu",
+  "share_video",
+  "search",
+  "login",
+  "me",
+  "upload",
+  "settings",
+]);
 const FILES_AT_ONCE = 3;
 const IMPORT = /^(?:import|\}) [^"\n]*"(\.[^"]+)";$/gm;
 const PAGE = /"pages\/(\w+)#/g;

@@ -48,9 +48,12 @@ export function SearchField({ label, value, onSearch }) {
       <${Icon} name="search" />
       <input type="search" maxlength=${CHARACTERS_MAX} placeholder=${label} aria-label=${label} value=${text} ref=${field}
         autocapitalize="none" spellcheck=${false} onInput=${onInput} oncompositionend=${onInput} />
-      ${text && html`
+      ${
+        text &&
+        html`
         <button type="button" class="plain" aria-label=${t("clearSearch")} onClick=${clear}><${Icon} name="close" /></button>
-      `}
+      `
+      }
     </form>
   `;
 }

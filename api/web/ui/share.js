@@ -11,7 +11,10 @@ export function hasShareSheet() {
 export async function share(title, link) {
   const url = reachable(link);
   if (hasShareSheet()) {
-    const isHandled = await navigator.share({ title, url }).then(() => true, (error) => error.name === "AbortError");
+    const isHandled = await navigator.share({ title, url }).then(
+      () => true,
+      (error) => error.name === "AbortError",
+    );
     if (isHandled) return;
   }
   showNotice((await copy(url)) ? t("copied") : url);
@@ -20,7 +23,10 @@ export async function share(title, link) {
 /** Returns whether the text was copied. Over plain HTTP, browsers have no `navigator.clipboard`. */
 export async function copy(text) {
   if (!navigator.clipboard) return copyBySelection(text);
-  return navigator.clipboard.writeText(text).then(() => true, () => copyBySelection(text));
+  return navigator.clipboard.writeText(text).then(
+    () => true,
+    () => copyBySelection(text),
+  );
 }
 
 function copyBySelection(text) {

@@ -43,7 +43,9 @@ export async function elapse(ms) {
 /** Returns the result of `promise`, which must settle within `ms`. */
 export async function within(ms, promise) {
   let isSettled = false;
-  Promise.allSettled([promise]).then(() => { isSettled = true; });
+  Promise.allSettled([promise]).then(() => {
+    isSettled = true;
+  });
   await elapse(ms);
   assert.ok(isSettled, `no result after ${ms} ms`);
   return promise;
@@ -56,7 +58,12 @@ export const refusal = () => Promise.reject(new TypeError("connection refused"))
 /** Returns a response with a copy of `body`. */
 export function reply(status, body = null, headers = {}) {
   const text = JSON.stringify(body);
-  return { status, ok: status < 300, headers: { get: (name) => headers[name] ?? null }, json: async () => JSON.parse(text) };
+  return {
+    status,
+    ok: status < 300,
+    headers: { get: (name) => headers[name] ?? null },
+    json: async () => JSON.parse(text),
+  };
 }
 
 /** Replaces the server. Returns the list to which its requests are added. */
@@ -125,7 +132,9 @@ const page = new EventTarget();
 setMaxListeners(0, page);
 const META = { "meta[name=yin-nodes]": NODES.slice(1).join(" "), "meta[name=yin-site]": "{}" };
 const globals = {
-  AbortController, AbortSignal, fetch,
+  AbortController,
+  AbortSignal,
+  fetch,
   window: globalThis,
   crypto: { getRandomValues: (numbers) => numbers.map(() => Math.random() * 256) },
   performance: { now: () => now, getEntriesByType: () => [] },
@@ -139,13 +148,23 @@ const globals = {
   navigator: { languages: ["en"] },
   location: { hash: "" },
   history: {
-    replaceState(state, _, hash = location.hash) { [this.state, location.hash] = [state, hash]; },
-    pushState(...entry) { this.replaceState(...entry); },
+    replaceState(state, _, hash = location.hash) {
+      [this.state, location.hash] = [state, hash];
+    },
+    pushState(...entry) {
+      this.replaceState(...entry);
+    },
   },
   localStorage: Object.create({
-    getItem(name) { return this[name] ?? null; },
-    setItem(name, value) { this[name] = value; },
-    removeItem(name) { delete this[name]; },
+    getItem(name) {
+      return this[name] ?? null;
+    },
+    setItem(name, value) {
+      this[name] = value;
+    },
+    removeItem(name) {
+      delete this[name];
+    },
   }),
   document: Object.assign(new EventTarget(), {
     baseURI: NODES[0],

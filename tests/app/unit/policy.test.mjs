@@ -8,26 +8,60 @@ const { Link, chooseSource, chooseVideo, shouldAbandon, sourcesOf } = await load
 
 test("the current video comes first, then the next ones, and the buffer is bounded", () => {
   const choose = (aheads, current = {}, conditions = {}) =>
-    chooseVideo(aheads.map((ahead, at) => ({ ahead, position: 0, ...(at === 0 && current) })), conditions);
-  assert.deepEqual([[1, 0, 0], [1.8, 0, 0], [2, 1, 0], [2, 2, 0], [2, 2, 1], [2]].map((it) => choose(it)), [0, 1, 1, 2, -1, -1]);
+    chooseVideo(
+      aheads.map((ahead, at) => ({ ahead, position: 0, ...(at === 0 && current) })),
+      conditions,
+    );
+  assert.deepEqual(
+    [[1, 0, 0], [1.8, 0, 0], [2, 1, 0], [2, 2, 0], [2, 2, 1], [2]].map((it) => choose(it)),
+    [0, 1, 1, 2, -1, -1],
+  );
   assert.equal(choose([1, 0], { isPending: true }), -1);
-  assert.deepEqual([4.9, 5].map((ahead) => choose([ahead], { position: 600 })), [0, -1]);
+  assert.deepEqual(
+    [4.9, 5].map((ahead) => choose([ahead], { position: 600 })),
+    [0, -1],
+  );
   assert.equal(choose([3], {}, { isUnsteady: true }), 0);
   assert.equal(choose([3, 1, 0], { position: 600 }, { quality: "saver" }), -1);
 });
 
 test("the size follows the link, the buffer and the viewer's choice", () => {
-  const sizes = [["original", 1080, 900], ["rendition", 720, 250], ["rendition", 360, 80], ["rendition", 240, 44], ["av1", 720, 120]];
-  const video = { duration_ms: 1_000, play_url: "", sources: sizes.map(([kind, width, bytes]) => ({ kind, width, height: 2 * width, bytes })) };
-  const choose = (rate, { quality, ahead, hasAv1 } = {}) => chooseSource(sourcesOf(video, hasAv1), { rate, quality }, ahead).bytes;
-  assert.deepEqual([1, 110, 250, 9_000].map((rate) => choose(rate)), [44, 44, 80, 250]);
+  const sizes = [
+    ["original", 1080, 900],
+    ["rendition", 720, 250],
+    ["rendition", 360, 80],
+    ["rendition", 240, 44],
+    ["av1", 720, 120],
+  ];
+  const video = {
+    duration_ms: 1_000,
+    play_url: "",
+    sources: sizes.map(([kind, width, bytes]) => ({ kind, width, height: 2 * width, bytes })),
+  };
+  const choose = (rate, { quality, ahead, hasAv1 } = {}) =>
+    chooseSource(sourcesOf(video, hasAv1), { rate, quality }, ahead).bytes;
+  assert.deepEqual(
+    [1, 110, 250, 9_000].map((rate) => choose(rate)),
+    [44, 44, 80, 250],
+  );
   assert.equal(choose(110, { ahead: 3 }), 80);
-  assert.deepEqual([choose(9_000, { quality: "saver" }), choose(1, { quality: "best" }), choose(9_000, { hasAv1: true })], [80, 250, 120]);
+  assert.deepEqual(
+    [choose(9_000, { quality: "saver" }), choose(1, { quality: "best" }), choose(9_000, { hasAv1: true })],
+    [80, 250, 120],
+  );
 });
 
 test("a group is abandoned only if that shortens a stall", () => {
-  const decide = ([missingBytes, ahead]) => shouldAbandon({ missingBytes, ahead, lighterBytes: 100 }, { rate: 100, latency: 0.1 });
-  assert.deepEqual([[400, 1], [400, 4], [150, 0]].map(decide), [true, false, false]);
+  const decide = ([missingBytes, ahead]) =>
+    shouldAbandon({ missingBytes, ahead, lighterBytes: 100 }, { rate: 100, latency: 0.1 });
+  assert.deepEqual(
+    [
+      [400, 1],
+      [400, 4],
+      [150, 0],
+    ].map(decide),
+    [true, false, false],
+  );
 });
 
 test("the estimate ignores latency and idle time, and falls during silence", () => {
@@ -45,7 +79,10 @@ test("the estimate ignores latency and idle time, and falls during silence", () 
 });
 
 test("a burst does not raise the estimate, beside other downloads or at the end of a response", () => {
-  for (const [rivals, bytes, end] of [[1, 90_000, 1.3], [0, 16_384, 1.001]]) {
+  for (const [rivals, bytes, end] of [
+    [1, 90_000, 1.3],
+    [0, 16_384, 1.001],
+  ]) {
     const link = new Link();
     link.begin(0);
     link.responded(0);

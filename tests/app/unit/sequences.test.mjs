@@ -5,7 +5,18 @@ import { strict as assert } from "node:assert";
 import { delay, elapse, load, refusal, reply, serve, within } from "./browser.mjs";
 import { Site, USERS, VIDEOS } from "./site.mjs";
 
-const app = await load("lib/account", "lib/changes", "lib/comments", "lib/inbox", "lib/keys", "lib/reactions", "lib/records", "feed/videos", "pages/relations", "ui/menu");
+const app = await load(
+  "lib/account",
+  "lib/changes",
+  "lib/comments",
+  "lib/inbox",
+  "lib/keys",
+  "lib/reactions",
+  "lib/records",
+  "feed/videos",
+  "pages/relations",
+  "ui/menu",
+);
 const ACTIONS = 8;
 
 // Outside of `test`, whose tracking of promises would take most of the time.
@@ -27,19 +38,26 @@ async function run(seed) {
   app.account.value = { id: "0", token: `${seed}` };
   // A sequence keeps to one subject, so that its actions collide.
   const isTalk = seed % 3 === 0;
-  const own = isTalk ? { "videos/1/comments": app.commentsOf("1"), "conversations/1/messages": app.messagesWith("1") } : {};
+  const own = isTalk
+    ? { "videos/1/comments": app.commentsOf("1"), "conversations/1/messages": app.messagesWith("1") }
+    : {};
   const saved = pick(["me/bookmarks", "me/reposts", "users/0/likes"]);
-  const lists = isTalk ? own : { "feeds/latest": app.newest, "feeds/following": app.following, [saved]: app.videosAt(saved) };
+  const lists = isTalk
+    ? own
+    : { "feeds/latest": app.newest, "feeds/following": app.following, [saved]: app.videosAt(saved) };
   for (const id of VIDEOS) app.cacheVideo(site.video(id));
   const actions = isTalk ? talking : watching;
   const stops = Object.values(own).map((list) => app.onAnyChange(list.apply));
-  for (const list of Object.values(lists)) if (pick([true, false])) stops.push(list.watch({ isPlaying: pick([true, false]) }));
+  for (const list of Object.values(lists))
+    if (pick([true, false])) stops.push(list.watch({ isPlaying: pick([true, false]) }));
   await within(0, Promise.all(Object.values(lists).map((list) => list.more())));
 
   serve(unreliable(site, pick));
   for (let step = 0; step < ACTIONS; step++) {
     const [list, user] = [pick(Object.values(lists)), app.knownUser(pick(["1", "2"]))];
-    app.attempt(pick([list.more, list.refresh, () => app.block(user, !user.blocked), ...actions({ site, lists, user, pick })]));
+    app.attempt(
+      pick([list.more, list.refresh, () => app.block(user, !user.blocked), ...actions({ site, lists, user, pick })]),
+    );
     await elapse(pick([0, 0, 100, 300]));
   }
   await elapse(1_000);
@@ -81,7 +99,7 @@ function talking({ site, lists, pick }) {
     () => comment && write(comment.pinned ? "DELETE" : "PUT", `videos/1/comments/${comment.id}/pin`),
     () => write("POST", "conversations/1/messages"),
     () => app.announce({ kind: "message", user_id: "1", message: site.addMessage() }),
-    ];
+  ];
 }
 
 function unreliable(site, pick) {

@@ -34,7 +34,9 @@ export class Site {
       "me/reposts": (video) => video.reposted,
       "users/0/likes": (video) => video.liked,
     }[path];
-    return VIDEOS.filter((id) => !this.#deleted.has(id)).map(this.video).filter((it) => !it.author.blocked && test(it));
+    return VIDEOS.filter((id) => !this.#deleted.has(id))
+      .map(this.video)
+      .filter((it) => !it.author.blocked && test(it));
   }
 
   user = (id) => {
@@ -43,9 +45,20 @@ export class Site {
   };
 
   video = (id) => {
-    const [liked, bookmarked, reposted] = ["like", "bookmark", "repost"].map((it) => this.relations.has(`videos/${id}/${it}`));
+    const [liked, bookmarked, reposted] = ["like", "bookmark", "repost"].map((it) =>
+      this.relations.has(`videos/${id}/${it}`),
+    );
     const counts = { like_count: 7 + liked, comment_count: id === "1" ? this.comments.length : 0 };
-    return { id, share_url: "http://a/", audience: "public", author: this.user(USERS[id % 3]), liked, bookmarked, reposted, ...counts };
+    return {
+      id,
+      share_url: "http://a/",
+      audience: "public",
+      author: this.user(USERS[id % 3]),
+      liked,
+      bookmarked,
+      reposted,
+      ...counts,
+    };
   };
 
   addMessage() {

@@ -5,7 +5,22 @@ import { test } from "node:test";
 import { delay, elapse, load, refusal, reply, serve, silence, within } from "./browser.mjs";
 import { Site } from "./site.mjs";
 
-const app = await load("lib/account", "lib/changes", "lib/comments", "lib/credentials", "lib/inbox", "lib/list", "lib/outage", "lib/reactions", "lib/records", "lib/route", "lib/server", "lib/store", "feed/videos", "ui/notice");
+const app = await load(
+  "lib/account",
+  "lib/changes",
+  "lib/comments",
+  "lib/credentials",
+  "lib/inbox",
+  "lib/list",
+  "lib/outage",
+  "lib/reactions",
+  "lib/records",
+  "lib/route",
+  "lib/server",
+  "lib/store",
+  "feed/videos",
+  "ui/notice",
+);
 const REJECTED = reply(400, { code: 9999, detail: "rejected" });
 const ENDED = reply(401, { code: 2002 });
 const ids = (list) => list.items.map(({ id }) => id).join("");
@@ -24,13 +39,18 @@ function scene(name, body) {
 }
 
 scene("a rejected bookmark is undone and reported, and a simultaneous like stays", async (site, video) => {
-  serve((it) => (it.method === "GET" ? silence() : delay(100, it.path.endsWith("bookmark") ? REJECTED : site.handle(it))));
+  serve((it) =>
+    it.method === "GET" ? silence() : delay(100, it.path.endsWith("bookmark") ? REJECTED : site.handle(it)),
+  );
   app.like(video, true);
   app.bookmark(video, true);
   await elapse(0);
   assert.deepEqual([video.liked, video.bookmarked], [true, true]);
   await elapse(200);
-  assert.deepEqual([video.liked, video.like_count, video.bookmarked, app.notice.value.text], [true, 8, false, "rejected"]);
+  assert.deepEqual(
+    [video.liked, video.like_count, video.bookmarked, app.notice.value.text],
+    [true, 8, false, "rejected"],
+  );
 });
 
 scene("a late response does not undo a like", async (site, video) => {
@@ -96,7 +116,10 @@ scene("a pin that moves between two pages is shown once", async (site) => {
     site.handle({ method: "PUT", path: `videos/1/comments/${id}/pin`, headers: {} });
     await list.more();
   }
-  assert.deepEqual(list.items.map((it) => it.pinned), [false, false, false, true]);
+  assert.deepEqual(
+    list.items.map((it) => it.pinned),
+    [false, false, false, true],
+  );
 });
 
 scene("a message request follows a change at another device", async () => {
@@ -126,7 +149,9 @@ const DEPARTURES = {
 };
 for (const [name, leave] of Object.entries(DEPARTURES)) {
   scene(`${name} discards records, lists, drafts, routes and requests`, async (site, video) => {
-    const requests = serve((it) => (it.path === "me" ? ENDED : it.path.startsWith("me/") ? reply(204) : delay(100, site.handle(it))));
+    const requests = serve((it) =>
+      it.path === "me" ? ENDED : it.path.startsWith("me/") ? reply(204) : delay(100, site.handle(it)),
+    );
     for (const name of ["draft.message.1", "unforeseen", "theme"]) app.keep(name, "dark");
     app.linkKeys.set("6", "secret");
     app.go("/search?q=secret");
@@ -134,23 +159,35 @@ for (const [name, leave] of Object.entries(DEPARTURES)) {
     for (const isOn of [true, false]) app.like(video, isOn);
     await elapse(0);
     await within(500, leave());
-    assert.deepEqual([ids(app.newest), app.knownVideo("6"), app.knownVideo("1"), app.linkKeys.size], ["", undefined, undefined, 0]);
-    assert.deepEqual(Object.keys(localStorage).filter((it) => localStorage[it] === '"dark"'), ["yin.theme"]);
+    assert.deepEqual(
+      [ids(app.newest), app.knownVideo("6"), app.knownVideo("1"), app.linkKeys.size],
+      ["", undefined, undefined, 0],
+    );
+    assert.deepEqual(
+      Object.keys(localStorage).filter((it) => localStorage[it] === '"dark"'),
+      ["yin.theme"],
+    );
     assert.equal(location.hash, "#/search");
     assert.equal(requests.filter((it) => it.path.endsWith("like")).length, 1);
   });
 }
 
-for (const [id, isRepeated] of [["0", true], ["9", false]]) {
-  scene(`after the session ends, a write is ${isRepeated ? "repeated for its author" : "dropped for another user"}`, async (site, video) => {
-    serve(() => ENDED);
-    app.like(video, true);
-    await elapse(0);
-    serve(site.handle);
-    app.begin({ user: { id }, token: "new" });
-    await within(0, app.loginRequest.value());
-    assert.equal(site.video("6").liked, isRepeated);
-  });
+for (const [id, isRepeated] of [
+  ["0", true],
+  ["9", false],
+]) {
+  scene(
+    `after the session ends, a write is ${isRepeated ? "repeated for its author" : "dropped for another user"}`,
+    async (site, video) => {
+      serve(() => ENDED);
+      app.like(video, true);
+      await elapse(0);
+      serve(site.handle);
+      app.begin({ user: { id }, token: "new" });
+      await within(0, app.loginRequest.value());
+      assert.equal(site.video("6").liked, isRepeated);
+    },
+  );
 }
 
 scene("a guest who logs in keeps their place and their draft, and gets their likes", async (site) => {
@@ -189,7 +226,10 @@ for (const staleness of ["9000", "unknown"]) {
     const saved = app.videosAt("me/bookmarks");
     const stop = saved.watch();
     await within(1_500, app.forYou.more());
-    assert.deepEqual([app.isCutOff.value, ids(app.forYou), video.bookmarked, saved.failure.status], [true, "654", true, 503]);
+    assert.deepEqual(
+      [app.isCutOff.value, ids(app.forYou), video.bookmarked, saved.failure.status],
+      [true, "654", true, 503],
+    );
     serve(site.handle);
     await elapse(5_000);
     assert.deepEqual([app.isCutOff.value, ids(saved), app.account.value.id], [false, "6", "0"]);

@@ -24,7 +24,10 @@ for (const [name, [fault, ms]] of Object.entries(FAULTS)) {
   test(`if a node ${name}, the next one gets the same key`, async () => {
     const [requests, result] = send((it) => (it.node === app.home ? fault() : reply(204)));
     await within(ms, result);
-    assert.deepEqual(requests.map((it) => it.headers["Idempotency-Key"]), ["key", "key"]);
+    assert.deepEqual(
+      requests.map((it) => it.headers["Idempotency-Key"]),
+      ["key", "key"],
+    );
     assert.equal(app.currentNode.value, NODES[1]);
   });
 }
@@ -76,19 +79,29 @@ async function upload(fault, { id, offset = 0, signal = new AbortController().si
     if (it.method === "PATCH") state.patches += 1;
     const response = fault(state, it);
     if (response) return response;
-    if (it.body && [it.body.start, it.headers["Upload-Offset"]].some((at) => at !== state.offset)) return reply(400, { code: 1 });
+    if (it.body && [it.body.start, it.headers["Upload-Offset"]].some((at) => at !== state.offset))
+      return reply(400, { code: 1 });
     state.offset = it.body?.end ?? state.offset;
     return reply(204, null, { "Upload-Offset": state.offset });
   });
-  const file = { size: SIZE, slice: (start, end) => ({ arrayBuffer: async () => ({ start, end: Math.min(end, SIZE) }) }) };
+  const file = {
+    size: SIZE,
+    slice: (start, end) => ({ arrayBuffer: async () => ({ start, end: Math.min(end, SIZE) }) }),
+  };
   await within(100_000, app.transfer(file, id, { signal, report() {} }));
   assert.equal(state.offset, SIZE);
   return requests.map((it) => it.method).join(" ");
 }
 
-for (const [name, fault] of Object.entries({ breaks: refusal, stalls: silence, conflicts: () => reply(409, null, TUS) })) {
+for (const [name, fault] of Object.entries({
+  breaks: refusal,
+  stalls: silence,
+  conflicts: () => reply(409, null, TUS),
+})) {
   test(`an upload that ${name} continues at the server's offset`, async () => {
-    const methods = await upload((state, { body }) => body && state.patches === 2 && Object.assign(state, { offset: 13 << 20 }) && fault());
+    const methods = await upload(
+      (state, { body }) => body && state.patches === 2 && Object.assign(state, { offset: 13 << 20 }) && fault(),
+    );
     assert.equal(methods, "POST PATCH PATCH HEAD PATCH");
   });
 }
@@ -102,7 +115,8 @@ test("an expired upload starts again", async () => {
   assert.equal(methods, "HEAD POST PATCH PATCH PATCH");
 });
 
-test("chunks shrink to a proxy's limit", () => upload((_, { body }) => body?.end - body?.start > 1 << 20 && reply(413)));
+test("chunks shrink to a proxy's limit", () =>
+  upload((_, { body }) => body?.end - body?.start > 1 << 20 && reply(413)));
 
 test("an upload outlasts a minute without any node", async () => {
   const end = performance.now() + 60_000;
@@ -110,7 +124,10 @@ test("an upload outlasts a minute without any node", async () => {
 });
 
 test("a full disk and a cancellation end an upload", async () => {
-  await assert.rejects(upload(() => reply(507, { code: 5006 }, TUS)), { code: 5006 });
+  await assert.rejects(
+    upload(() => reply(507, { code: 5006 }, TUS)),
+    { code: 5006 },
+  );
   await assert.rejects(upload(silence, { signal: AbortSignal.timeout(1_000) }), { message: "cancelled" });
 });
 
@@ -120,7 +137,8 @@ function media({ headers }) {
   const view = new DataView(new ArrayBuffer(32_416));
   view.setUint32(16, 2);
   for (let at = 0; at < 32; at++) {
-    for (const [field, value] of [1_000, 1, at % 4 ? 0 : 2 ** 31].entries()) view.setUint32(32 + 12 * at + 4 * field, value);
+    for (const [field, value] of [1_000, 1, at % 4 ? 0 : 2 ** 31].entries())
+      view.setUint32(32 + 12 * at + 4 * field, value);
   }
   const chunks = [new Uint8Array(view.buffer.slice(first, last + 1))];
   return delay(100, { ...reply(206), body: { getReader: () => ({ read: async () => ({ value: chunks.pop() }) }) } });
@@ -130,7 +148,9 @@ function play(handle) {
   app.schedule([]);
   app.retry();
   const source = { kind: "rendition", bytes: 32_416, init_range: "0-0", index_range: "0-415" };
-  const streams = ["x", "y", "z"].map((id) => app.streamOf({ id, duration_ms: 16_000, sources: [{ ...source, url: app.home + id }] }));
+  const streams = ["x", "y", "z"].map((id) =>
+    app.streamOf({ id, duration_ms: 16_000, sources: [{ ...source, url: app.home + id }] }),
+  );
   const requests = serve(handle);
   app.schedule(streams);
   return [requests, streams];
@@ -140,7 +160,10 @@ test("the scheduler loads the current video first, then the next ones, and stops
   const [requests, streams] = play(media);
   await elapse(10_000);
   assert.match(requests.map((it) => it.path).join(""), /^xxx[yz]+$/);
-  assert.deepEqual(streams.map((it) => it.gap.ahead), [2, 2, 1]);
+  assert.deepEqual(
+    streams.map((it) => it.gap.ahead),
+    [2, 2, 1],
+  );
 });
 
 test("a swipe aborts the request for the video that was left", async () => {
@@ -148,7 +171,13 @@ test("a swipe aborts the request for the video that was left", async () => {
   await elapse(0);
   app.schedule(streams.slice(1));
   await elapse(0);
-  assert.deepEqual(requests.map((it) => [it.path, it.signal.aborted]), [["x", true], ["y", false]]);
+  assert.deepEqual(
+    requests.map((it) => [it.path, it.signal.aborted]),
+    [
+      ["x", true],
+      ["y", false],
+    ],
+  );
 });
 
 test("the scheduler backs off during an outage, and continues after it", async () => {
