@@ -81,6 +81,11 @@ export async function creatorsStory({ browser, home, out, sample, step }) {
   });
 
   await step("a guest watches it at another node, and she sees that in its statistics", async () => {
+    // On a busy machine, she would otherwise watch for long enough to count as a view.
+    await maya.page.evaluate(() => {
+      localStorage.setItem("yin.autoplay", false);
+      dispatchEvent(new StorageEvent("storage", { key: "yin.autoplay" }));
+    });
     await maya.link("Watch it").click();
     await maya.choose("Statistics");
     await maya.sees("No plays measured yet");
