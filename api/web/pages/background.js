@@ -11,7 +11,7 @@ import "../lib/unread.js";
 /** Sets the language of the account's mails. After a failure, the previous one stays. */
 function sendLanguage() {
   if (!account.value || !hasFeature("language")) return;
-  const send = () => call("PUT", /** @type {any} */ ("me/language"), { body: { language: language() } });
+  const send = () => call("PUT", "me/language", { body: { language: language() } });
   inOrder("me/language", send).catch(console.warn);
 }
 

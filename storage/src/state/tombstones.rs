@@ -83,7 +83,7 @@ impl Tombstones {
                 }
             }
             Ok(Discard::Pinned) if self.pinned.len() < PINNED_MAX => {
-                self.pinned.push_back(key.into())
+                self.pinned.push_back(key.into());
             }
             Ok(Discard::Pinned | Discard::Impossible) => {}
             // The database has recorded the error for the node's status.
