@@ -43,7 +43,7 @@ async fn views_count_once_and_shape_the_feed_until_the_history_is_cleared() {
     }
     // Nothing is committed yet.
     assert_eq!(fan.titles("/feeds/for-you").await, "hit cat1 cat2 cat3");
-    for api in &authors[..2] {
+    for api in &authors[..3] {
         api.watch(&[hit, &"/videos/999".to_owned()], 9_000).await;
     }
     anna.call(&format!("PUT {cat1}/like")).await.is(204);
@@ -78,7 +78,7 @@ async fn views_count_once_and_shape_the_feed_until_the_history_is_cleared() {
     fan.watch(&[cat1], 9_000).await;
     settle(&cluster).await;
     assert_eq!(fan.titles("/me/history").await, "cat1");
-    for (video, count) in [(cat1, 1), (cat2, 1), (hit, 3)] {
+    for (video, count) in [(cat1, 1), (cat2, 1), (hit, 4)] {
         assert_eq!(anna.get(video).await["view_count"], count, "{video}");
     }
 }

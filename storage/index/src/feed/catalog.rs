@@ -131,12 +131,13 @@ impl Catalog {
 
     /// Returns by how much the rate exceeds that of other videos of this length, from -1 to 1.
     pub(super) fn quality(&self, video: &Video) -> f64 {
-        video.outcomes.quality(self.rates.usual(video.class))
+        // The rates of short videos are higher and so differ more, which would put more of them on top.
+        video.outcomes.quality(self.rates.usual(video.class)) / self.length_advantage(video)
     }
 
     /// Returns how many times the site's rate is usual for this length, but at least 1.
     pub(super) fn length_advantage(&self, video: &Video) -> f64 {
-        (self.rates.usual(video.class) / self.rates.site()).max(1.0)
+        (self.rates.usual(video.class) / self.rates.site).max(1.0)
     }
 
     pub(super) fn freshness(&self, video: &Video) -> f64 {

@@ -6,8 +6,10 @@ const CLASSES_S: [u64; 12] = [0, 6, 7, 8, 9, 10, 12, 14, 18, 30, 60, 120];
 const SITE_RATE: f64 = 0.35;
 /// A video's rate is smoothed toward that of its class with this many impressions.
 const VIDEO_PRIOR: f64 = 10.0;
-/// The same for a class toward the site, and for the site toward [`SITE_RATE`].
-const CLASS_PRIOR: f64 = 100.0;
+/// The same for a class toward the site. Classes differ widely, so more would favour short videos on a small site.
+const CLASS_PRIOR: f64 = 20.0;
+/// The same for the site toward [`SITE_RATE`].
+const SITE_PRIOR: f64 = 100.0;
 /// The impressions after which each trial ends at the latest.
 const FIRST_TRIAL: i32 = 10;
 const SECOND_TRIAL: i32 = 60;
@@ -38,6 +40,7 @@ pub(super) enum Trial {
 pub(super) struct Rates {
     /// Long views and impressions.
     counts: [(i32, i32); CLASSES_S.len() + 1],
+    pub(super) site: f64,
     usual: [f64; CLASSES_S.len() + 1],
 }
 
@@ -90,13 +93,17 @@ impl Rates {
     }
 
     pub(super) fn estimate(&self, class: u8) -> f64 {
-        smooth(self.counts[usize::from(class)], self.site())
+        smooth(
+            self.counts[usize::from(class)],
+            self.estimate_site(),
+            CLASS_PRIOR,
+        )
     }
 
-    pub(super) fn site(&self) -> f64 {
+    fn estimate_site(&self) -> f64 {
         let classes = self.counts.iter();
         let site = classes.fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
-        smooth(site, SITE_RATE)
+        smooth(site, SITE_RATE, SITE_PRIOR)
     }
 
     pub(super) fn count(&mut self, class: u8, video: Outcomes, sign: i32) {
@@ -106,10 +113,11 @@ impl Rates {
     }
 
     pub(super) fn refresh(&mut self) {
+        self.site = self.estimate_site();
         self.usual = std::array::from_fn(|class| self.estimate(class as u8));
     }
 }
 
-fn smooth((long, all): (i32, i32), prior: f64) -> f64 {
-    (f64::from(long) + CLASS_PRIOR * prior) / (f64::from(all) + CLASS_PRIOR)
+fn smooth((long, all): (i32, i32), rate: f64, weight: f64) -> f64 {
+    (f64::from(long) + weight * rate) / (f64::from(all) + weight)
 }

@@ -11,8 +11,8 @@ impl Client {
         let Some(id) = self.rng.pick(&self.stage.videos).map(u64::to_string) else {
             return;
         };
-        // A skip, a view that ends early, and a long view.
-        let views = [0, 700, 9_000].map(|ms| json!({"video_id": id, "watched_ms": ms}));
+        // A longer play of the same video must not count again.
+        let views = [0, 9_000, 18_000].map(|ms| json!({"video_id": id, "watched_ms": ms}));
         let mut request = Request {
             method: "POST",
             path: "/v1/views".to_owned(),
