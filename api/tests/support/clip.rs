@@ -1,6 +1,6 @@
 //! Real videos, and files that are not videos.
 
-/// One second of H.264.
+/// Three seconds of H.264.
 pub(crate) const H264: &[u8] = include_bytes!("../../../tests/fixtures/clip3.mp4");
 /// A valid video without a keyframe that can be decoded here.
 pub(crate) const WEBM: &[u8] = include_bytes!("../../../tests/fixtures/vp9.webm");

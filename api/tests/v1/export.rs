@@ -158,7 +158,7 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     anna.send(&format!("PATCH {own}"), changes).await.is(200);
 
     for user in [&anna, &friend] {
-        user.watch(&[&other], 700).await;
+        user.watch(&[&other], 2_000).await;
         user.watch(&[&other], 9_000).await;
     }
     super::discovery::settle(&cluster).await;

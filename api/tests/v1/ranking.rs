@@ -232,8 +232,8 @@ async fn views_are_stored_during_an_upgrade() {
     let cluster = Cluster::start(1, options(), level::V0_10, clock, None).await;
     cluster.propose(level::raise(level::V0_10)).await;
     let anna = Api::new(cluster.client()).register("anna").await;
-    let video = anna.publish("one second").await;
-    anna.watch(&[&video], 700).await;
+    let video = anna.publish("three seconds").await;
+    anna.watch(&[&video], 2_000).await;
     settle(&cluster).await;
     assert_eq!(anna.get(&video).await["view_count"], 1);
 }
