@@ -33,7 +33,8 @@ export async function homeStory({ browser, home, out, sample, step }) {
     await hana.button("Start again").waitFor();
     await glanceAt(hana, "caught-up", out);
     await hana.button("Start again").click();
-    await hana.video.getByText("Seen before").waitFor();
+    // The videos that she passed never played, so they are still unseen.
+    await hana.video.getByTitle("Why this video").filter({ hasNotText: "Seen before" }).waitFor();
     hana.hasNoErrors();
     await hana.context.close();
   });

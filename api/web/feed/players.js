@@ -1,6 +1,6 @@
 // The three <video> elements that all feeds share: the previous, current and next video. More would cost memory,
 // and phones limit their number. Phones also allow sound only in elements that a tap has started, so they are reused.
-import { beginView, measureView } from "./views.js";
+import { beginView, measureView, seekView } from "./views.js";
 import { onChanges } from "../lib/changes.js";
 import { change } from "../lib/records.js";
 import { currentNode, leaveNode, nodes, reachable, withFailover } from "../lib/server.js";
@@ -77,6 +77,7 @@ class Player {
     for (const event of ["playing", "timeupdate"]) {
       element.addEventListener(event, () => this === current && this.video && measureView(this.video, element));
     }
+    element.addEventListener("seeking", () => seekView(element));
     element.addEventListener("suspend", () => this.#prefetch());
     element.addEventListener("error", () => this.#failed());
   }

@@ -6,34 +6,56 @@ import { hasFeature } from "../lib/site.js";
 const REPORT_AFTER_MS = 5_000;
 /** If more views wait, because the cluster is unreachable, the oldest are dropped. */
 const BATCH_MAX = 50;
+/** A play that is shorter than this, and than half of the video, counts as a skip. */
+const VIEW_MS = 3_000;
+/** Browsers report the progress of a video at about this interval. */
+const STEP_MS = 250;
+const HAVE_FUTURE_DATA = 3;
 
-/** The view in progress: its `video`, `watched_ms`, and the `position` (s) and `time` (ms) of the last measurement. */
+/**
+ * The view in progress: its `video` and `watched_ms`. Once it plays, also its `element`, and the `position` (s) and
+ * `time` (ms) of the last measurement.
+ */
 let current = null;
 let waiting = [];
 let timer = null;
 
-/** Ends the view in progress, and begins one of `video` unless that is `null`. A skipped video counts as seen. */
+/**
+ * Ends the view in progress, and begins one of `video` unless that is `null`. A video that never played, or that was
+ * left because it stalled or failed, is not reported as a skip.
+ */
 export function beginView(video) {
   if (current?.video === video) return;
-  if (current) {
-    const {
-      video: { id },
-      watched_ms,
-    } = current;
-    queue([{ video_id: id, watched_ms: Math.round(watched_ms), key: linkKeys.get(id) }]);
+  if (current?.element) {
+    const { element } = current;
+    measureView(current.video, element);
+    const [video_id, watched_ms] = [current.video.id, Math.round(current.watched_ms)];
+    const isStalled = element.error || element.readyState < HAVE_FUTURE_DATA;
+    const isView = watched_ms >= VIEW_MS || watched_ms >= current.video.duration_ms / 2;
+    if (isView || !isStalled) queue([{ video_id, watched_ms, key: linkKeys.get(video_id) }]);
   }
   current = video && { video, watched_ms: 0 };
 }
 
 /** Call this whenever the element that plays `video` has advanced. Stalls and the distance of a seek do not count. */
-export function measureView(video, { currentTime: position, duration, paused }) {
+export function measureView(video, element) {
+  const { currentTime: position, duration, paused } = element;
   if (document.hidden || paused || !duration) return;
   beginView(video);
+  if (!current.element && element.readyState < HAVE_FUTURE_DATA) return;
   const time = performance.now();
   // Videos loop.
   const played = ((position - current.position + duration) % duration) * 1_000;
-  if (current.time) current.watched_ms += Math.min(played, time - current.time);
-  Object.assign(current, { position, time });
+  if (current.element) current.watched_ms += Math.min(played, time - current.time);
+  Object.assign(current, { element, position, time });
+}
+
+/** Call this when `element` begins to seek, so that the time of a pause or a stall does not count for the jump. */
+export function seekView(element) {
+  if (current?.element !== element) return;
+  current.time = Math.max(current.time, performance.now() - STEP_MS);
+  measureView(current.video, element);
+  current.position = element.currentTime;
 }
 
 /** Sends the views that have ended. Never fails. A user counts once per video, but a guest's report must not be repeated. */

@@ -1,0 +1,47 @@
+// Which watch times the app reports.
+import { strict as assert } from "node:assert";
+import { test } from "node:test";
+
+import { elapse, load, reply, serve } from "./browser.mjs";
+
+const app = await load("lib/account", "feed/views");
+app.account.value = { id: "0", token: "token" };
+
+/** Shows a video while `body` runs, and expects these watch times. */
+function reports(name, expected, body) {
+  test(name, async () => {
+    const requests = serve(() => reply(202));
+    const video = { id: "1", duration_ms: 30_000 };
+    const element = { currentTime: 0, duration: 30, readyState: 4 };
+    app.beginView(video);
+    await body(element, async (ms) => {
+      app.measureView(video, element);
+      await elapse(ms);
+      element.currentTime += ms / 1_000;
+    });
+    app.beginView(null);
+    await app.reportViews();
+    const sent = requests.filter(({ path }) => path === "views");
+    const times = sent.map((it) => JSON.parse(it.body).views[0].watched_ms);
+    assert.deepEqual(times, expected);
+  });
+}
+
+reports("a video that never played is not a skip", [], () => elapse(2_000));
+reports("a skip includes the time since the last event", [1_000], (_, play) => play(1_000));
+reports("a video that stalled early is not a skip", [], async (element, play) => {
+  await play(1_000);
+  element.readyState = 2;
+});
+reports("a view counts without its stall", [4_000], async (element, play) => {
+  await play(4_000);
+  element.readyState = 2;
+  await elapse(20_000);
+});
+reports("a seek during a pause does not count", [1_000], async (element, play) => {
+  await play(0);
+  app.seekView(Object.assign(element, { paused: true, currentTime: 25 }));
+  await elapse(20_000);
+  element.paused = false;
+  await play(1_000);
+});
