@@ -145,8 +145,10 @@ impl ServiceHandler {
             service::START => self.start(&core, from, &body, left).await,
             service::PROBE | service::LINK_TEST => {
                 let raft = running(&core)?;
-                voter_check::check(&core, &raft, from).await?;
                 let probe = codec::decode(self.service.name, &body)?;
+                if let leader_check::Probe::Replace(_) = probe {
+                    voter_check::check(&core, &raft, from).await?;
+                }
                 Ok(codec::encode(&leader_check::respond(&core, &raft, &probe)))
             }
             service::VOTERS => Ok(codec::encode(&Voters::known(&core, &running(&core)?))),
