@@ -186,19 +186,13 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     let [with_friend, with_pest] =
         [&friend, &pest].map(|peer| format!("messages/{}.json", peer.id()));
     let expires = &anna.get("/me/sessions").await["items"][0]["expires_at"];
+    let liked = json!([other.strip_prefix("/videos/")]);
+    let kinds = json!(["liked", "left_early", "watched"]);
     for (path, pointer, expected) in [
         ("sessions.json", "/expires_at", json!([expires])),
         ("push.json", "/endpoint", json!(["https://a.example/"])),
-        (
-            "likes.json",
-            "/video_id",
-            json!([other.strip_prefix("/videos/")]),
-        ),
-        (
-            "history.json",
-            "/kind",
-            json!(["liked", "left_early", "watched"]),
-        ),
+        ("likes.json", "/video_id", liked),
+        ("history.json", "/kind", kinds),
         ("comments.json", "/id", json!([id(&comment)])),
         ("comments.json", "/text", json!(["\"nice\" 好"])),
         ("following.json", "/name", json!(["friend"])),
