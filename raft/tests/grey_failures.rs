@@ -137,7 +137,10 @@ async fn a_node_with_a_hung_disk_does_not_lead_and_rejects_writes() {
     let cluster = Cluster::of(3).await;
     let hung = cluster.node(1);
     hung.log.stall(true);
-    assert!(load(&cluster, 2, 6).await < Duration::from_secs(2));
+    // Even slow disks are better.
+    slow_disk(&cluster, 2, 400);
+    slow_disk(&cluster, 3, 400);
+    assert!(load(&cluster, 2, 6).await < Duration::from_secs(6));
     assert!(hung.replica.disk().stall() >= Some(STALL_AFTER));
     assert_eq!(hung.replica.status().role, Role::Voter);
     assert_ne!(cluster.leader().await, 1);

@@ -16,6 +16,7 @@ use super::{is_active, may_stand, poll_quorum};
 use crate::codec::{self, Raw};
 use crate::core::{Core, Leadership, Raft};
 use crate::message::service;
+use crate::store::disk_monitor::STALL_AFTER;
 
 /// In heartbeat intervals: the pause between probes, the latency at which one is slow, and its timeout.
 const INTERVAL: u32 = 2;
@@ -42,9 +43,9 @@ pub(crate) enum Probe<'a> {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ProbeResponse {
-    /// What this node's disk adds to a write. A leader without a quorum reports the timeout of a probe.
+    /// What this node's disk adds to a write.
     pub(crate) delay: Duration,
-    /// This node finds the leader slow, or has none.
+    /// This node finds the leader slow, has none, or is a leader without a quorum.
     pub(crate) wants_leader: bool,
 }
 
@@ -90,14 +91,9 @@ pub(crate) fn respond(core: &Core, raft: &Raft, probe: &Probe<'_>) -> ProbeRespo
     let (disk, is_active) = (&core.applied.disk, is_active(core, raft));
     let Leadership { term, leader } = core.leader();
     if leader == Some(core.me()) {
-        let delay = if is_active {
-            disk.age()
-        } else {
-            core.heartbeat() * TIMEOUT
-        };
         return ProbeResponse {
-            delay,
-            wants_leader: false,
+            delay: disk.age(),
+            wants_leader: !is_active,
         };
     }
     let wants_leader = !is_active || core.slow_term.load(Ordering::Relaxed) == term;
@@ -130,11 +126,13 @@ impl LeaderCheck {
         let (since, bytes) = *self
             .baseline
             .get_or_insert((Instant::now(), applied_bytes()));
+        let began = Instant::now();
         let (round_trip, delay) = measure(core, leader).await;
+        let elapsed = began.elapsed().min(round_trip);
         let latency = round_trip + delay;
         let is_slow = latency >= core.heartbeat() * SLOW;
         let limit = core.election() * 5 / 4;
-        self.record(is_slow, round_trip + core.heartbeat() * INTERVAL, limit);
+        self.record(is_slow, elapsed + core.heartbeat() * INTERVAL, limit);
         let slow_term = if self.slow_for >= limit / 4 {
             self.leadership.term
         } else {
@@ -150,7 +148,7 @@ impl LeaderCheck {
             self.replace(core, &raft, leader, latency).await;
         } else if !self.is_faster
             && self.slow_for >= limit / 2
-            && self.next_test < Some(Instant::now())
+            && (self.next_test < Some(Instant::now()) || delay >= STALL_AFTER)
         {
             let rate = (applied_bytes() - bytes) / since.elapsed().as_secs().max(1);
             let bytes = if delay > round_trip {
@@ -216,21 +214,27 @@ impl LeaderCheck {
     }
 }
 
-/// Returns the round trip of a probe, and the delay that the leader reports.
+/// Returns the round trip of a probe, and the delay of the leader's disk. A leader that is unreachable or has no quorum
+/// counts as one that does not respond.
 async fn measure(core: &Core, leader: u64) -> (Duration, Duration) {
     let (began, timeout) = (Instant::now(), core.heartbeat() * TIMEOUT);
     let body = codec::encode(&Probe::Measure(Raw(&[])));
-    let delay = match core
+    let response = core
         .network
-        .request(PeerId(leader), service::PROBE, body, timeout)
-        .await
-    {
-        Ok(response) => decode(&response).map_or(timeout, |it| it.delay),
-        Err(Error::Unreachable { .. }) => timeout,
+        .request(PeerId(leader), service::PROBE, body, timeout);
+    let (response, round_trip) = (response.await, began.elapsed().min(timeout));
+    match response.map(|it| decode(&it)) {
+        Ok(Some(ProbeResponse {
+            delay,
+            wants_leader,
+        })) => {
+            let round_trip = if wants_leader { timeout } else { round_trip };
+            (round_trip, delay.min(STALL_AFTER * ADVANTAGE))
+        }
         // A leader of 0.10.0 rejects the probe, which takes as long as a response.
-        Err(Error::Rejected { .. } | Error::NoResponse { .. }) => Duration::ZERO,
-    };
-    (began.elapsed().min(timeout), delay.min(timeout))
+        Err(Error::Rejected { .. }) => (round_trip, Duration::ZERO),
+        _ => (timeout, Duration::ZERO),
+    }
 }
 
 /// Returns whether a quorum without `leader` wants another leader, and could store `bytes` from this node in a
