@@ -28,6 +28,7 @@ const PLAIN_VIDEO = {
   language: "",
   captions: [],
   spoken: null,
+  thumbnail_url: null,
   bookmarked: false,
   reposted: false,
 };
@@ -83,31 +84,32 @@ export function nameOf(user) {
 
 /** Stores a loaded user and returns the shared record. Without a login, responses omit the relations to the viewer. */
 export function cacheUser(user) {
-  return merged(users, { ...UNRELATED, ...user }, readTimeOf(user));
+  return merged(users, user, UNRELATED);
 }
 
 export function cacheVideo(video) {
   const key = new URL(video.share_url).searchParams.get("key");
   if (key) linkKeys.set(video.id, key);
-  return merged(
-    videos,
-    { ...PLAIN_VIDEO, thumbnail_url: null, ...video, author: cacheUser(video.author) },
-    readTimeOf(video),
-  );
+  return merged(videos, video, PLAIN_VIDEO);
 }
 
 /** @returns {Schemas["Comment"]} */
 export function cacheComment(comment) {
   const defaults = { liked: false, like_count: 0, pinned: false, mentions: [] };
-  return merged(comments, { ...defaults, ...comment, author: cacheUser(comment.author) }, readTimeOf(comment));
+  return merged(comments, comment, defaults);
 }
 
-function merged(records, loaded, time) {
+function merged(records, loaded, defaults) {
+  const time = readTimeOf(loaded);
   const record = records.get(loaded.id) ?? {};
   const known = times.get(record) ?? {};
-  for (const name in loaded) {
-    if (time >= (known[name] ?? 0)) [record[name], known[name]] = [loaded[name], time];
-  }
+  const set = (name, value) => {
+    if (time < known[name]) return;
+    record[name] = value;
+    known[name] = time;
+  };
+  for (const name in defaults) if (!(name in loaded)) set(name, defaults[name]);
+  for (const name in loaded) set(name, name === "author" ? cacheUser(loaded.author) : loaded[name]);
   times.set(record, known);
   records.set(loaded.id, record);
   changes.value += 1;
