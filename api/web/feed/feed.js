@@ -5,7 +5,7 @@ import { useCallback, useEffect, useLayoutEffect, useRef, useState } from "preac
 import { useFeedKeys } from "./keys.js";
 import { expect, isLoud, pauseAll, playerAt, setSound, watch } from "./players.js";
 import { Slide } from "./slide.js";
-import { following, forYou, newest } from "./videos.js";
+import { following, forYou, newest, reasonFor } from "./videos.js";
 import { account, isLoggedIn } from "../lib/account.js";
 import { isCutOff } from "../lib/outage.js";
 import { like } from "../lib/reactions.js";
@@ -107,7 +107,7 @@ export function Feed({ list, onWatch, children }) {
                 Math.abs(at - place) <= DRAWN &&
                 html`
                 <${Slide} video=${video} player=${playerAt(at)} screen=${size} isCurrent=${at === place}
-                  reason=${list.entries.get(video.id)?.reason} reposted_by=${list.entries.get(video.id)?.reposted_by} />
+                  reason=${reasonFor(list, video)} reposted_by=${list.entries.get(video.id)?.reposted_by} />
               `
               }
             </article>

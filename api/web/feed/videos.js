@@ -112,6 +112,12 @@ export function startingWith(id, key) {
   return shared.list;
 }
 
+/** Returns why `list` recommends a video. A reason that no longer holds has no `kind`. */
+export function reasonFor(list, video) {
+  const reason = list.entries.get(video.id)?.reason;
+  return reason?.kind === "following" && !video.author.followed ? {} : reason;
+}
+
 async function pageOf(path, cursor, query) {
   const departed = departures.value;
   // These lists depend on the views.

@@ -1,5 +1,6 @@
 // Measures how long each video is watched, and reports that in batches.
 import { account, call, linkKeys } from "../lib/account.js";
+import { onChanges } from "../lib/changes.js";
 import { isCutOff } from "../lib/outage.js";
 import { hasFeature } from "../lib/site.js";
 
@@ -19,6 +20,8 @@ const HAVE_FUTURE_DATA = 3;
 let current = null;
 let waiting = [];
 let timer = null;
+/** Grows when the views are forgotten, so that a failed report does not bring them back. */
+let generation = 0;
 
 /**
  * Ends the view in progress, and begins one of `video` unless that is `null`. A video that never played, or that was
@@ -30,7 +33,7 @@ export function beginView(video) {
     const { element } = current;
     measureView(current.video, element);
     const [video_id, watched_ms] = [current.video.id, Math.round(current.watched_ms)];
-    const isStalled = element.error || element.readyState < HAVE_FUTURE_DATA;
+    const isStalled = element.error || element.videoWidth === 0 || element.readyState < HAVE_FUTURE_DATA;
     const isView = watched_ms >= VIEW_MS || watched_ms >= current.video.duration_ms / 2;
     if (isView || !isStalled) queue([{ video_id, watched_ms, key: linkKeys.get(video_id) }]);
   }
@@ -64,18 +67,19 @@ export async function reportViews() {
   timer = null;
   if (isCutOff.value) return queue([]);
   const views = waiting.splice(0);
-  const own = account.value;
+  const [own, sentIn] = [account.value, generation];
   if (views.length === 0 || !(own || hasFeature("everyday"))) return;
   try {
     await call("POST", "views", { body: { views }, keepalive: true, isOnce: !own });
   } catch (failure) {
-    if (own && !failure.isRejection && account.value === own) queue(views);
+    if (own && !failure.isRejection && sentIn === generation) queue(views);
   }
 }
 
 export function forgetViews() {
   current = null;
   waiting = [];
+  generation += 1;
 }
 
 function queue(views) {
@@ -84,6 +88,7 @@ function queue(views) {
 }
 
 account.subscribe(forgetViews);
+onChanges(["DELETE me/history"], forgetViews);
 // This is the last event that a page reliably gets before it is closed.
 document.addEventListener("visibilitychange", () => {
   if (!document.hidden) return;

@@ -4,6 +4,7 @@ import { useEffect, useState } from "preact/hooks";
 import { account, call } from "./account.js";
 import { accountStore } from "./changes.js";
 import { cacheUser } from "./records.js";
+import { claimRoute } from "./route.js";
 import { useStore } from "./store.js";
 import { isModerator } from "../ui/navigation.js";
 
@@ -13,6 +14,7 @@ export const me = accountStore(null);
 /** Stores a response that has the whole private profile. */
 export function cacheMe(loaded) {
   if (loaded.id !== account.value?.id) return;
+  if (!me.value) claimRoute();
   cacheUser(loaded);
   me.value = loaded;
 }

@@ -95,7 +95,8 @@ if (isSupported) {
     if (pushEndpoint.value) pausedFor.value = site.value?.provider_only && endedName.value ? before : null;
     unsubscribe().catch(() => {});
   });
-  if (!account.value) pushEndpoint.value = null;
+  // The account may have left before this module was loaded.
+  if (!account.value) unsubscribe().catch(() => {});
   navigator.serviceWorker.addEventListener("message", ({ data }) => {
     location.hash = data.route;
   });

@@ -58,6 +58,14 @@ export function rename(path) {
   address = location.hash;
 }
 
+/**
+ * Assigns the current entry of the history to the account, also if it was opened directly or before the login. Call
+ * this once the session is known to be valid: a link must survive one that has expired.
+ */
+export function claimRoute() {
+  history.replaceState({ ...history.state, owner: ownerId() }, "");
+}
+
 /** Goes back within the app, or to `fallback` if this was its first page. */
 export function goBack(fallback) {
   if (depth === 0) return go(fallback, { isReplacing: true });

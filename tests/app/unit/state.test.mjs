@@ -12,6 +12,7 @@ const app = await load(
   "lib/credentials",
   "lib/inbox",
   "lib/list",
+  "lib/me",
   "lib/outage",
   "lib/reactions",
   "lib/records",
@@ -241,4 +242,25 @@ scene("a node that is only slow is not read as a guest", async (site) => {
   const requests = serve((it) => delay(it.path === "site" ? 0 : 5_000, site.handle(it)));
   await within(5_000, app.forYou.more());
   assert.ok(requests.every((it) => it.path === "site" || it.headers.Authorization));
+});
+
+scene("a route from before the login is discarded too, unless the session was never valid", async () => {
+  app.account.value = null;
+  app.go("/messages/1");
+  for (const isValid of [false, true]) {
+    app.begin({ user: { id: "0" }, token: "new" });
+    if (isValid) app.cacheMe({ id: "0" });
+    app.account.value = null;
+    assert.equal(location.hash, isValid ? "#/messages" : "#/messages/1");
+  }
+});
+
+scene("an unfollow withdraws the reason of a recommendation", async (site, video) => {
+  await within(0, app.follow(video.author, true));
+  serve(() => reply(200, { items: [{ ...site.video(video.id), reason: { kind: "following" } }] }));
+  await within(0, app.forYou.more());
+  assert.equal(app.reasonFor(app.forYou, video).kind, "following");
+  serve(site.handle);
+  await within(0, app.follow(video.author, false));
+  assert.equal(app.reasonFor(app.forYou, video).kind, undefined);
 });

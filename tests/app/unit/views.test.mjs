@@ -2,9 +2,9 @@
 import { strict as assert } from "node:assert";
 import { test } from "node:test";
 
-import { elapse, load, reply, serve } from "./browser.mjs";
+import { elapse, load, network, refusal, reply, serve, within } from "./browser.mjs";
 
-const app = await load("lib/account", "feed/views");
+const app = await load("lib/account", "lib/changes", "feed/views");
 app.account.value = { id: "0", token: "token" };
 
 /** Shows a video while `body` runs, and expects these watch times. */
@@ -44,4 +44,19 @@ reports("a seek during a pause does not count", [1_000], async (element, play) =
   await elapse(20_000);
   element.paused = false;
   await play(1_000);
+});
+reports("a video whose picture cannot be decoded is not a skip", [], async (element, play) => {
+  element.videoWidth = 0;
+  await play(1_000);
+});
+reports("a report that fails after the history was cleared is not repeated", [4_000], async (_, play) => {
+  await play(4_000);
+  app.beginView(null);
+  network.handle = refusal;
+  const report = app.reportViews();
+  app.announce({ kind: "DELETE me/history" });
+  await within(3_000, report);
+  network.handle = () => reply(202);
+  // The others are attempts at other nodes.
+  network.requests.splice(1);
 });
