@@ -18,6 +18,8 @@ const HAVE_FUTURE_DATA = 3;
  * `time` (ms) of the last measurement.
  */
 let current = null;
+/** The last report. If its video resumes, as after a visit to a profile, the parts must not count as two short views. */
+let previous = null;
 let waiting = [];
 let timer = null;
 /** Grows when the views are forgotten, so that a failed report does not bring them back. */
@@ -32,10 +34,17 @@ export function beginView(video) {
   if (current?.element) {
     const { element } = current;
     measureView(current.video, element);
-    const [video_id, watched_ms] = [current.video.id, Math.round(current.watched_ms)];
+    const video_id = current.video.id;
+    // A guest's second report would count as another view.
+    const resumed = previous?.video_id === video_id && (account.value || waiting.includes(previous)) ? previous : null;
+    const watched_ms = Math.round(current.watched_ms) + (resumed?.watched_ms ?? 0);
     const isStalled = element.error || element.videoWidth === 0 || element.readyState < HAVE_FUTURE_DATA;
     const isView = watched_ms >= VIEW_MS || watched_ms >= current.video.duration_ms / 2;
-    if (isView || !isStalled) queue([{ video_id, watched_ms, key: linkKeys.get(video_id) }]);
+    if (isView || !isStalled) {
+      previous = { video_id, watched_ms, key: linkKeys.get(video_id) };
+      waiting = waiting.filter((it) => it !== resumed);
+      queue([previous]);
+    }
   }
   current = video && { video, watched_ms: 0 };
 }
@@ -78,6 +87,7 @@ export async function reportViews() {
 
 export function forgetViews() {
   current = null;
+  previous = null;
   waiting = [];
   generation += 1;
 }

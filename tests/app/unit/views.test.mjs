@@ -13,6 +13,7 @@ function reports(name, expected, body) {
     const requests = serve(() => reply(202));
     const video = { id: "1", duration_ms: 30_000 };
     const element = { currentTime: 0, duration: 30, readyState: 4 };
+    app.forgetViews();
     app.beginView(video);
     await body(element, async (ms) => {
       app.measureView(video, element);
@@ -29,6 +30,11 @@ function reports(name, expected, body) {
 
 reports("a video that never played is not a skip", [], () => elapse(2_000));
 reports("a skip includes the time since the last event", [1_000], (_, play) => play(1_000));
+reports("an interrupted view counts as a whole", [20_000], async (_, play) => {
+  await play(18_000);
+  app.beginView(null);
+  await play(2_000);
+});
 reports("a video that stalled early is not a skip", [], async (element, play) => {
   await play(1_000);
   element.readyState = 2;
