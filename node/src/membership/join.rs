@@ -96,7 +96,8 @@ pub(crate) async fn replace(
     );
     let pending = begin(directory)?;
     let endpoint = Endpoint::bind(Options {
-        listen: config.cluster.listen.address,
+        // Not the cluster port: connections from peers could keep it in use after this endpoint is closed.
+        listen: SocketAddr::new(config.cluster.listen.address.ip(), 0),
         advertise: config.cluster.advertise.as_ref().map(|it| it.address),
         identity: old.for_transport(),
         admission: None,

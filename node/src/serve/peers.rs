@@ -25,8 +25,7 @@ use crate::membership::certificates;
 const PORT_TIMEOUT: Duration = Duration::from_secs(10);
 const PORT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Opens the cluster endpoint. After a change of id, this process has just closed another endpoint on the
-/// same port. The system may free the port a moment later.
+/// Opens the cluster endpoint. A previous process may free the port a moment after this one has started.
 pub(crate) async fn open_endpoint(
     config: &Config,
     identity: &StoredIdentity,
