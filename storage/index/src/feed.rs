@@ -274,7 +274,8 @@ impl FeedIndex {
         let weight = growth(entry.batch, self.epoch, self.tuning.link_half_life_s());
         let (slot, strength) = (entry.slot, (f64::from(sign) * weight) as f32);
         let latest = previous.iter().rev().take(8 * LINKED);
-        let watched = latest.filter(|it| it.has(WEIGHT | LONG_VIEW));
+        let watched =
+            latest.filter(|it| it.has(WEIGHT | LONG_VIEW) && it.generation == entry.generation);
         let mut others: SmallVec<[u32; 2 * LINKED]> =
             watched.take(LINKED).map(|it| it.slot).collect();
         for liked in self.likes.get(&user).into_iter().flatten() {

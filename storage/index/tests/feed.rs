@@ -177,3 +177,29 @@ fn a_repeat_does_not_become_a_skip_when_the_long_view_expires() {
     index.expire(Timestamp(2));
     assert_eq!(score(&mut index), unwatched);
 }
+
+#[test]
+fn a_cleared_view_is_not_linked_with_later_ones() {
+    for (generation, is_linked) in [(0, true), (1, false)] {
+        let mut index = site(20, |video| (video, video));
+        for (video, generation) in [(1, 0), (2, generation)] {
+            let signals = vec![(VideoId(video), Signal::Watched)];
+            index.add(
+                Timestamp(video),
+                &[Group::new(UserId(99), generation, signals)],
+            );
+        }
+        index.refresh(Timestamp(0));
+        let (preferences, recent, followed) = Default::default();
+        let (user, liked) = (UserId(98), vec![VideoId(2)]);
+        let viewer = Viewer {
+            user,
+            preferences,
+            recent,
+            liked,
+            followed,
+        };
+        let [personal, general] = [Some(&viewer), None].map(|it| index.scores(it, &[VideoId(1)]));
+        assert_eq!(personal > general, is_linked, "{personal:?}, {general:?}");
+    }
+}
