@@ -29,21 +29,38 @@ pub(crate) async fn until_backlog(
     condition: impl Fn(&Value) -> bool,
 ) -> Value {
     wait::until(what, 3 * TIMEOUT, || async {
-        admin(node, &["jobs", "--backlog"])
-            .await
-            .ok()
-            .filter(&condition)
+        // Starting `yin jobs` this often would take the CPU from ffmpeg, which has a lower priority.
+        node.query("jobs/backlog").ok().filter(&condition)
     })
     .await
 }
 
-/// Returns the number of unfinished jobs.
-fn unfinished(backlog: &Value) -> u64 {
+/// Returns the number of unfinished jobs in each queue.
+fn queue_lengths(backlog: &Value) -> Vec<u64> {
+    let count = |it: &Value| it.as_u64().expect("a count");
     let queues = backlog["queues"].as_array().expect("queues").iter();
     queues
-        .flat_map(|it| [&it["waiting"], &it["running"]])
-        .filter_map(Value::as_u64)
-        .sum()
+        .map(|it| count(&it["waiting"]) + count(&it["running"]))
+        .collect()
+}
+
+/// Returns the number of unfinished jobs.
+fn unfinished(backlog: &Value) -> u64 {
+    queue_lengths(backlog).iter().sum()
+}
+
+/// Applies the timeout to each job, because the time for all of them depends on the machine's load.
+async fn until_all_jobs_finish(node: &Node) {
+    let mut last = until_backlog(node, "a backlog", |_| true).await;
+    // A video has at most one job in each queue.
+    for _ in 0..=JOBS * queue_lengths(&last).len() {
+        if unfinished(&last) == 0 {
+            return;
+        }
+        let has_changed = |it: &Value| queue_lengths(it) != queue_lengths(&last);
+        last = until_backlog(node, &format!("a job of {last}"), has_changed).await;
+    }
+    panic!("jobs are queued repeatedly: {last}");
 }
 
 /// Returns the videos that `/v1` lists for an anonymous viewer.
@@ -180,7 +197,9 @@ async fn slow_each_job_completes_once_although_its_learner_and_the_leader_are_ki
     assert!(unfinished(&left) > 1, "{left}");
     cluster.kill(leader);
     let node = &cluster.nodes[witness];
-    until_backlog(node, "all jobs to finish", |it| unfinished(it) == 0).await;
+    until_all_jobs_finish(node).await;
+    let backlog = admin(node, &["jobs", "--backlog"]).await;
+    assert_eq!(unfinished(&backlog.expect("a backlog")), 0);
 
     let (videos, log) = (feed(node).await, cluster.nodes[learner].log());
     assert_eq!(videos.len(), JOBS);
