@@ -28,6 +28,8 @@ pub use index::feed::SETTINGS as FEED_SETTINGS;
 
 pub use crate::delivery::cache::{CacheOptions, CacheStats, MediaCache};
 pub use crate::delivery::maintenance::CacheKeeper;
+pub use crate::delivery::slice_server::SliceServer;
+pub use crate::delivery::zone::ZoneNetwork;
 pub use crate::http::error::Code;
 pub use crate::http::recent_requests::{MinuteCount, RecentRequests};
 pub use crate::limits::rejections::{RejectedClient, Rejections};

@@ -131,7 +131,7 @@ fn describe_delivery() {
         "yin_media_sent_bytes_total",
         Unit::Bytes,
         "Bytes of videos and images that were sent, by result: miss if the response had to request them from the \
-         bucket, otherwise hit"
+         bucket or a peer, otherwise hit"
     );
     describe_counter!(
         "yin_media_fetched_bytes_total",
@@ -160,6 +160,25 @@ fn describe_delivery() {
     }
     counter!("yin_media_fetched_bytes_total").absolute(0);
     counter!("yin_media_cache_errors_total").absolute(0);
+    describe_zone();
+}
+
+fn describe_zone() {
+    describe_counter!(
+        "yin_media_peer_bytes_total",
+        Unit::Bytes,
+        "Bytes of videos and covers that were read from other nodes of the zone instead of the bucket"
+    );
+    describe_counter!(
+        "yin_media_peer_reads_total",
+        Unit::Count,
+        "Slices that were requested from another node of the zone, by result: ok, declined if it could not get or keep \
+         the slice, or failed if it was too slow or did not respond"
+    );
+    counter!("yin_media_peer_bytes_total").absolute(0);
+    for result in ["ok", "declined", "failed"] {
+        counter!("yin_media_peer_reads_total", "result" => result).absolute(0);
+    }
 }
 
 /// Prometheus does not see the first events of a counter that appears with them.

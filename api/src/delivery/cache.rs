@@ -2,7 +2,7 @@
 //!
 //! Any disk error or timeout is a cache miss. The threads that serve requests only make calls that fail rather
 //! than wait for the disk; all others run on a bounded number of blocking threads.
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::ops::Range;
@@ -31,6 +31,8 @@ const DISK_THREADS: usize = 16;
 const DISK_TIMEOUT: Duration = Duration::from_secs(3);
 /// For fewer bytes, opening a file costs more than `sendfile` saves.
 const SENDFILE_BYTES_MIN: usize = 64 << 10;
+/// This many files that did not match their hash are remembered.
+const MISMATCHED_MAX: usize = 256;
 
 /// The settings of a [`MediaCache`].
 #[derive(Clone, Debug)]
@@ -53,7 +55,7 @@ pub struct CacheStats {
     pub bytes: u64,
     /// The configured maximum size, or less while disk space is short.
     pub limit_bytes: u64,
-    /// Bytes of responses that caused no bucket request.
+    /// Bytes of responses that caused no request to the bucket or to a peer.
     pub hit_bytes: u64,
     /// Bytes of responses that did.
     pub miss_bytes: u64,
@@ -82,6 +84,8 @@ struct State {
     discarded: Vec<(SliceKey, SliceFile)>,
     /// Videos whose slices must be compared with the replicated state.
     unchecked: BTreeSet<u64>,
+    /// The contents of the latest files that did not match their hash.
+    mismatched: VecDeque<u128>,
 }
 
 impl MediaCache {
@@ -94,6 +98,7 @@ impl MediaCache {
             open: HashMap::new(),
             discarded: Vec::new(),
             unchecked: BTreeSet::new(),
+            mismatched: VecDeque::new(),
         };
         let mut next_serial = 0;
         for entry in fs::read_dir(&options.directory)? {
@@ -143,6 +148,23 @@ impl MediaCache {
 
     pub(super) fn contains(&self, key: SliceKey) -> bool {
         self.0.state.lock().slices.get(&key).is_some()
+    }
+
+    /// Returns whether a copy of this slice's file has had the wrong hash.
+    pub(super) fn has_mismatched(&self, key: SliceKey) -> bool {
+        self.0.state.lock().mismatched.contains(&key.content)
+    }
+
+    /// Returns a whole slice, or `None` for a miss. Always verifies its checksum, so that corruption does not spread.
+    pub(super) async fn read_verified(&self, of: &MediaFile, index: u64) -> Option<Bytes> {
+        let (key, bytes) = (of.key(index), of.slice_bytes(index));
+        let file = self.0.state.lock().slices.get(&key).copied();
+        let file = file.filter(|it| it.bytes == bytes)?;
+        let read = self.on_disk(move |shared| {
+            let read = file.read_verified(&shared.path(key, file));
+            read.inspect_err(|error| shared.discard_unreadable(key, file, error))
+        });
+        read.await.inspect_err(report).ok()
     }
 
     /// Counts a use of a slice, for eviction.
@@ -359,6 +381,10 @@ impl Shared {
             return Ok(());
         }
         let key = of.key(0);
+        let mut state = self.state.lock();
+        state.mismatched.push_front(key.content);
+        state.mismatched.truncate(MISMATCHED_MAX);
+        drop(state);
         self.retain(key.video, |content| content != key.content);
         let reason = format!("the copy of blob {} does not match its hash", of.blob.key);
         Err(io::Error::new(ErrorKind::InvalidData, reason))

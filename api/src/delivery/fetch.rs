@@ -1,4 +1,4 @@
-//! Fills the cache: from the bucket, with one request per slice for all viewers, and from uploads.
+//! Fills the cache: from the zone or the bucket, with one fetch per slice for all viewers, and from uploads.
 //!
 //! A slice is read from the bucket at full speed into a buffer, from which viewers copy as the bytes arrive. The
 //! buffer stays only while a viewer is reading, in case the cache lacks the slice. A paused player therefore holds
@@ -7,8 +7,8 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,13 +18,15 @@ use model::id::VideoId;
 use model::video::{BlobRef, VideoItem};
 use parking_lot::Mutex;
 use storage::blob::{Blobs, ByteRange, Error, trace_context};
+use storage::breaker::OUTAGE_AFTER;
 use tokio::io::AsyncReadExt as _;
 use tokio::sync::watch;
 use tokio::time::{self, Instant};
 
 use crate::delivery::cache::{MediaCache, report};
 use crate::delivery::eviction::PROBATION_SHARE;
-use crate::delivery::slice::{COPY_BYTES, MediaFile, SLICE_BYTES, SliceKey, first, locate};
+use crate::delivery::slice::{COPY_BYTES, MediaFile, SLICE_BYTES, SliceKey, first};
+use crate::delivery::zone::Zone;
 use crate::limits::fair_share::{Pool, Share};
 use crate::upload::video::StoredVideo;
 
@@ -37,6 +39,8 @@ const WARM_BURST: Duration = Duration::from_secs(4);
 /// At most this many slices of an upload are kept: 64 MiB.
 const UPLOAD_SLICES_MAX: u64 = 128;
 const KEEP_UPLOAD_TIMEOUT: Duration = Duration::from_secs(5);
+/// A slice that is arriving is passed on to peers in parts of at least this size.
+const PEER_BYTES_MIN: usize = 32 << 10;
 
 /// The source of all files that a node sends. Clones share it.
 #[derive(Clone)]
@@ -45,6 +49,7 @@ pub(crate) struct Fetcher(Arc<Shared>);
 struct Shared {
     blobs: Arc<dyn Blobs>,
     cache: Option<MediaCache>,
+    zone: OnceLock<Zone>,
     fetches: Mutex<HashMap<SliceKey, watch::Sender<Buffer>>>,
     buffers: Pool<IpAddr>,
     /// The time up to which the budget for warming is spent.
@@ -62,12 +67,12 @@ struct Buffer {
 /// A viewer's subscription to the fetch of a slice.
 pub(super) struct Fetch {
     buffer: watch::Receiver<Buffer>,
-    /// Whether this viewer caused the request to the bucket.
+    /// Whether this viewer started the fetch.
     pub(super) is_own: bool,
 }
 
 /// Frees the buffer and ends the viewers' wait, however the task of a fetch ends.
-struct RunningFetch {
+pub(super) struct RunningFetch {
     fetcher: Fetcher,
     file: MediaFile,
     index: u64,
@@ -80,6 +85,7 @@ impl Fetcher {
         Self(Arc::new(Shared {
             blobs,
             cache,
+            zone: OnceLock::new(),
             fetches: Mutex::default(),
             buffers: Pool::new(BUFFERS_MAX),
             warmed_until: Mutex::new(Instant::now()),
@@ -104,6 +110,41 @@ impl Fetcher {
         cache.is_some_and(|cache| cache.contains(file.key(index)))
     }
 
+    pub(super) fn set_zone(&self, zone: Zone) {
+        self.0.zone.get_or_init(|| zone);
+    }
+
+    /// Returns the zone, if this file may come from there. After a wrong hash, peers might repeat the wrong bytes.
+    fn zone(&self, file: &MediaFile) -> Option<&Zone> {
+        let (zone, cache) = (self.0.zone.get()?, self.cache(file)?);
+        (!cache.has_mismatched(file.key(0))).then_some(zone)
+    }
+
+    pub(super) async fn is_cached_by_peer(&self, file: &MediaFile, index: u64) -> bool {
+        match self.zone(file) {
+            Some(zone) => zone.find_holder(file.key(index), true).await.is_some(),
+            None => false,
+        }
+    }
+
+    /// Returns a slice if this node's cache has it, without counting a use.
+    pub(crate) async fn read_cached(&self, file: &MediaFile, index: u64) -> Option<Bytes> {
+        self.cache(file)?.read_verified(file, index).await
+    }
+
+    /// Returns whether this node could get a slice from the bucket, and keep it for the next peer.
+    pub(super) fn can_fetch_for_peers(&self) -> bool {
+        let has_space = self
+            .active_cache()
+            .is_some_and(|it| unused_slices_max(it) > 0);
+        has_space && self.0.blobs.silence() < OUTAGE_AFTER
+    }
+
+    /// Joins the fetch of a slice, if one is running.
+    pub(super) fn join(&self, key: SliceKey) -> Option<Fetch> {
+        self.0.fetches.lock().get(&key).map(Fetch::joining)
+    }
+
     #[cfg(test)]
     pub(super) fn is_idle(&self) -> bool {
         self.0.fetches.lock().is_empty()
@@ -117,8 +158,8 @@ impl Fetcher {
         index: u64,
         timeout: Duration,
     ) -> Result<Fetch, Error> {
-        if let Some(running) = self.0.fetches.lock().get(&file.key(index)) {
-            return Ok(Fetch::joining(running));
+        if let Some(running) = self.join(file.key(index)) {
+            return Ok(running);
         }
         let share = self.0.buffers.slot_within(client, timeout).await;
         let share = share.ok_or_else(|| unavailable("too many videos are being sent"))?;
@@ -147,7 +188,7 @@ impl Fetcher {
         if let Some(running) = fetches.get(&file.key(index)) {
             return Ok(Fetch::joining(running));
         }
-        let data = MmapMut::map_anon(locate(&file.span(index)).1.len());
+        let data = MmapMut::map_anon(file.slice_bytes(index));
         let (sender, buffer) = watch::channel(Buffer {
             data: Some(data.map_err(unavailable)?),
             filled: 0,
@@ -254,7 +295,7 @@ async fn keep(
 ) -> std::io::Result<()> {
     let slices = file.slices().min(UPLOAD_SLICES_MAX);
     for index in 0..slices.min(unused_slices_max(cache)) {
-        let mut data = vec![0; locate(&file.span(index)).1.len()];
+        let mut data = vec![0; file.slice_bytes(index)];
         source.read_exact(&mut data).await?;
         if !cache.store(file, index, data).await {
             break;
@@ -284,6 +325,19 @@ impl Fetch {
         Ok(Some(Bytes::copy_from_slice(frame)))
     }
 
+    /// Like [`Self::read`], but returns all that has arrived from `offset` on, which must be within the slice.
+    pub(super) async fn read_arrived(&mut self, offset: usize) -> Result<Option<Bytes>, Error> {
+        let is_ready = |buffer: &Buffer| {
+            let length = buffer.data.as_ref().map_or(0, |data| data.len());
+            buffer.filled >= length.min(offset + PEER_BYTES_MIN)
+        };
+        let buffer = self.buffer.wait_for(is_ready).await.map_err(unavailable)?;
+        match &buffer.data {
+            Some(data) => Ok(Some(Bytes::copy_from_slice(&data[offset..buffer.filled]))),
+            None => buffer.error.clone().map_or(Ok(None), Err),
+        }
+    }
+
     /// Keeps the buffer for at least another [`PAUSE`].
     pub(super) fn keep_alive(&self) {
         self.buffer.borrow().was_read.store(true, Relaxed);
@@ -310,6 +364,11 @@ impl RunningFetch {
 
     /// Fills the buffer. An interrupted response is resumed as long as each attempt makes progress.
     async fn download(&self) -> Result<(), Error> {
+        if let Some(zone) = self.fetcher.zone(&self.file) {
+            zone.read_from_owner(self).await;
+            let is_bucket_down = !self.fetcher.0.blobs.silence().is_zero();
+            zone.read_from_holder(self, is_bucket_down).await;
+        }
         let span = self.file.span(self.index);
         let position = || span.start + self.buffer.borrow().filled as u64;
         while position() < span.end {
@@ -339,28 +398,40 @@ impl RunningFetch {
         }
         while let Some(chunk) = found.stream.try_next().await? {
             metrics::counter!("yin_media_fetched_bytes_total").increment(chunk.len() as u64);
-            let fits = self.buffer.send_if_modified(|buffer| {
-                let end = buffer.filled + chunk.len();
-                let data = buffer.data.as_mut();
-                let Some(space) = data.and_then(|data| data.get_mut(buffer.filled..end)) else {
-                    return false;
-                };
-                space.copy_from_slice(&chunk);
-                buffer.filled = end;
-                true
-            });
-            if !fits {
+            if !self.append(&chunk) {
                 return Err(unavailable("the video store returned too many bytes"));
             }
         }
         Ok(())
     }
+
+    pub(super) fn key(&self) -> SliceKey {
+        self.file.key(self.index)
+    }
+
+    /// Returns the part of the slice that has not arrived.
+    pub(super) fn missing(&self) -> Range<usize> {
+        self.buffer.borrow().filled..self.file.slice_bytes(self.index)
+    }
+
+    /// Returns false, and changes nothing, if the bytes do not fit.
+    pub(super) fn append(&self, bytes: &[u8]) -> bool {
+        self.buffer.send_if_modified(|buffer| {
+            let end = buffer.filled + bytes.len();
+            let data = buffer.data.as_mut();
+            let Some(space) = data.and_then(|data| data.get_mut(buffer.filled..end)) else {
+                return false;
+            };
+            space.copy_from_slice(bytes);
+            buffer.filled = end;
+            true
+        })
+    }
 }
 
 impl Drop for RunningFetch {
     fn drop(&mut self) {
-        let key = self.file.key(self.index);
-        self.fetcher.0.fetches.lock().remove(&key);
+        self.fetcher.0.fetches.lock().remove(&self.key());
         self.buffer.send_modify(|buffer| buffer.data = None);
     }
 }

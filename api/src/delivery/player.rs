@@ -72,6 +72,12 @@ impl Player {
         self.fetcher.is_cached(&self.file, locate(&self.range).0)
     }
 
+    /// Asks the nodes of the zone whether the response can begin from one of their caches.
+    pub(crate) async fn is_cached_by_peer(&self) -> bool {
+        let index = locate(&self.range).0;
+        self.fetcher.is_cached_by_peer(&self.file, index).await
+    }
+
     /// Waits for the first bytes, and returns the body. If the bucket is unavailable, the body is returned anyway
     /// and waits for it: browsers treat a 503 as final, but retry after a broken connection.
     ///

@@ -3,6 +3,7 @@ use std::ops::Range;
 
 use model::id::VideoId;
 use model::video::BlobRef;
+use serde::{Deserialize, Serialize};
 
 /// The size of every slice of a file except the last: about two seconds of video.
 pub(super) const SLICE_BYTES: usize = crate::http::sendfile::MAPPED_BYTES_MAX;
@@ -18,7 +19,8 @@ pub(crate) struct MediaFile {
 }
 
 /// Identifies a slice by its content. The video comes first, so that its slices can be found and deleted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// Nodes send it to each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(super) struct SliceKey {
     pub(super) video: u64,
     /// See [`content`].
@@ -41,8 +43,12 @@ impl MediaFile {
         SliceKey::new(self.video, &self.blob, index)
     }
 
-    pub(super) fn slices(&self) -> u64 {
+    pub(crate) fn slices(&self) -> u64 {
         self.blob.bytes.div_ceil(SLICE_BYTES as u64)
+    }
+
+    pub(super) fn slice_bytes(&self, index: u64) -> usize {
+        locate(&self.span(index)).1.len()
     }
 
     /// Returns the bytes of the file that belong to a slice.

@@ -1,4 +1,6 @@
 //! Tests players, fetches and the cache together, with a real directory and a bucket in memory.
+mod zone;
+
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};

@@ -282,7 +282,12 @@ async fn serve(
         let stream = if player.is_cached() {
             player.play().await
         } else {
-            outage::check(&app.parts.blobs, &app.parts.cluster, OUTAGE_AFTER).await?;
+            let bucket = outage::check(&app.parts.blobs, &app.parts.cluster, OUTAGE_AFTER).await;
+            if let Err(error) = bucket
+                && !player.is_cached_by_peer().await
+            {
+                return Err(error.into());
+            }
             permit.trace.time_bucket("bucket read", player.play()).await
         };
         if may_be_stale && matches!(stream, Err(blob::Error::NotFound { .. })) {

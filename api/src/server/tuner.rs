@@ -1,6 +1,8 @@
 //! Validates options, and gives the node access to a running API.
 use std::sync::Arc;
 
+use crate::delivery::slice_server::SliceServer;
+use crate::delivery::zone::ZoneNetwork;
 use crate::http::recent_requests::RecentRequests;
 use crate::limits::rejections::Rejections;
 use crate::options::{InvalidSetting, Options};
@@ -91,6 +93,13 @@ impl Tuner {
     /// only while this runs.
     pub fn measure_waits(&self) -> impl Future<Output = ()> + Send + use<> {
         self.0.waits.measure()
+    }
+
+    /// Makes this node fill its media cache through `network`, and returns what responds to its peers. Call it once.
+    #[must_use]
+    pub fn join_zone(&self, network: Box<dyn ZoneNetwork>) -> SliceServer {
+        let (fetcher, parts) = (self.0.fetcher.clone(), &self.0.parts);
+        SliceServer::connect(fetcher, parts.replica.clone(), parts.node, network)
     }
 
     /// Returns the search index, for connecting it with those of other nodes.

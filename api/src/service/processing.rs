@@ -8,16 +8,20 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::TryStreamExt;
 use media::{Cleaned, Codec, Container, Input, InvalidVideo, Target, TranscodeError, Transcoder};
+use model::engine::key;
+use model::engine::read::Read as _;
 use model::engine::record::Video;
 use model::moderation::copies::FrameHash;
 use model::video::BlobRef;
 use model::video::details::Captions;
 use model::video::ladder::Transcoded;
 use model::video::media::{Fragments, Media, Need, Properties, Rendition, Status};
+use raft::interface::Consistency;
 use storage::blob::{self, ByteRange};
 use tempfile::TempPath;
 
 use crate::captions::{self, speech};
+use crate::delivery::slice::MediaFile;
 use crate::http::error::ApiError;
 use crate::runtime::{self, BlockingExecutor, LowPriorityThreads};
 use crate::service::app::App;
@@ -105,8 +109,28 @@ impl MediaProcessor {
         transcoder.ok_or_else(|| ProcessError::Transient("this node has no ffmpeg".to_owned()))
     }
 
+    /// Copies a blob to the spool if the media cache has all of it, as it does after an upload.
+    async fn copy_cached(&self, blob: &BlobRef) -> Result<Option<TempPath>, ApiError> {
+        let (app, key, blob) = (&self.0, blob.key.clone(), blob.clone());
+        let timeout = app.options().read_timeout();
+        let reading = app.parts.replica.read(Consistency::Local, timeout);
+        let video = reading.await?.view.read(&key::UsedBlob { key })?;
+        let (file, mut copy) = (MediaFile { video, blob }, app.uploads.spool.create()?);
+        for index in 0..file.slices() {
+            let Some(slice) = app.fetcher.read_cached(&file, index).await else {
+                return Ok(None);
+            };
+            copy.write(&slice).await?;
+        }
+        let copy = copy.finish().await?;
+        Ok((copy.sha256 == file.blob.sha256).then_some(copy.path))
+    }
+
     /// Copies a blob to the spool, and verifies its checksum.
     async fn download(&self, blob: &BlobRef) -> Result<TempPath, ProcessError> {
+        if let Some(path) = self.copy_cached(blob).await? {
+            return Ok(path);
+        }
         let mut file = self.0.uploads.spool.create()?;
         let mut chunks = self
             .0

@@ -19,5 +19,6 @@ pub(crate) mod search;
 pub(crate) mod services;
 pub(crate) mod signals;
 pub(crate) mod site;
+mod slices;
 pub(crate) mod startup;
 pub(crate) mod webhooks;

@@ -275,11 +275,7 @@ impl RunningNode {
             site::welcome(config, directory, &self.replica, http_address, is_local).await?;
         }
         let http_api = http_api::build(self.api_dependencies(config))?;
-        self.services.search.connect(
-            http_api.tuner.searcher(),
-            self.services.admission.network.clone(),
-            self.gossip.members(),
-        );
+        self.connect_to_peers(&http_api.tuner);
         self.spawn_jobs(config, http_address, &http_api, &http.admin_state);
         let http_stop = CancellationToken::new();
         let mut serving = self.tasks.tracker.spawn(api::serve(

@@ -17,6 +17,7 @@ use crate::serve::acme::{HTTPS_KEY, KeyHandler};
 use crate::serve::edge::{ClusterEdge, ROUND_TRIPS};
 use crate::serve::logins::{ClusterLogins, LOGINS};
 use crate::serve::search::{SEARCH, SearchHandler};
+use crate::serve::slices::{SLICES, SliceHandler};
 use crate::telemetry::logs::disk;
 use crate::telemetry::traces::cluster::ClusterTraces;
 
@@ -26,6 +27,7 @@ pub(crate) struct ClusterServices {
     pub(crate) logins: ClusterLogins,
     pub(crate) edge: ClusterEdge,
     pub(crate) search: Arc<SearchHandler>,
+    pub(crate) slices: Arc<SliceHandler>,
     pub(crate) traces: ClusterTraces,
     pub(crate) settings: ClusterSettings,
 }
@@ -45,6 +47,7 @@ impl ClusterServices {
         let traces = ClusterTraces::add(handlers, &config.trace, replica, network)?;
         let settings = ClusterSettings::new(&config.api, bucket, replica, network);
         let search = Arc::<SearchHandler>::default();
+        let slices = Arc::<SliceHandler>::default();
         let hello = HelloHandler {
             replica: replica.clone(),
             endpoint: Arc::clone(endpoint),
@@ -53,7 +56,7 @@ impl ClusterServices {
         let logs = LogHandler {
             folder: admission.directory.path().join(disk::FOLDER),
         };
-        let services: [(Service, Arc<dyn Handler>); 10] = [
+        let services: [(Service, Arc<dyn Handler>); 11] = [
             (ADMIT, Arc::new(admission.clone())),
             (HELLO, Arc::new(hello)),
             (SEAL, Arc::new(SealExchange(admission.clone()))),
@@ -62,6 +65,7 @@ impl ClusterServices {
             (LOGINS, Arc::new(logins.clone())),
             (ROUND_TRIPS, Arc::new(edge.clone())),
             (SEARCH, search.clone()),
+            (SLICES, slices.clone()),
             (LOGS, Arc::new(logs)),
             settings.service(),
         ];
@@ -71,6 +75,7 @@ impl ClusterServices {
             logins,
             edge,
             search,
+            slices,
             traces,
             settings,
         })

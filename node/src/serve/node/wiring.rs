@@ -59,6 +59,14 @@ impl RunningNode {
         }
     }
 
+    /// Connects the search index and the media cache with those of other nodes.
+    pub(super) fn connect_to_peers(&self, api: &api::Tuner) {
+        let (services, members) = (&self.services, || self.gossip.members());
+        let (network, endpoint) = (self.network.clone(), self.endpoint.clone());
+        services.search.connect(api.searcher(), network, members());
+        services.slices.connect(api, endpoint, members());
+    }
+
     pub(super) fn backup_job(&self) -> BackupJob {
         BackupJob {
             source: BackupSource {

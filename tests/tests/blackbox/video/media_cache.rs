@@ -125,3 +125,30 @@ async fn a_deleted_video_leaves_every_cache() {
         await_files(node, 0).await;
     }
 }
+
+#[tokio::test]
+async fn a_zone_shares_a_video_without_the_bucket_until_it_is_deleted() {
+    let mut cluster =
+        Cluster::start_configured(3, "[cluster]\nzone = \"a\"\n[media]\njobs_max = 0\n").await;
+    let (path, video, token) = publish(&cluster.nodes[0], "anna").await;
+    check(&cluster.nodes[0], &path, &video).await;
+    cluster.s3.kill();
+    for node in &cluster.nodes {
+        // Gossip may not have reported the zones yet.
+        let played = wait::until("the video", TIMEOUT, || async {
+            let response = node.client().raw(Method::GET, &path).send().await.ok()?;
+            response.error_for_status().ok()?.bytes().await.ok()
+        });
+        assert!(played.await == video);
+    }
+    let feed = cluster.nodes[0].client().get("/douyin/feed/", &[]).await;
+    let route = format!("/v1/videos/{}", feed["video_list"][0]["id"]);
+    let deleted = cluster.nodes[0]
+        .client()
+        .raw(Method::DELETE, &route)
+        .bearer_auth(token);
+    assert_eq!(deleted.send().await.expect("a response").status(), 204);
+    for node in &cluster.nodes {
+        await_files(node, 0).await;
+    }
+}
