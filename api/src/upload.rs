@@ -3,6 +3,7 @@
 pub(crate) mod blob_key;
 pub(crate) mod body;
 pub(crate) mod picture;
+mod piece_cache;
 pub(crate) mod pieces;
 pub(crate) mod spool;
 mod subtitles;
@@ -21,6 +22,7 @@ use raft::clock::Clock;
 use storage::blob::Blobs;
 
 use self::picture::Pictures;
+use self::piece_cache::PieceCache;
 use self::spool::Spool;
 use crate::http::error::{ApiError, Code};
 use crate::limits::fair_share::{Pool, Share};
@@ -60,6 +62,7 @@ pub(crate) struct UploadParts {
 pub(crate) struct Uploads {
     parts: UploadParts,
     pub(crate) spool: Spool,
+    pub(crate) piece_cache: PieceCache,
     /// Whether this node works on media jobs.
     pub(crate) transcodes: AtomicBool,
     by_client: Pool<IpAddr>,
@@ -81,6 +84,7 @@ impl Uploads {
                 name: "spool",
                 reason: format!("{}: {error}", spool.display()),
             })?,
+            piece_cache: PieceCache::default(),
             transcodes: false.into(),
             by_client: Pool::new(options.parallel_max as u64),
             by_user: Pool::new(options.parallel_max as u64),
@@ -91,8 +95,12 @@ impl Uploads {
 
     /// Fails with [`Code::DiskLow`] unless `bytes` more fit on this node's disk.
     pub(crate) fn check_space(&self, bytes: u64) -> Result<(), ApiError> {
-        let fits = (self.parts.space)().spare_bytes > bytes;
-        fits.then_some(()).ok_or_else(|| Code::DiskLow.into())
+        let fits = || (self.parts.space)().spare_bytes > bytes;
+        if fits() {
+            return Ok(());
+        }
+        self.piece_cache.remove("");
+        fits().then_some(()).ok_or_else(|| Code::DiskLow.into())
     }
 
     /// Checks that a video of `length` bytes can be published after `piece_bytes` more of resumable uploads are stored.

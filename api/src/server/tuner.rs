@@ -12,6 +12,7 @@ use crate::service::health::Health;
 use crate::service::import::Importer;
 use crate::service::operator::Operator;
 use crate::service::processing::MediaProcessor;
+use crate::service::resumable;
 use crate::service::search::Searcher;
 use crate::service::views::ViewRecorder;
 
@@ -100,6 +101,16 @@ impl Tuner {
     pub fn join_zone(&self, network: Box<dyn ZoneNetwork>) -> SliceServer {
         let (fetcher, parts) = (self.0.fetcher.clone(), &self.0.parts);
         SliceServer::connect(fetcher, parts.replica.clone(), parts.node, network)
+    }
+
+    /// Deletes this node's copies of resumable uploads that have ended or exceed a limit. Call it every few seconds.
+    ///
+    /// # Errors
+    /// The reason, if the state cannot be read.
+    pub async fn trim_upload_copies(&self) -> Result<(), String> {
+        resumable::trim_copies(&self.0)
+            .await
+            .map_err(|error| error.message)
     }
 
     /// Returns the search index, for connecting it with those of other nodes.

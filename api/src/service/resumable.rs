@@ -1,22 +1,25 @@
 //! Resumable uploads: turns request bodies into pieces, and the pieces of a complete upload into a file.
 //!
 //! A piece is durable in the bucket before a command lists it, and only listed bytes are acknowledged. A node keeps
-//! nothing between requests, so any node can continue any upload.
+//! only disposable copies between requests, so any node can continue any upload.
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use model::video::upload::{self, AppendUpload, EndUpload, Piece, Upload};
+use raft::interface::Consistency;
+use storage::state::SharedView;
 use tokio::time;
 
 use crate::http::body::too_large;
 use crate::http::error::{ApiError, Code};
 use crate::http::trace::WriteStatus;
+use crate::service::app::App;
 use crate::service::call::Call;
 use crate::service::session::Caller;
 use crate::upload::body::{UploadBody, UploadBodyError};
 use crate::upload::picture::{SNIFF_BYTES, sniff};
-use crate::upload::pieces::{Buffer, Pieces};
+use crate::upload::pieces::{self, Buffer, Pieces};
 use crate::upload::video::{IncomingVideo, ReceivedVideo};
 
 /// Received bytes are stored when there are this many. It bounds a request's memory, and the loss if its node dies.
@@ -43,8 +46,17 @@ impl<'a> Resumable<'a> {
     /// # Errors
     /// [`Code::UploadNotFound`] if it has ended, or belongs to another user.
     pub(crate) async fn find(call: &'a Call, caller: Caller, id: u64) -> Result<Self, ApiError> {
-        let view = call.read_behind_barrier().await?.view;
-        let state = upload::get(&view, caller.user, id, call.now(&view)?)?;
+        Self::find_in(&call.read_behind_barrier().await?.view, call, caller, id)
+    }
+
+    /// Like [`Self::find`], with the bytes that `view` lists.
+    pub(crate) fn find_in(
+        view: &SharedView,
+        call: &'a Call,
+        caller: Caller,
+        id: u64,
+    ) -> Result<Self, ApiError> {
+        let state = upload::get(view, caller.user, id, call.now(view)?)?;
         let state = state.filter(Upload::is_unfinished);
         Ok(Self {
             call,
@@ -123,8 +135,13 @@ impl<'a> Resumable<'a> {
         caller: Caller,
         id: u64,
     ) -> Result<ReceivedVideo, ApiError> {
-        let upload = Self::find(call, caller, id).await?;
-        if upload.state.length != Some(upload.state.offset()) {
+        // A complete upload can only end, which the command detects. A stale view is therefore enough.
+        let local = Self::find_in(&call.read_locally().await?.view, call, caller, id);
+        let upload = match local {
+            Ok(upload) if upload.is_complete() => upload,
+            _ => Self::find(call, caller, id).await?,
+        };
+        if !upload.is_complete() {
             return Err(Code::UploadIncomplete.into());
         }
         // The upload's bytes are already counted.
@@ -134,9 +151,7 @@ impl<'a> Resumable<'a> {
 
     /// Ends a complete upload that cannot become a video, so that its sender learns it before writing a title.
     pub(crate) async fn reject_if_invalid(&self) -> Result<(), ApiError> {
-        if self.state.length != Some(self.state.offset())
-            || !CHECKED_BYTES.contains(&self.state.offset())
-        {
+        if !self.is_complete() || !CHECKED_BYTES.contains(&self.state.offset()) {
             return Ok(());
         }
         let checked = async {
@@ -167,6 +182,10 @@ impl<'a> Resumable<'a> {
             }
         }
         video.end().await
+    }
+
+    fn is_complete(&self) -> bool {
+        self.state.length == Some(self.state.offset())
     }
 
     fn check_size(&self, length: Option<u64>, more: u64) -> Result<(), ApiError> {
@@ -242,4 +261,30 @@ impl<'a> Resumable<'a> {
         self.end().await?;
         Err(Code::UploadNotFound.into())
     }
+}
+
+/// Deletes this node's copies of pieces whose upload has ended, or that exceed a limit.
+pub(crate) async fn trim_copies(app: &App) -> Result<(), ApiError> {
+    let (cache, timeout) = (&app.uploads.piece_cache, app.options().read_timeout());
+    // Before the view is taken, so that it has the upload of each key.
+    let keys = cache.keys();
+    if keys.is_empty() {
+        return Ok(());
+    }
+    cache.trim((app.parts.space)());
+    let view = app
+        .parts
+        .replica
+        .read(Consistency::Local, timeout)
+        .await?
+        .view;
+    let now = model::time::log_time(&view)?;
+    for key in keys {
+        if let Some((user, id)) = pieces::owner(&key)
+            && !upload::get(&view, user, id, now)?.is_some_and(|it| it.is_unfinished())
+        {
+            cache.remove(&key);
+        }
+    }
+    Ok(())
 }

@@ -38,7 +38,7 @@ use crate::service::resumable::Resumable;
 use crate::service::session::Caller;
 use crate::service::text::check_line;
 use crate::upload::body::{UploadBody, UploadBodyError};
-use crate::upload::pieces::Pieces;
+use crate::upload::pieces;
 use crate::upload::video::{IncomingVideo, ReceivedVideo, StoredVideo};
 
 const TITLE_CHARACTERS_MAX: usize = 100;
@@ -204,9 +204,13 @@ async fn complete<F: UploadForm>(
 ) -> Result<(F, Caller, Written), ApiError> {
     // In a separate task, so that a client that disconnects leaves either a video or nothing.
     let finished = tokio::spawn(async move {
-        let written = upload.finish().await;
-        drop(slot);
-        written.map(|(caller, written)| (upload.form, caller, written))
+        let (caller, written) = upload.finish().await?;
+        let uploads = &upload.form.call().app.uploads;
+        match upload.resumable {
+            Some(id) => pieces::remove_published(uploads, caller.user, id, slot).await,
+            None => drop(slot),
+        }
+        Ok::<_, ApiError>((upload.form, caller, written))
     });
     let finished = tokio::select! {
         biased;
@@ -363,11 +367,6 @@ impl<F: UploadForm> Upload<F> {
             (Err(error), Some(id)) => earlier_reply(call, caller, id).await?.ok_or(error)?,
             (Err(error), None) => call.write_checked(caller, sent, Err(error)).await?,
         };
-        if let Some(id) = self.resumable {
-            Pieces::of(&call.app.uploads, caller.user, id)
-                .remove_all()
-                .await;
-        }
         Ok((caller, written))
     }
 

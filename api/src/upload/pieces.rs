@@ -2,6 +2,8 @@
 //!
 //! They are the client's own bytes, with all private metadata. No route serves them, and no backup copies them.
 use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +16,7 @@ use storage::blob::{self, ByteRange};
 
 use crate::http::error::ApiError;
 use crate::http::log_throttle::is_new_cause;
+use crate::limits::fair_share::Share;
 use crate::runtime;
 use crate::upload::blob_key::{self, BlobKind};
 use crate::upload::{Uploads, video};
@@ -56,6 +59,26 @@ pub(crate) fn owner(key: &str) -> Option<(UserId, u64)> {
     Some((UserId(numbers.next()??), upload))
 }
 
+/// Deletes the pieces of a published upload. Does not wait for a bucket; holding `slot` bounds the number of tasks.
+pub(crate) async fn remove_published(
+    uploads: &Arc<Uploads>,
+    user: UserId,
+    upload: u64,
+    slot: Share<IpAddr>,
+) {
+    let shared = Arc::clone(uploads);
+    let removal = async move {
+        Pieces::of(&shared, user, upload).remove_all().await;
+        drop(slot);
+    };
+    if uploads.parts.blobs.on_disk().is_some() {
+        // The next upload may need the space.
+        removal.await;
+    } else {
+        tokio::spawn(removal);
+    }
+}
+
 impl<'a> Pieces<'a> {
     pub(crate) fn of(uploads: &'a Uploads, user: UserId, upload: u64) -> Self {
         let all = blob_key::folder(&uploads.parts.cluster, BlobKind::Piece);
@@ -74,13 +97,26 @@ impl<'a> Pieces<'a> {
             checksum: checksum(&bytes),
         };
         let (key, kind) = (self.key(piece), "application/octet-stream");
-        video::put_bytes(self.uploads, &key, kind, bytes, bucket_wait).await?;
+        video::put_bytes(self.uploads, &key, kind, bytes.clone(), bucket_wait).await?;
+        let Uploads {
+            parts,
+            spool,
+            piece_cache,
+            ..
+        } = self.uploads;
+        if parts.blobs.on_disk().is_none() {
+            piece_cache.insert(spool, (parts.space)(), key, bytes).await;
+        }
         Ok(piece)
     }
 
     /// Returns the bytes of a piece; `None` if it is missing or corrupt.
     pub(crate) async fn get(&self, piece: Piece) -> Result<Option<Bytes>, ApiError> {
         let key = self.key(piece);
+        let copy = self.uploads.piece_cache.get(&key).await;
+        if let Some(bytes) = copy.filter(|bytes| checksum(bytes) == piece.checksum) {
+            return Ok(Some(bytes));
+        }
         let mut stream = match self.uploads.parts.blobs.read(&key, ByteRange::Whole).await {
             Ok(download) if download.bytes == piece.bytes => download.stream,
             Ok(_) | Err(blob::Error::NotFound { .. }) => return Ok(None),
@@ -95,11 +131,13 @@ impl<'a> Pieces<'a> {
 
     /// Deletes a piece that the state does not list, and never will.
     pub(crate) async fn remove(&self, piece: Piece) {
+        self.uploads.piece_cache.remove(&self.key(piece));
         video::remove(&*self.uploads.parts.blobs, &self.key(piece)).await;
     }
 
     /// Deletes the pieces of an upload that has ended. What cannot be deleted now is swept later.
     pub(crate) async fn remove_all(&self) {
+        self.uploads.piece_cache.remove(&self.folder);
         let blobs = &self.uploads.parts.blobs;
 
         let delete = |(key, _): (String, u64)| async move { blobs.delete(&key).await };

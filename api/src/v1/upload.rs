@@ -94,7 +94,7 @@ async fn create(State(api): State<V1>, request: Request) -> HandlerResult {
     let Reply::Recorded { id } = written.reply else {
         return Err(call.unexpected(&written.reply));
     };
-    let upload = Resumable::find(&call, caller, id).await?;
+    let upload = Resumable::find_in(&call.read_after(&written).await?.view, &call, caller, id)?;
     let response = respond(StatusCode::CREATED, &upload.state);
     // A relative URL, so that the client stays at the balancer or the path prefix that it came through.
     let folder = if has_slash { "" } else { "uploads/" };

@@ -60,6 +60,18 @@ impl Tus {
         keys.filter(|key| key.contains("/u/")).collect()
     }
 
+    /// Waits for the deletion that follows the response to a publication.
+    async fn has_no_pieces(&self) {
+        let is_empty = || async { self.pieces().is_empty().then_some(()) };
+        harness::wait::until("no pieces", TIMEOUT, is_empty).await;
+    }
+
+    async fn publish(&self, node: usize) -> TestResponse {
+        let body = format!(r#"{{"upload_id": "{}", "title": "t"}}"#, self.2);
+        let json = "Content-Type: application/json";
+        self.send(node, "POST /videos", json, body.as_bytes()).await
+    }
+
     /// Waits until the upload consists of one piece with these bytes.
     async fn has(&self, expected: &[u8]) {
         let offset = expected.len().to_string();
@@ -109,6 +121,9 @@ async fn the_protocol_plays_as_written() {
         if let Some(location) = got.header("location") {
             tus.2 = location.replace("uploads/", "");
         }
+        if route == "POST /videos" && got.status == 201 {
+            tus.has_no_pieces().await;
+        }
         let (pieces, all) = (tus.pieces().len(), tus.0.blobs.keys().len());
         let headers = format!("{:?}", got.headers).replace('"', "");
         let (status, text, blobs) = (got.status, got.text, all - pieces);
@@ -148,12 +163,36 @@ async fn of_two_concurrent_requests_at_two_nodes_one_wins() {
     }
 
     let tus = Tus::begin(H264.len(), H264).await;
-    let body = format!(r#"{{"upload_id": "{}", "title": "t"}}"#, tus.2);
-    let json = "Content-Type: application/json";
-    let publish = |node| tus.send(node, "POST /videos", json, body.as_bytes());
-    let (one, two) = tokio::join!(publish(1), publish(2));
+    let (one, two) = tokio::join!(tus.publish(1), tus.publish(2));
     assert_eq!(one.is(201)["id"], two.is(201)["id"]);
+    tus.has_no_pieces().await;
     assert_eq!(tus.0.blobs.keys().len(), 2);
+}
+
+#[tokio::test]
+async fn a_node_does_not_download_what_it_has_received() {
+    let tus = Tus::begin(H264.len(), &H264[..9_000]).await;
+    tus.0.blobs.delete(&tus.pieces()[0]).await.unwrap();
+    tus.patch(0, 9_000, &H264[9_000..]).await.is(204);
+    tus.0.first().tuner.trim_upload_copies().await.unwrap();
+    assert_eq!(tus.0.first().spooled(), 1);
+    tus.0.blobs.delete(&tus.pieces()[0]).await.unwrap();
+    tus.publish(0).await.is(201);
+}
+
+#[tokio::test]
+async fn a_corrupt_copy_is_ignored_and_copies_end_with_their_upload() {
+    let tus = Tus::begin(9, b"abc").await;
+    let node = tus.0.first();
+    let copy = std::fs::read_dir(node.spool.path()).unwrap().next();
+    std::fs::write(copy.unwrap().unwrap().path(), "abx").unwrap();
+    tus.patch(0, 3, b"de").await.is(204);
+    tus.has(b"abcde").await;
+    tus.send(1, "DELETE /uploads/ID", "", b"").await.is(204);
+    assert_eq!(tus.send(0, "HEAD /uploads/ID", "", b"").await.status, 404);
+    assert_eq!(node.spooled(), 1);
+    node.tuner.trim_upload_copies().await.unwrap();
+    assert_eq!(node.spooled(), 0);
 }
 
 #[tokio::test]
@@ -161,12 +200,13 @@ async fn an_outage_pauses_an_upload_and_corruption_ends_it() {
     let tus = Tus::begin(5, b"abc").await;
     let (blobs, key) = (&tus.0.blobs, &tus.pieces()[0]);
     blobs.set_down(true);
-    let paused = tus.patch(0, 3, b"de").await;
+    // This node has no copy of the piece.
+    let paused = tus.patch(1, 3, b"de").await;
     paused.problem(423, "blobs_unavailable", "");
     blobs.set_down(false);
     blobs.delete(key).await.unwrap();
     blobs.put(key, "text/plain", "abx".into()).await.unwrap();
-    tus.patch(0, 3, b"de").await.is(404);
+    tus.patch(1, 3, b"de").await.is(404);
     assert!(tus.pieces().is_empty());
 }
 

@@ -1,9 +1,9 @@
-//! Opens the cache of videos and covers, and runs its background job.
+//! Opens the cache of videos and covers, and runs the jobs that delete cached files.
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use api::{CacheKeeper, CacheOptions, MediaCache};
+use api::{CacheKeeper, CacheOptions, MediaCache, Tuner};
 use async_trait::async_trait;
 use jobs::{Job, Progress, Spec};
 use raft::replica::Replica;
@@ -51,6 +51,15 @@ pub(crate) async fn open(
 /// Returns the job that removes deleted videos from the cache, and shrinks it when disk space is short.
 pub(crate) fn job(cache: MediaCache, replica: Replica) -> Box<dyn Job> {
     Box::new(KeepCache(CacheKeeper::new(cache, replica)))
+}
+
+/// Returns the job that deletes this node's copies of resumable uploads.
+pub(crate) fn upload_copies_job(api: Tuner) -> Box<dyn Job> {
+    let spec = Spec::every_node("upload-copies").every(Duration::from_secs(2));
+    spec.run(move || {
+        let api = api.clone();
+        async move { api.trim_upload_copies().await.map_err(anyhow::Error::msg) }
+    })
 }
 
 struct KeepCache(CacheKeeper);

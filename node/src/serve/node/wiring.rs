@@ -217,6 +217,7 @@ impl RunningNode {
         let acme = self.tasks.acme.iter();
         jobs.extend(acme.flat_map(|it| it.jobs(&self.services.admission)));
         jobs.extend(self.cache.clone().map(|it| media_cache::job(it, replica())));
+        jobs.push(media_cache::upload_copies_job(http_api.tuner.clone()));
         let moved = self.tasks.moved.clone();
         jobs.extend(FollowOwnName::job(&config.cluster, endpoint(), moved));
         jobs

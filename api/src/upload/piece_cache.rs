@@ -1,0 +1,147 @@
+//! Copies in the spool of the pieces that this node has stored, so that it does not download them again.
+//!
+//! Every piece is also in the bucket, so a copy can be dropped at any time, and any disk error is a miss.
+use std::collections::VecDeque;
+use std::io::{self, Read as _};
+use std::time::Duration;
+
+use bytes::Bytes;
+use memmap2::MmapMut;
+use parking_lot::Mutex;
+use tempfile::TempPath;
+use tokio::time::{self, Instant};
+
+use crate::http::log_throttle::is_new_cause;
+use crate::upload::UploadSpace;
+use crate::upload::spool::Spool;
+
+/// The limits of all copies together. The oldest are dropped first.
+const BYTES_MAX: u64 = 1 << 30;
+const FILES_MAX: usize = 1_024;
+/// Long enough to write a title. It also applies at a node that is cut off, and does not learn that an upload has ended.
+const LIFETIME: Duration = Duration::from_secs(3_600);
+const DISK_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The copies, oldest first.
+#[derive(Default)]
+pub(crate) struct PieceCache(Mutex<VecDeque<Entry>>);
+
+struct Entry {
+    /// The piece's key in the bucket.
+    key: String,
+    path: TempPath,
+    bytes: usize,
+    stored: Instant,
+}
+
+impl PieceCache {
+    /// Keeps a copy, unless disk space is short.
+    pub(super) async fn insert(&self, spool: &Spool, space: UploadSpace, key: String, data: Bytes) {
+        let (spool, bytes) = (spool.clone(), data.len());
+        if bytes as u64 > limit_bytes(space) {
+            return;
+        }
+        let written = on_disk(move || {
+            let path = spool.scratch()?;
+            std::fs::write(&path, data).map(|()| path)
+        });
+        if let Some(path) = written.await {
+            let stored = Instant::now();
+            self.0.lock().push_back(Entry {
+                key,
+                path,
+                bytes,
+                stored,
+            });
+            self.trim(space);
+        }
+    }
+
+    /// Returns a copy, which the caller must verify.
+    pub(super) async fn get(&self, key: &str) -> Option<Bytes> {
+        let (path, bytes) = {
+            let entries = self.0.lock();
+            let entry = entries.iter().find(|it| it.key == key)?;
+            (entry.path.to_path_buf(), entry.bytes)
+        };
+        on_disk(move || {
+            let mut pages = MmapMut::map_anon(bytes)?;
+            std::fs::File::open(path)?.read_exact(&mut pages)?;
+            Ok(Bytes::from_owner(pages))
+        })
+        .await
+    }
+
+    pub(crate) fn keys(&self) -> Vec<String> {
+        self.0.lock().iter().map(|it| it.key.clone()).collect()
+    }
+
+    /// Deletes the copies whose keys begin with `prefix`.
+    pub(crate) fn remove(&self, prefix: &str) {
+        self.retain(|it| !it.key.starts_with(prefix));
+    }
+
+    /// Deletes the copies that exceed a limit.
+    pub(crate) fn trim(&self, space: UploadSpace) {
+        let (mut files, mut bytes) = (0, 0);
+        self.retain(|it| {
+            files += 1;
+            bytes += it.bytes as u64;
+            files <= FILES_MAX && bytes <= limit_bytes(space) && it.stored.elapsed() < LIFETIME
+        });
+    }
+
+    /// Visits the newest first, and deletes the files without holding the lock.
+    fn retain(&self, is_kept: impl FnMut(&Entry) -> bool) {
+        let mut entries = self.0.lock();
+        let (kept, deleted): (Vec<_>, Vec<_>) = entries.drain(..).rev().partition(is_kept);
+        entries.extend(kept.into_iter().rev());
+        drop(entries);
+        drop(deleted);
+    }
+}
+
+fn limit_bytes(space: UploadSpace) -> u64 {
+    match space.is_short {
+        true => 0,
+        false => BYTES_MAX.min(space.spare_bytes / 4),
+    }
+}
+
+async fn on_disk<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> Option<T> {
+    let done = async { time::timeout(DISK_TIMEOUT, tokio::task::spawn_blocking(work)).await?? };
+    let report = |error: &io::Error| {
+        if is_new_cause("copies of pieces") {
+            tracing::warn!(%error, "the local copy of an upload failed: using the bucket instead");
+        }
+    };
+    done.await.inspect_err(report).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn copies_are_limited_by_disk_space_and_age() {
+        let (cache, directory) = (PieceCache::default(), tempfile::tempdir().unwrap());
+        let (spool, mut space) = (
+            Spool::open(directory.path()).unwrap(),
+            UploadSpace::UNLIMITED,
+        );
+        space.spare_bytes = 8;
+        for key in ["a", "b", "c", "too large"] {
+            cache.insert(&spool, space, key.into(), key.into()).await;
+        }
+        assert_eq!(cache.keys(), ["b", "c"]);
+        time::advance(LIFETIME).await;
+        cache.insert(&spool, space, "d".into(), "4".into()).await;
+        assert_eq!(cache.keys(), ["d"]);
+        assert_eq!(cache.get("d").await.unwrap(), "4");
+        space.is_short = true;
+        cache.trim(space);
+        assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
+    }
+}
