@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bench bench-availability bench-before bench-delivery bench-discovery bench-feed bench-micro bench-playback bench-scale bench-transcode compare demo stop node-kill node-start release build check test test-long test-debian foreign-s3 stores clients sim model-runs chaos \
+.PHONY: help bench bench-availability bench-before bench-delivery bench-discovery bench-feed bench-micro bench-playback bench-scale bench-transcode bench-zones compare demo stop node-kill node-start release build check test test-long test-debian foreign-s3 stores clients sim model-runs chaos \
 	chaos-profiles chaos-selftest distance mutants lint fmt docs book reference check-deps \
 	check-deploy check-web rocksdb release-rocksdb explore deps packages check-packages demo-deps test-deps long-deps clean-data
 
@@ -102,6 +102,10 @@ bench-playback: $(if $(BINARY),,test-deps build) ## compares playback on slow li
 bench-availability: release ## compares outages under faults with 0.10.0 and etcd; needs root and strace (ROUNDS=, ONLY="FAULT ...")
 	@$(ENV); before=$$(tests/scripts/old-yin.sh); exec unshare --net tests/bench/availability.py \
 		--yin "$$CARGO_TARGET_DIR/release/yin" --before "$$before" $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(ONLY),--only $(ONLY))
+
+bench-zones: release ## compares the traffic of videos and uploads in a far zone with 0.10.0; needs root and ffmpeg
+	@$(ENV); before=$$(tests/scripts/old-yin.sh); exec unshare --net tests/bench/zones.py \
+		--yin "$$CARGO_TARGET_DIR/release/yin" --before "$$before"
 
 bench-micro: release-rocksdb ## measures the word filter
 	@$(RELEASE_ENV); exec cargo bench --locked -p micro --bench micro

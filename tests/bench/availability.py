@@ -277,4 +277,5 @@ async def main():
             await asyncio.gather(*(run(*it, 3 * is_wan + number, faults, options) for number, it in enumerate(systems)))
 
 
-asyncio.run(main())
+if __name__ == "__main__":
+    asyncio.run(main())
