@@ -21,7 +21,7 @@ use std::sync::OnceLock;
 use hashbrown::{HashMap, HashSet};
 use model::id::{UserId, VideoId};
 use model::time::Timestamp;
-use model::video::following::{self, Source};
+use model::video::following::Source;
 use model::video::viewing::{BATCH_MAX, CountViews, Group, Signal};
 use smallvec::SmallVec;
 
@@ -68,8 +68,8 @@ pub struct FeedIndex {
     excluded: HashSet<UserId>,
     /// For each batch after `counted`: its first views, each with a 1, and the videos of its plays, each with a 0.
     uncounted: VecDeque<(Timestamp, Vec<(VideoId, u64)>)>,
-    /// An upper bound of each author's video ids, for the following feed.
-    newest: HashMap<UserId, VideoId>,
+    /// Each author's latest position in the following feed, and the video there.
+    newest: HashMap<UserId, (u64, VideoId)>,
     /// The same for the positions of each user's reposts.
     reposts: HashMap<UserId, u64>,
     /// The best trends, computed on demand after each change.
@@ -85,7 +85,7 @@ impl FeedIndex {
         sources.retain_mut(|source| {
             let bound = match source.is_reposts {
                 true => self.reposts.get(&source.user).copied(),
-                false => self.newest_by(source.user).map(following::position),
+                false => self.newest.get(&source.user).map(|it| it.0),
             };
             bound.inspect(|it| source.bound = *it).is_some()
         });
@@ -93,7 +93,7 @@ impl FeedIndex {
 
     /// Returns the last video that `author` has published. It may be hidden or deleted.
     fn newest_by(&self, author: UserId) -> Option<VideoId> {
-        self.newest.get(&author).copied()
+        self.newest.get(&author).map(|it| it.1)
     }
 
     /// Adds a video that is newer than all others.

@@ -144,7 +144,9 @@ pub enum Rejection {
     SubjectChanged,
     #[error("the user is already suspended for longer: lift that suspension first")]
     LongerSuspension,
-    #[error("a new account may follow, comment, mention and write to others {limit} times per day")]
+    #[error(
+        "a new account may upload, follow, comment, mention and write to others {limit} times per day"
+    )]
     NewAccountLimit { limit: u64, retry_ms: u64 },
     #[error("this video has captions in the maximum number of languages: remove some first")]
     TooManyCaptions,
@@ -170,6 +172,9 @@ pub enum Rejection {
     ProviderRequired,
     #[error("an earlier account holds this identity: ask the operator")]
     IdentityHeld,
+
+    #[error("only a private video can be scheduled")]
+    AlreadyPublished,
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

@@ -204,7 +204,7 @@ mod tests {
          Feed UsedBlob ReplacedBlob FormerFile FeedRevision ReplyTo Following Follower Friend FollowEnded FollowRequest
          MessageIn QueuedPurge CommentBy BarredName Journal LegalHold SuspensionEnd Waiting BarredFile SizeOf StoredBy
          Staff BeforeAction FingerprintOf CaptionsOf RepostBy DeletedMessage DeletedAge ConfiguredAt ProviderLogin
-         FormerIdentity UserByFormerIdentity",
+         FormerIdentity UserByFormerIdentity ImportOf DatedCount DatedBy Scheduled ReleasedBy",
         // The new cluster replaces or discards these.
         "ClusterIdentity Member Joining BucketKnown Renewed CurrentTimeline Backups Erasure UploadOf UploadExpiry Acme
          KeysOfNode",

@@ -6,6 +6,7 @@
 mod accounts;
 mod conversations;
 mod cursor;
+mod dates;
 mod deletion;
 mod imports;
 mod media;
@@ -77,6 +78,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
         wrong_favorites: BTreeMap::new(),
     };
     videos::recount(&mut audit)?; // first: it finds the wrong like counts, which the others need
+    dates::recount(&mut audit)?;
     users::recount(&mut audit)?;
     conversations::recount(&mut audit)?;
     threads::recount(&mut audit)?;

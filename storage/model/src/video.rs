@@ -1,11 +1,15 @@
 //! Published videos and their authors' lists.
+pub mod dates;
 pub mod details;
+mod edit;
 pub mod feed;
 pub mod following;
+pub mod import;
 pub mod job;
 pub mod ladder;
 pub mod media;
 pub mod replaced;
+pub mod schedule;
 pub mod statistics;
 pub mod upload;
 pub mod viewing;
@@ -15,7 +19,7 @@ use std::mem::take;
 
 use serde::{Deserialize, Serialize};
 
-use crate::account::quota;
+use crate::account::quota::{self, Daily};
 use crate::account::user::{self, Profile};
 use crate::cluster::bucket;
 use crate::engine::command::Reply;
@@ -25,7 +29,7 @@ use crate::engine::level;
 use crate::engine::read::{MultiGet, Read};
 use crate::engine::record;
 use crate::engine::slot;
-use crate::engine::transaction::{RuleResult, Transaction, down, up};
+use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{UserId, VideoId};
@@ -39,8 +43,10 @@ use crate::privacy::visibility::{
 use crate::social::marks;
 use crate::social::notification;
 use crate::time::Timestamp;
+use crate::video::dates::Origin;
 use crate::video::job::Task;
 use crate::video::media::{Media, Need, Properties, Status, Trim};
+use crate::video::schedule::{PublishAt, Schedule};
 
 /// A file in the bucket, stored before any command names it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,6 +84,12 @@ pub struct Publish {
     /// From the file's subtitle tracks, already cut to `trim`. Fewer than [`details::TRACKS_MAX`].
     #[serde(skip)]
     pub captions: Vec<details::Captions>,
+    /// If the actor has a video with this key, the reply names that one, and nothing is published.
+    #[serde(skip)]
+    pub import: Option<import::Source>,
+    /// The video is private until then, and `sharing` has its later audience.
+    #[serde(skip)]
+    pub publish_at: Option<Timestamp>,
 }
 
 /// The author edits a video. `None` leaves a field unchanged. The title is already validated.
@@ -90,6 +102,9 @@ pub struct EditVideo {
     pub labels: Labels,
     #[serde(skip)]
     pub details: Option<details::Changes>,
+    /// With a time, `sharing` has the later audience. An audience without a time ends the schedule.
+    #[serde(skip)]
+    pub publish_at: Option<PublishAt>,
 }
 
 /// A video as one viewer sees it.
@@ -109,6 +124,8 @@ pub struct VideoItem {
     /// `None` until the file has been cleaned.
     pub media: Option<Media>,
     pub access: Access,
+    pub origin: Origin,
+    pub schedule: Option<Schedule>,
 }
 
 impl VideoItem {
@@ -161,18 +178,14 @@ pub fn item(
 
 /// Returns the videos of `author` that `viewer` may see, newest first; `None` if the user is missing or hidden.
 ///
-/// The sort key is the video's id.
+/// `after` is a sort key, or the id of one of these videos.
 pub fn published_by(
     view: &impl View,
     viewer: Option<UserId>,
     author: UserId,
-    after: Option<VideoId>,
+    after: Option<u64>,
     limit: usize,
 ) -> Result<Option<Page<VideoItem>>, Fault> {
-    let after = after.map(|video| key::PublishedBy {
-        author,
-        video: Newest(video),
-    });
     user::list_of(view, viewer, author, Viewpoint::lists_user, || {
         let follows = |follower| {
             view.has(&key::Follows {
@@ -184,8 +197,16 @@ pub fn published_by(
             context: Context::List,
             may_follow: viewer.map_or(Ok(false), follows)?,
         };
-        let listed = Filter::new(viewer, rule, limit)
-            .scan(view, author, after, |key, ()| Subject::Video(key.video.0));
+        let filter = Filter::new(viewer, rule, limit);
+        if dates::is_indexed(view, author)? {
+            let videos = dates::scan(view, filter, author, after)?;
+            return page(view, viewer, Context::List, videos, limit);
+        }
+        let after = after.map(|id| key::PublishedBy {
+            author,
+            video: Newest(VideoId(id)),
+        });
+        let listed = filter.scan(view, author, after, |key, ()| Subject::Video(key.video.0));
         let videos = listed.map(|entry| entry.map(|(key, ())| (key.video.0.0, key.video.0)));
         page(view, viewer, Context::List, videos, limit)
     })
@@ -200,6 +221,11 @@ pub fn blobs(view: &impl View, id: VideoId) -> Result<Option<(BlobRef, BlobRef)>
 /// Returns the record of a video.
 pub fn record(view: &impl View, video: VideoId) -> Result<Option<record::Video>, Fault> {
     view.read(&key::VideoById { video })
+}
+
+/// Returns the record of a video that another record names. A missing one is a fault.
+pub(crate) fn named(view: &impl View, id: VideoId) -> Result<record::Video, Fault> {
+    record(view, id)?.ok_or_else(|| Fault(format!("video {id} is named but not stored")))
 }
 
 /// Returns the records of the videos after `after`, in the order of publication.
@@ -275,6 +301,8 @@ pub(crate) fn named_items(
                 is_favorite,
                 media: record.media,
                 access: record.access,
+                origin: record.origin,
+                schedule: record.schedule,
             }
         })
         .collect())
@@ -303,13 +331,12 @@ pub(crate) fn set_access(
         return Ok(());
     }
     if old.is_published() != new.is_published() {
-        set_published(tx, video, record, new.is_published())?;
-        let revision = tx.db.read(&key::FeedRevision {})?.unwrap_or(0) + 1;
-        tx.db.put(&key::FeedRevision {}, &revision);
+        dates::set_in_feed(tx, video, record, new.is_published())?;
+        feed::raise_revision(tx)?;
     }
     if new.state == VideoState::Deleted {
-        let (author, video) = (record.author, Newest(video));
-        tx.db.delete(&key::PublishedBy { author, video });
+        dates::unlist(tx, video, record)?;
+        schedule::set(tx, video, record, None);
     }
     tx.db.put(&key::VideoById { video }, record);
     moderation::track(tx, video, record)?;
@@ -325,29 +352,6 @@ pub(crate) fn set_access(
     Ok(())
 }
 
-/// Returns the publish time for a video that enters the feed now. A held video can be given one before
-/// [`set_access`] makes it live.
-pub(crate) fn next_publish_time(tx: &mut Transaction<'_, impl View>) -> Timestamp {
-    tx.totals.newest = Timestamp(tx.stamp.0.max(tx.totals.newest.0.saturating_add(1)));
-    tx.totals.newest
-}
-
-fn set_published(
-    tx: &mut Transaction<'_, impl View>,
-    video: VideoId,
-    record: &record::Video,
-    is_published: bool,
-) -> Result<(), Fault> {
-    let published = Newest(record.published);
-    if is_published {
-        tx.db.put(&key::Feed { published }, &video);
-    } else {
-        tx.db.delete(&key::Feed { published });
-    }
-    let step = if is_published { up } else { down };
-    tx.count_user(record.author, |counts| step(&mut counts.work_count))
-}
-
 impl Publish {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         match self.upload {
@@ -358,6 +362,11 @@ impl Publish {
 
     fn publish(mut self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let author = tx.actor()?;
+        if let Some(source) = &self.import
+            && let Some(reply) = import::earlier(&tx.db, author, &source.key)?
+        {
+            return Ok(reply);
+        }
         let (status, task) = match self.properties.need {
             Need::Nothing => (Status::Ready, None),
             Need::Playable if job::has_transcoder(&tx.db, tx.request_time)? => {
@@ -388,7 +397,7 @@ impl Publish {
 
     /// Stores the video; an imported one has no `media` yet. Returns its id and publish time.
     pub(crate) fn insert(
-        self,
+        mut self,
         tx: &mut Transaction<'_, impl View>,
         media: Option<Media>,
     ) -> Result<(VideoId, Timestamp), Error> {
@@ -396,8 +405,21 @@ impl Publish {
         for blob in [&self.video, &self.cover] {
             bucket::check_unreferenced(&tx.db, &blob.key)?;
         }
-        quota::spend_upload(tx, author, self.video.bytes)?;
-        quota::spend_as_new(tx, author, &self.title)?;
+        let daily = import::quota(self.import.as_ref(), tx.now);
+        quota::spend_upload(tx, author, self.video.bytes, daily)?;
+        if daily == Daily::Uploads {
+            // The mentions in an import notify nobody.
+            let text = if self.import.is_some() {
+                ""
+            } else {
+                &self.title
+            };
+            quota::spend_as_new(tx, author, text)?;
+        }
+        let mut chosen = self.sharing;
+        if self.publish_at.is_some() {
+            self.sharing.audience = Some(Audience::Private);
+        }
         let standing = visibility::standing(&tx.db, author)?;
         let access = self.sharing.applied_to(Access {
             audience: standing.privacy.default_audience,
@@ -406,18 +428,13 @@ impl Publish {
             ..Access::default()
         });
 
-        let published = next_publish_time(tx);
+        let published = dates::next(tx);
         let video = VideoId(tx.next_id(|totals| &mut totals.videos, slot::of_id(author.0))?);
         for blob in [&self.video, &self.cover] {
             let key = blob.key.clone();
             tx.db.put(&key::UsedBlob { key }, &video);
         }
-        let listed = key::PublishedBy {
-            author,
-            video: Newest(video),
-        };
-        tx.db.put(&listed, &());
-        let record = record::Video {
+        let mut record = record::Video {
             author,
             title: self.title,
             video: self.video,
@@ -425,58 +442,27 @@ impl Publish {
             published,
             media,
             access,
+            origin: Origin::Upload,
+            schedule: None,
         };
         tx.db.put(&key::VideoById { video }, &record);
+        dates::list(tx, video, &record)?;
+        if let Some(source) = self.import {
+            source.apply_to(tx, video, &mut record)?;
+        }
+        schedule::edit(
+            tx,
+            (video, &mut record),
+            self.publish_at.map(PublishAt::Time),
+            &mut chosen,
+        )?;
         tx.emit(Event::VideoPublished { video, author });
         if access.is_published() {
-            set_published(tx, video, &record, true)?;
+            dates::set_in_feed(tx, video, &mut record, true)?;
         } else {
             moderation::track(tx, video, &record)?;
         }
         notification::shown(tx, video, &record)?;
-        Ok((video, published))
-    }
-}
-
-impl EditVideo {
-    /// Returns an edit of only the title.
-    #[must_use]
-    pub fn title(video: VideoId, title: Option<String>) -> Self {
-        Self {
-            video,
-            title,
-            sharing: Sharing::default(),
-            labels: Labels::default(),
-            details: None,
-        }
-    }
-
-    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let Self {
-            video,
-            title,
-            sharing,
-            labels,
-            details,
-        } = self;
-        tx.active_actor()?;
-        let mut record = own(tx, video)?;
-
-        if let Some(title) = title {
-            let is_changed = record.title != title;
-            record.title = title;
-            tx.db.put(&key::VideoById { video }, &record);
-            tx.emit(Event::VideoEdited { video });
-            if is_changed {
-                moderation::review_again(tx, video, &mut record)?;
-            }
-        }
-        let mut access = sharing.applied_to(record.access);
-        let old_audience = record.access.audience;
-        access.labels.is_sensitive |= labels.is_sensitive;
-        access.labels.is_ai_generated |= labels.is_ai_generated;
-        set_access(tx, video, &mut record, access)?;
-        moderation::bar::check_audience(tx, video, &record, old_audience)?;
-        details.map_or(Ok(Reply::Done), |changes| details::edit(tx, video, changes))
+        Ok((video, record.published))
     }
 }

@@ -6,6 +6,7 @@ mod admin;
 mod bars;
 mod cluster;
 mod comments;
+mod dates;
 mod decisions;
 mod deletion;
 mod details;
@@ -69,6 +70,10 @@ pub(super) struct Video {
     /// Of `file`.
     hash: [u8; 32],
     is_barred: bool,
+    arrived: Timestamp,
+    pub(super) import: Option<String>,
+    schedule: Option<(Timestamp, model::privacy::Sharing)>,
+    is_dated: bool,
     pub(super) details: details::Details,
 }
 
@@ -140,7 +145,7 @@ pub(super) struct Oracle {
     follows: Vec<(UserId, UserId)>,
     pub(super) relations: privacy::Relations,
     pub(super) bookmarks: Vec<(UserId, VideoId)>,
-    /// Each with the number of videos at its time.
+    /// Each with the number of videos at its time. User 0 stands for a schedule that has published the video.
     pub(super) reposts: Vec<(UserId, VideoId, usize)>,
     pub(super) comment_likes: Vec<(UserId, VideoId, CommentId)>,
     pub(super) pins: Vec<(VideoId, CommentId)>,

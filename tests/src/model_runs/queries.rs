@@ -289,7 +289,7 @@ impl Query<'_> {
         let mut videos: Vec<_> = oracle.videos().iter().collect();
         videos.sort_by_key(|it| it.published);
         let times: Vec<_> = videos.iter().map(|it| it.published).collect();
-        same("feed", &feed::newest(view), &Ok(times.last().copied()))?;
+        same("feed", &feed::newest(view), &Ok(oracle.newest()))?;
         let bound = cursor(rng, &times);
         let shown = feed::before(view, viewer, bound, limit).map_err(faulty)?;
         let hidden = viewer.map(|me| oracle.standing(me).privacy.hidden_labels);
@@ -370,14 +370,19 @@ impl Query<'_> {
             limit,
             ..
         } = *self;
-        let newest = self.oracle.videos().iter().rev();
-        let known: Vec<_> = newest
+        let mut videos = Vec::from_iter(self.oracle.videos());
+        if self.oracle.is_dated(user) {
+            videos.sort_by_key(|it| it.published);
+        }
+        let known: Vec<_> = videos
+            .into_iter()
+            .rev()
             .filter(|it| it.author == user && self.oracle.shows(viewer, it))
             .map(|it| it.id)
             .collect();
         let after = cursor(rng, &known);
         let seen = listed(
-            video::published_by(view, viewer, user, after, limit),
+            video::published_by(view, viewer, user, after.map(|it| it.0), limit),
             |it| it.id,
         )?;
         same("published", &seen, &page(&known, after, limit))

@@ -107,6 +107,9 @@ fn grants(state: &Memory, earlier: &Memory, users: &[UserId]) -> Result<BTreeSet
         let Some(it) = visibility::video(state, Some(old.author), id, Context::Direct)? else { continue };
         let details = details::get(state, id)?;
         grant(true, format!("{id} has cover {}", it.cover.key));
+        // A schedule may stay for a video that was published since.
+        let is_shared = it.schedule.is_some() || it.access.audience != visibility::Audience::Private;
+        grant(is_shared, format!("somebody sees {id} now or later"));
         grant(!it.access.comments_off, format!("{id} takes comments"));
         details.tracks.iter().for_each(|it| grant(true, format!("{id} has captions {} {}", it.language, it.tag)));
         texts.extend([(format!("title of {id}"), it.title), (format!("description of {id}"), details.description)]);

@@ -57,7 +57,11 @@ fn following_feed(oracle: &Oracle, me: UserId) -> Vec<VideoId> {
                 .access
                 .labels
                 .intersects(oracle.standing(me).privacy.hidden_labels);
-        entries.extend((is_shown && is_followed(it.author)).then_some(((index + 1, 0), it.id)));
+        let position = oracle.release_of(it.id).unwrap_or((index + 1, 0));
+        entries.extend(
+            (is_shown && is_followed(it.author) && it.import.is_none())
+                .then_some((position, it.id)),
+        );
         for (number, &(user, video, videos)) in (1..).zip(&oracle.reposts) {
             let is_separated = [(user, it.author), (it.author, user)]
                 .iter()
@@ -65,6 +69,7 @@ fn following_feed(oracle: &Oracle, me: UserId) -> Vec<VideoId> {
             let is_open =
                 oracle.shows(None, it) && !it.media.as_ref().is_some_and(|it| it.is_unavailable());
             if video == it.id
+                && user != UserId(0)
                 && is_shown
                 && is_open
                 && is_followed(user)

@@ -1,5 +1,6 @@
 //! Chooses the next command: any operation, mostly about the same few objects, sometimes an earlier
 //! request again. Clocks jump and disagree.
+mod dates;
 mod deletion;
 mod login;
 mod media;
@@ -86,14 +87,15 @@ impl Steps {
             return self.repeat(rng, oracle, stamp);
         }
         let actor = self.actor(rng, oracle);
-        let me = actor
-            .and_then(|token| oracle.user_of(token))
-            .unwrap_or(UserId(1));
+        let me = actor.and_then(|token| oracle.user_of(token));
+        let me = me.unwrap_or(UserId(1));
         let mut operation = if rng.in_thousand(150) {
             self.privacy_operation(rng, oracle, me)
         } else if !oracle.join_tokens().is_empty() && rng.in_thousand(150) {
             // Few histories have a join token, and it expires soon.
             self.cluster_operation(rng, oracle)
+        } else if oracle.has_v0_11() && rng.in_thousand(70) {
+            self.dated_operation(rng, oracle, me)
         } else if rng.in_thousand(40) {
             let video = video(rng, oracle);
             oracle.views_operation(rng, video)
@@ -129,8 +131,7 @@ impl Steps {
         } else if rng.in_thousand(2) {
             operation = level::raise(level::LATEST);
         } else if rng.in_thousand(70) {
-            let me = actor.and_then(|token| oracle.user_of(token));
-            operation = deletion::operation(rng, oracle, me.unwrap_or(UserId(1)));
+            operation = deletion::operation(rng, oracle, me);
         } else if rng.in_thousand(200) {
             let key = rng.below(60);
             operation = Operation::Idempotent(Idempotent {

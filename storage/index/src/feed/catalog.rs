@@ -22,7 +22,7 @@ const TAGS_MAX: usize = 5;
 const FRESHNESS: f64 = 0.03;
 const FRESHNESS_HALF_MS: f64 = 3.0 * 86_400_000.0;
 /// Older videos get no reserved slots.
-const NEW_MS_MAX: u64 = 7 * 86_400_000;
+pub(super) const NEW_MS_MAX: u64 = 7 * 86_400_000;
 /// The number of unchanged videos whose positions one refresh updates.
 const ROTATION: usize = 256;
 /// The lists sort by the score in steps of 1 ÷ this, and then by the id.

@@ -10,10 +10,10 @@ use model::error::Fault;
 use model::id::{SLOT_BITS, UserId, VideoId};
 use model::privacy::visibility::{self, Context, Labels, UserState, Viewpoint};
 use model::social::marks;
-use model::time;
-use model::video::details;
+use model::time::{self, Timestamp};
 use model::video::media::Status;
 use model::video::viewing::{self, Group};
+use model::video::{dates, details, following, import};
 
 use super::entry::WEIGHT;
 use super::{Description, FeedIndex, LINKED, Tuning, catalog};
@@ -24,7 +24,17 @@ impl Index for FeedIndex {
         let mut index = Self::default();
         for entry in view.list::<key::PublishedBy>((), None) {
             let (key, ()) = entry?;
-            index.newest.entry(key.author).or_insert(key.video.0);
+            let (author, video) = (key.author, key.video.0);
+            if index.newest.contains_key(&author)
+                || (dates::is_indexed(view, author)? && import::is_import(view, video)?)
+            {
+                continue;
+            }
+            index.raise_newest(author, following::position(video), video);
+        }
+        for entry in view.list::<key::ReleasedBy>((), None) {
+            let (key, video) = entry?;
+            index.raise_newest(key.author, key.position.0, video);
         }
         for entry in view.list::<key::RepostBy>((), None) {
             let (key, _) = entry?;
@@ -89,10 +99,15 @@ impl FeedIndex {
     /// Applies an event, unless it is about views.
     fn follow(&mut self, view: &impl View, event: &Event) -> Result<(), Fault> {
         match *event {
-            Event::VideoPublished { video, author } => {
-                self.newest.insert(author, video);
+            Event::VideoPublished { video, author } | Event::VideoReleased { video, author } => {
                 self.catalog.push_newest(video);
-                self.read_video(view, video)
+                let Some(record) = model::video::record(view, video)? else {
+                    return Ok(());
+                };
+                if let Some(position) = record.origin.position(video) {
+                    self.raise_newest(author, position, video);
+                }
+                self.describe(view, video, &record)
             }
             Event::VideoEdited { video }
             | Event::DetailsEdited { video }
@@ -124,6 +139,11 @@ impl FeedIndex {
         }
     }
 
+    fn raise_newest(&mut self, author: UserId, position: u64, video: VideoId) {
+        let newest = self.newest.entry(author).or_insert((position, video));
+        *newest = (position, video).max(*newest);
+    }
+
     /// Updates a video if it is indexed.
     fn read_video(&mut self, view: &impl View, video: VideoId) -> Result<(), Fault> {
         if self.catalog.find(video).is_some()
@@ -150,9 +170,14 @@ impl FeedIndex {
             && media.is_none_or(|it| it.status == Status::Ready);
         let text = details::get(view, video)?.description;
         let tags = is_listed.then(|| search::video_tags(&record.title, &text));
+        // An import ranks as too old for the slots of new videos, whatever its date.
+        let latest = record
+            .origin
+            .imported()
+            .map_or(u64::MAX, |it| it.0.saturating_sub(2 * catalog::NEW_MS_MAX));
         let description = Description {
             author: record.author,
-            published: record.published,
+            published: record.published.min(Timestamp(latest)),
             duration_ms: media.map_or(0, |it| it.original.duration_ms),
             tags: tags.unwrap_or_default(),
             is_listed,

@@ -1,7 +1,7 @@
 //! Quotas per user: stored bytes, and actions per UTC day of log time. The limits are in [`crate::cluster::site`].
 //!
 //! Stored bytes are always counted. Actions are counted only while their quota is set, so a site without
-//! quotas writes nothing for them. Imports are exempt from all quotas.
+//! quotas writes nothing for them. An operator's [import](crate::cluster::import) is exempt from all quotas.
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::setting::SettingSpec;
@@ -30,6 +30,7 @@ pub enum Daily {
     Uploads,
     Comments,
     Conversations,
+    Imports,
 }
 
 /// What a user did on one day.
@@ -37,12 +38,14 @@ pub enum Daily {
 pub struct DailyUse {
     /// Days since the Unix epoch.
     pub day: u64,
-    /// Indexed by [`Daily`].
+    /// Indexed by the first variants of [`Daily`].
     pub counts: [u64; 3],
     /// Short hashes of the latest comment texts with their counts, least recently used first.
     pub texts: Vec<(u64, u64)>,
     /// See [`site::NEW_ACCOUNT_ACTIONS`]. This field came with version 2.
     pub new_account_actions: u64,
+    /// This field came with version 3.
+    pub imports: u64,
 }
 
 impl Daily {
@@ -51,6 +54,7 @@ impl Daily {
             Self::Uploads => "uploads",
             Self::Comments => "comments",
             Self::Conversations => "new conversations",
+            Self::Imports => "imports",
         }
     }
 
@@ -59,6 +63,7 @@ impl Daily {
             Self::Uploads => site::UPLOADS,
             Self::Comments => site::COMMENTS,
             Self::Conversations => site::CONVERSATIONS,
+            Self::Imports => site::IMPORTS,
         }
     }
 }
@@ -86,10 +91,11 @@ pub fn check_upload(
     view: &impl View,
     user: UserId,
     bytes: u64,
+    quota: Daily,
     now: Timestamp,
 ) -> Result<(), Error> {
     check_storage(view, user, bytes, now)?;
-    use_once(view, user, Daily::Uploads, now).map(drop)
+    use_once(view, user, quota, now).map(drop)
 }
 
 /// Checks that `bytes` more fit beside the videos and the unfinished uploads of `user`.
@@ -113,11 +119,12 @@ pub(crate) fn spend_upload(
     tx: &mut Transaction<'_, impl View>,
     user: UserId,
     bytes: u64,
+    quota: Daily,
 ) -> Result<(), Error> {
     if !tx.is_import() {
-        check_upload(&tx.db, user, bytes, tx.now)?;
+        check_upload(&tx.db, user, bytes, quota, tx.now)?;
     }
-    spend(tx, user, Daily::Uploads)
+    spend(tx, user, quota)
 }
 
 /// Counts a comment. Texts that differ only in ASCII case, spaces or invisible characters are identical.
@@ -249,7 +256,11 @@ fn use_once(
         return Ok(None);
     };
     let mut used = today(view, user, now)?;
-    if used.counts[quota as usize] >= limit {
+    let count = match quota {
+        Daily::Imports => &mut used.imports,
+        Daily::Uploads | Daily::Comments | Daily::Conversations => &mut used.counts[quota as usize],
+    };
+    if *count >= limit {
         let retry_ms = until_tomorrow(now);
         return Err(Error::Rejected(Rejection::DailyQuota {
             quota,
@@ -257,7 +268,7 @@ fn use_once(
             retry_ms,
         }));
     }
-    used.counts[quota as usize] += 1;
+    *count += 1;
     Ok(Some(used))
 }
 

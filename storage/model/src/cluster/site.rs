@@ -64,6 +64,11 @@ pub const UPLOADS: SettingSpec = quota(
     "uploads",
     "Maximum number of uploads per user and UTC day. 0 disables the quota.",
 );
+pub const IMPORTS: SettingSpec = quota(
+    "quota.imports_per_day",
+    "videos",
+    "Maximum number of videos older than seven days that a user imports per UTC day. They do not count as uploads. 0 disables the quota.",
+);
 pub const COMMENTS: SettingSpec = quota(
     "quota.comments_per_day",
     "comments",
@@ -132,7 +137,7 @@ pub const PRIVACY: SettingSpec = text(
     "The privacy policy of the site, as plain text of several lines.",
 );
 
-pub static SETTINGS: [SettingSpec; 21] = [
+pub static SETTINGS: [SettingSpec; 22] = [
     REGISTRATION,
     STAFF_SECOND_FACTOR,
     PROVIDER_ONLY,
@@ -142,6 +147,7 @@ pub static SETTINGS: [SettingSpec; 21] = [
     RESERVED_NAMES,
     STORED_BYTES,
     UPLOADS,
+    IMPORTS,
     COMMENTS,
     IDENTICAL_COMMENTS,
     CONVERSATIONS,

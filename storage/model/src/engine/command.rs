@@ -283,6 +283,7 @@ commands! {
     128 ReleaseIdentity in account::former_identity [since V0_11],
 
     139 SetLanguage in account::profile [since V0_11],
+    143 PublishDue in video::schedule [since V0_11],
 
     forms:
     82 SendVideo of SendMessage,
@@ -296,6 +297,8 @@ commands! {
     113 RecordPlays of RecordViews [since V0_10],
     138 DecideExtended of Decide [since V0_11],
     142 RecordImpressions of RecordViews [since V0_11],
+    144 PublishDated of Publish [since V0_11],
+    145 EditSchedule of EditVideo [since V0_11],
 }
 
 impl Operation {
@@ -347,7 +350,7 @@ impl Operation {
             // Without these, webhooks and push messages would be sent again and again.
             | O::AckEvents(_) | O::SettlePushes(_) | O::AckMail(_)
             // Settings, certificates, clocks, membership and backups.
-            | O::ChangeSettings(_) | O::UpdateAcme(_) | O::RenewNode(_) | O::AdvanceClock(_)
+            | O::ChangeSettings(_) | O::UpdateAcme(_) | O::RenewNode(_) | O::AdvanceClock(_) | O::PublishDue(_)
             | O::RequestRotation(_) | O::RotateKeys(_) | O::MarkExposedTotp(_) | O::RecordNodeKey(_)
             | O::RaiseLevel(_) | O::Bootstrap(_) | O::CreateJoinToken(_) | O::WithdrawJoinToken(_) | O::RetireNode(_)
             | O::ReportBackup(_) | O::ReportErasure(_) | O::StartTimeline(_) => true,

@@ -17,8 +17,11 @@ use crate::id::VideoId;
 use crate::moderation::Decide;
 use crate::moderation::action::Measure;
 use crate::social::message::SendMessage;
+use crate::time::Timestamp;
 use crate::video::details::{Captions, Changes};
+use crate::video::import::Source;
 use crate::video::media::{self, Properties, Status, Trim};
+use crate::video::schedule::PublishAt;
 use crate::video::statistics::PlayList;
 use crate::video::viewing::RecordViews;
 use crate::video::{self, BlobRef, EditVideo, Publish};
@@ -95,6 +98,47 @@ impl Form for PublishVideo {
             trim,
             details,
             captions,
+            ..base
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct PublishDated(PublishVideo, Option<Source>, Option<Timestamp>);
+
+impl Form for PublishDated {
+    type Command = Publish;
+
+    fn encode(it: &Publish) -> Option<impl Serialize> {
+        let fields = (PublishVideo::encode(it)?, &it.import, it.publish_at);
+        (it.import.is_some() || it.publish_at.is_some()).then_some(fields)
+    }
+
+    fn decode(self) -> Publish {
+        let Self(base, import, publish_at) = self;
+        Publish {
+            import,
+            publish_at,
+            ..base.decode()
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct EditSchedule(EditVideo, Option<Changes>, PublishAt);
+
+impl Form for EditSchedule {
+    type Command = EditVideo;
+
+    fn encode(it: &EditVideo) -> Option<impl Serialize> {
+        Some((it, &it.details, it.publish_at?))
+    }
+
+    fn decode(self) -> EditVideo {
+        let Self(base, details, publish_at) = self;
+        EditVideo {
+            details,
+            publish_at: Some(publish_at),
             ..base
         }
     }

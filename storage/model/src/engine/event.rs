@@ -30,6 +30,11 @@ pub enum Event {
         video: VideoId,
         author: UserId,
     },
+    /// Its schedule has published a video as new.
+    VideoReleased {
+        video: VideoId,
+        author: UserId,
+    },
     Liked {
         user: UserId,
         video: VideoId,

@@ -136,6 +136,7 @@ pub fn fingerprint(operation: &Operation) -> u64 {
         Operation::EditVideo(it) => {
             let (audience, comments_off) = (it.sharing.audience, it.sharing.comments_off);
             let edit = hash(&(it.video, &it.title, audience, comments_off, it.labels));
+            let edit = it.publish_at.map_or(edit, |at| hash(&(at, edit)));
             it.details
                 .as_ref()
                 .map_or(edit, |changes| hash(&(edit, changes)))

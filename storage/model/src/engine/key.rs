@@ -444,4 +444,16 @@ keys! {
     0xfe31 Approved { video: VideoId } => u64 [Video, Confidential];
     /// The language of a user's mails, as a BCP 47 tag.
     0xfe40 LanguageOf { user: UserId } => String [User, File("account.json")];
+
+    // Imported and scheduled videos.
+    /// An imported video that is not deleted, by the SHA-256 of its import key.
+    0xfe50 ImportOf { author: UserId, hash: FileHash } => VideoId [User, Derived];
+    /// The number of an author's `DatedBy` keys; absent: the profile is ordered by id.
+    0xfe51 DatedCount { author: UserId } => u64 [User, Derived];
+    /// The videos of `PublishedBy` by their publish times, newest first.
+    0xfe52 DatedBy { author: UserId, published: Newest<Timestamp> } => VideoId [User, Derived, List];
+    /// Scheduled videos, first to be published first.
+    0xfe53 Scheduled { at: Timestamp, video: VideoId } => () [Custom, Derived];
+    /// The videos that their schedules have published, by their positions in the following feed.
+    0xfe54 ReleasedBy { author: UserId, position: Newest<u64> } => VideoId [User, Derived, List];
 }

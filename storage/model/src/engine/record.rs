@@ -45,9 +45,11 @@ use crate::social::push::{PushBounds, PushEntry, Subscriptions};
 use crate::social::saved::Saved;
 use crate::time::Timestamp;
 use crate::video::BlobRef;
+use crate::video::dates::Origin;
 use crate::video::job::{Job, Transcoders};
 use crate::video::media::Media;
 use crate::video::replaced::Holds;
+use crate::video::schedule::Schedule;
 use crate::video::statistics::{PlayList, Statistics};
 
 /// A value as it is stored.
@@ -202,7 +204,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 extended_record!(Invitation: creator);
 extended_record!(Token: scopes);
-extended_record!(DailyUse: new_account_actions);
+extended_record!(DailyUse: new_account_actions; imports);
 extended_record!(Message: video);
 extended_record!(Comment: reply_to, reply_count; like_count, edited);
 extended_record!(SettingChange: author, reason);
@@ -330,18 +332,24 @@ pub struct Video {
     pub media: Option<Media>,
     /// This field came with version 3.
     pub access: Access,
+    /// This field and the next one came with version 5.
+    pub origin: Origin,
+    /// Only a private video has one.
+    pub schedule: Option<Schedule>,
 }
 
 /// The oldest version that has all fields with other values than their defaults is written.
 impl Record for Video {
-    const VERSION: u8 = 4;
+    const VERSION: u8 = 5;
 
     fn encode(&self) -> Vec<u8> {
         let files = (&self.video, &self.cover);
         let first = (self.author, &self.title, files, self.published);
         let media = self.media.clone().map(compat::Media::from);
-        if media.clone().map(Media::from) != self.media {
+        if !is_default(&self.origin) || self.schedule.is_some() {
             encode_as(Self::VERSION, self)
+        } else if media.clone().map(Media::from) != self.media {
+            encode_as(4, &(first, &self.media, self.access))
         } else if !is_default(&self.access) {
             encode_as(3, &(first, media, self.access))
         } else if self.media.is_some() {
@@ -352,10 +360,12 @@ impl Record for Video {
     }
 
     fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
+        let convert = |(first, media): (_, Option<compat::Media>)| (first, media.map(Media::from));
         let (((author, title, video, cover, published), media), access) = match version {
-            1 => ((read_body(body)?, None::<compat::Media>), Access::default()),
-            2 => (read_body(body)?, Access::default()),
-            3 => read_body(body)?,
+            1 => ((read_body(body)?, None), Access::default()),
+            2 => (convert(read_body(body)?), Access::default()),
+            3 => read_body(body).map(|(old, access)| (convert(old), access))?,
+            4 => read_body(body)?,
             _ => return Err(unknown_version(version, Self::VERSION)),
         };
         Ok(Self {
@@ -364,8 +374,10 @@ impl Record for Video {
             video,
             cover,
             published,
-            media: media.map(Media::from),
+            media,
             access,
+            origin: Origin::Upload,
+            schedule: None,
         })
     }
 }

@@ -55,7 +55,7 @@ pub(super) fn against(view: &impl View, video: VideoId) -> Result<Vec<VideoId>, 
 }
 
 /// Holds a shared video if its file is barred.
-pub(super) fn check(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Error> {
+pub(crate) fn check(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Error> {
     let originals = against(&tx.db, video)?;
     originals
         .first()

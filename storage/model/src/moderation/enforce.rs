@@ -173,8 +173,8 @@ fn moderate_video(
         }
         _ => return Err(Rejection::ActionNotApplicable.into()),
     }
-    if measure == Measure::Approve {
-        record.published = video::next_publish_time(tx);
+    if measure == Measure::Approve && !record.is_import() {
+        video::dates::renew(tx, video, &mut record)?;
     }
     Ok(video::set_access(tx, video, &mut record, access)?)
 }

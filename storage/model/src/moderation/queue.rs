@@ -183,7 +183,8 @@ impl Queue {
                 let record = named(view, &key::VideoById { video: VideoId(id) })?;
                 let (user, subject) = (record.author, Subject::Video(VideoId(id)));
                 let case = view.read(&subject.open_case())?;
-                (Target { user, subject }, record.published, case, None)
+                let arrived = record.origin.imported().unwrap_or(record.published);
+                (Target { user, subject }, arrived, case, None)
             }
             Self::Appeals => {
                 let created = named(view, &key::AppealOf { action: id })?.created;

@@ -159,10 +159,20 @@ impl Filter {
         state: &mut Recorder<'_, impl View>,
         subject: Subject,
     ) -> Result<Option<Scope>, Fault> {
+        let omits_imports = matches!(
+            self.rule,
+            Rule::Videos {
+                context: Context::Following(_),
+                ..
+            }
+        );
         let (owner, access) = match subject {
             Subject::Listed(is_listed) => return Ok((!is_listed).then(|| self.scope(true))),
             Subject::User(user) => (user, Access::default()),
             Subject::Video(video) => match state.read(&key::VideoById { video })? {
+                Some(record) if omits_imports && record.is_import() => {
+                    return Ok(Some(self.scope(true)));
+                }
                 Some(record) => (record.author, record.access),
                 // The caller reports the fault.
                 None => return Ok(None),

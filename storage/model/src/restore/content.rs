@@ -14,6 +14,7 @@ use crate::privacy::visibility::{self, Access, Audience, Labels, Privacy, Standi
 use crate::social::relation;
 use crate::social::saved::{self, Collection};
 use crate::video::job::{self, Task};
+use crate::video::schedule::{self, Schedule};
 use crate::video::{self, ladder, viewing};
 
 pub(super) fn user<V: View>(
@@ -134,7 +135,20 @@ pub(super) fn video<V: View>(
         video: _,
         media: _,
         published: _,
+        origin: _,
+        schedule: later,
     } = new;
+    // A schedule follows the author's latest choice. If the video was published since, it is published again.
+    let Access { audience, link, .. } = access;
+    let kept = record.schedule.and_then(|old| match audience {
+        Audience::Private => later,
+        _ => Some(Schedule {
+            audience,
+            link,
+            ..old
+        }),
+    });
+    schedule::set(tx, key.video, &mut record, kept);
     revise(&mut record.title, title);
     if record.cover != cover {
         job::cancel(tx, Task::Cover.of(author, key.video))?;

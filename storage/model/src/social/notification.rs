@@ -233,7 +233,7 @@ pub(crate) fn shown(
     record: &record::Video,
 ) -> Result<(), Fault> {
     let status = record.media.as_ref().map(|it| &it.status);
-    if tx.is_import() || status.is_some_and(|it| *it != Status::Ready) {
+    if tx.is_import() || record.is_import() || status.is_some_and(|it| *it != Status::Ready) {
         return Ok(());
     }
     let topic = Kind::Mention.about(Some(video), 0);

@@ -21,7 +21,11 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
         let id = key.video;
         audit.report.videos += 1;
         audit.seen.videos += 1;
-        audit.seen.newest = audit.seen.newest.max(record.published);
+        audit.seen.newest = audit
+            .seen
+            .newest
+            .max(record.published)
+            .max(record.origin.imported().unwrap_or_default());
         one_video(audit, &key, record)?;
 
         let mut recounted = VideoCounts::default();
@@ -82,6 +86,7 @@ fn one_video<'v, V: View>(
     if is_deleted {
         super::deletion::video(audit, video, &record)?;
     } else {
+        super::dates::video(audit, key, &record)?;
         let video = Newest(video);
         audit.expect(key, &key::PublishedBy { author, video }, ())?;
     }

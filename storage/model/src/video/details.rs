@@ -167,7 +167,7 @@ pub(super) fn insert(
         set_track(tx, video, &mut details, captions, false);
     }
     store(tx, video, &details)?;
-    if !text::mentions(&details.description).is_empty() {
+    if !record.is_import() && !text::mentions(&details.description).is_empty() {
         quota::spend_as_new(tx, record.author, &details.description)?;
         notification::shown(tx, video, record)?;
     }

@@ -1,6 +1,7 @@
 //! The global feed, newest first.
 use crate::engine::key::{self, Key as _, Newest};
 use crate::engine::read::Read;
+use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{SLOT_BITS, UserId, VideoId};
@@ -84,6 +85,13 @@ fn scan(
     let after = bound.map(Newest).map(|published| key::Feed { published });
     let listed = filter.scan(view, (), after, |_, video| Subject::Video(*video));
     listed.map(|entry| entry.map(|(key, video)| (key.published.0.0, video)))
+}
+
+/// Invalidates every [`Head`].
+pub(super) fn raise_revision(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    let next = revision(&tx.db)? + 1;
+    tx.db.put(&key::FeedRevision {}, &next);
+    Ok(())
 }
 
 fn revision(view: &impl View) -> Result<u64, Fault> {
@@ -177,7 +185,7 @@ pub fn before_by(
     video::page(view, viewer, context, videos, limit)
 }
 
-/// Returns the latest publish time in `view`.
+/// Returns the latest time at which a video was published or imported in `view`.
 pub fn newest(view: &impl View) -> Result<Option<Timestamp>, Fault> {
     let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
     Ok((totals.videos > 0).then_some(totals.newest))

@@ -1,7 +1,8 @@
 //! The feed of followed users: their videos and their reposts, newest first.
 //!
 //! Both are ordered by a *position*. Its high half is the number of videos that had been published, and its low half is
-//! zero for a video, and orders the reposts between two videos.
+//! zero for a video, and orders the reposts between two videos. A video that its schedule has published has a
+//! position like a repost. Imports have none.
 use std::collections::{BTreeMap, BinaryHeap};
 
 use crate::engine::key::{self, Newest};
@@ -13,11 +14,12 @@ use crate::page::filter::{Filter, Rule, Subject};
 use crate::privacy::block;
 use crate::privacy::visibility::{self, Context, Viewpoint};
 use crate::social::saved;
+use crate::video::dates::{self, Entries};
 use crate::video::{self, VideoItem, feed};
 
 /// The feed covers this many of a user's latest follows.
 pub const FOLLOWS_MAX: usize = 2_000;
-/// Set in the sort key of a repost, which is its position. That of a video is its id.
+/// Set in the sort key of a repost or a scheduled video, which is its position. That of another video is its id.
 const REPOST: u64 = 1 << 63;
 
 /// The videos or the reposts of one user.
@@ -32,8 +34,6 @@ pub struct Source {
 
 /// The reposts that earlier pages and this one have shown, with their users, oldest first.
 pub type Reposts = Vec<(VideoId, UserId)>;
-
-type Entries<'a> = Box<dyn Iterator<Item = Result<(u64, VideoId), Fault>> + 'a>;
 
 /// Returns the position of a video.
 #[must_use]
@@ -91,27 +91,23 @@ pub fn page(
     let heads = sources.into_iter().map(|it| (it, None));
     let (mut heads, mut lists) = (BinaryHeap::from_iter(heads), BTreeMap::new());
     let mut next = || {
-        while let Some((
-            source @ Source {
-                user, is_reposts, ..
-            },
-            video,
-        )) = heads.pop()
-        {
+        while let Some((source, video)) = heads.pop() {
             if video.is_none() && !is_shown(view, viewer, source)? {
                 continue;
             }
             let list = lists
-                .entry((user, is_reposts))
+                .entry((source.user, source.is_reposts))
                 .or_insert_with(|| open(source));
             let head = list.next().transpose()?;
             heads.extend(head.map(|(bound, video)| (Source { bound, ..source }, Some(video))));
-            match video {
-                Some(video) if is_reposts => {
-                    return Ok(Some((source.bound | REPOST, (video, Some(user)))));
-                }
-                Some(video) => return Ok(Some((video.0, (video, None)))),
-                None => {}
+            if let Some(video) = video {
+                let is_upload = source.bound == position(video);
+                let key = if is_upload {
+                    video.0
+                } else {
+                    source.bound | REPOST
+                };
+                return Ok(Some((key, (video, source))));
             }
         }
         Ok(None)
@@ -119,13 +115,13 @@ pub fn page(
     Page::collect(std::iter::from_fn(|| next().transpose()), limit, |batch| {
         let ids: Vec<_> = batch.iter().map(|it| it.0).collect();
         let mut items = Vec::with_capacity(ids.len());
-        for (item, (video, reposter)) in video::named_items(view, Some(viewer), &ids)?
-            .into_iter()
-            .zip(batch)
-        {
+        let named = video::named_items(view, Some(viewer), &ids)?;
+        for (item, (video, source)) in named.into_iter().zip(batch) {
+            let reposter = source.is_reposts.then_some(source.user);
             let is_separated =
                 |user| block::between(view, user, item.author.id).map(block::Barrier::separates);
             if item.is_visible(Some(viewer), context(reposter.is_some()), false)
+                && (source.is_reposts || item.origin.position(video) == Some(source.bound))
                 && reposts.iter().all(|it| it.0 != video)
                 && !reposter.map_or(Ok(false), is_separated)?
             {
@@ -151,12 +147,31 @@ fn entries(view: &impl View, filter: Filter, source: Source, after: Option<u64>)
         return Box::new(listed.map(|entry| entry.map(|(position, video)| (position, video.id))));
     }
     let author = source.user;
+    let released = after.map(|it| key::ReleasedBy {
+        author,
+        position: Newest(it.0),
+    });
     let after = after.map(|it| key::PublishedBy {
         author,
         video: Newest(it.1),
     });
     let listed = filter.scan(view, author, after, |key, ()| Subject::Video(key.video.0));
-    Box::new(listed.map(|entry| entry.map(|(key, ())| (position(key.video.0), key.video.0))))
+    let uploads = listed.map(|entry| entry.map(|(key, ())| (position(key.video.0), key.video.0)));
+    match dates::is_indexed(view, author) {
+        Ok(true) => {}
+        Ok(false) => return Box::new(uploads),
+        Err(fault) => return Box::new(std::iter::once(Err(fault))),
+    }
+    let listed = filter.scan(view, author, released, |_, video| Subject::Video(*video));
+    let released = listed.map(|entry| entry.map(|(key, video)| (key.position.0, video)));
+    let (mut uploads, mut released) = (uploads.peekable(), released.peekable());
+    Box::new(std::iter::from_fn(move || {
+        match (uploads.peek(), released.peek()) {
+            (Some(Ok(upload)), Some(Ok(other))) if upload < other => released.next(),
+            (None, _) | (_, Some(Err(_))) => released.next(),
+            _ => uploads.next(),
+        }
+    }))
 }
 
 fn is_shown(

@@ -394,7 +394,7 @@ fn finish(tx: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
     if record.media.as_ref().is_some_and(|it| it.is_current) {
         ladder::queue_missing(tx, video, &record)?;
     }
-    if is_awaited {
+    if is_awaited && !record.is_import() {
         notification::add(tx, record.author, Kind::Upload.about(Some(video), 0), None)?;
         notification::shown(tx, video, &record)?;
     }

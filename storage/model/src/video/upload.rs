@@ -5,7 +5,7 @@
 //! that prefix can then be deleted.
 use serde::{Deserialize, Serialize};
 
-use crate::account::quota;
+use crate::account::quota::{self, Daily};
 use crate::engine::command::Reply;
 use crate::engine::key;
 use crate::engine::overlay::Overlay;
@@ -30,7 +30,7 @@ pub struct Upload {
     pub expires: Timestamp,
     /// The size of the whole file in bytes, once the client has declared it.
     pub length: Option<u64>,
-    /// The client's `Upload-Metadata`, which is only returned to it.
+    /// The client's `Upload-Metadata`, which is returned to it. The key `import` announces an import.
     pub metadata: String,
     pub pieces: Vec<Piece>,
     /// The video and its publish time.
@@ -222,7 +222,17 @@ impl CreateUpload {
             }
         }
         // A rejection also undoes the removals.
-        quota::check_upload(&tx.db, user, bytes, tx.now)?;
+        let check = |daily| quota::check_upload(&tx.db, user, bytes, daily, tx.now);
+        let mut names = self
+            .metadata
+            .split(',')
+            .map(|it| it.split_ascii_whitespace().next());
+        let is_import = tx.has_v0_11() && names.any(|it| it == Some("import"));
+        match check(Daily::Uploads) {
+            // Its date, which decides between the two quotas, is not known yet.
+            Err(Error::Rejected(_)) if is_import => check(Daily::Imports)?,
+            checked => checked?,
+        }
 
         let record = Upload {
             expires: Timestamp(tx.now.0.saturating_add(self.lifetime_ms)),

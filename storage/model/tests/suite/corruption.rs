@@ -93,6 +93,7 @@ fn world() -> World {
     crate::privacy::add_data(&mut world, users[1], videos[1]);
     crate::deletion::add_data(&mut world, videos[4]);
     crate::ladder::add_failure(&mut world, "carol");
+    crate::dates::add_data(&mut world);
     crate::moderation::populate(&mut world, users[0], videos[1]);
     crate::moderation::take_down(&mut world, videos[4]);
     world.run("", crate::acme::update(1));
@@ -325,7 +326,7 @@ fn a_sound_state_has_no_differences_and_every_kind_of_key() {
     let report = world.recount();
     let expected = Report {
         users: 8,
-        videos: 8,
+        videos: 10,
         comments: 21,
         follows: 6,
         favorites: 18,

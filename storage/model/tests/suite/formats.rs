@@ -252,6 +252,8 @@ fn accounts(out: &mut String) {
 fn media_records(out: &mut String) {
     let (time, node) = (Timestamp(9), NodeId(3));
     let video = record::Video {
+        origin: Default::default(),
+        schedule: None,
         author: UserId(1025),
         title: "t".to_owned(),
         video: samples::blob("v", "video/mp4"),
@@ -452,6 +454,8 @@ fn interaction_records(out: &mut String) {
 
 fn content_records(out: &mut String) {
     let video = record::Video {
+        origin: Default::default(),
+        schedule: None,
         author: UserId(1025),
         title: "t".to_owned(),
         video: samples::blob("v", "video/mp4"),

@@ -12,6 +12,7 @@ mod bars;
 mod codes;
 mod comments;
 mod corruption;
+mod dates;
 mod deletion;
 mod details;
 mod erasure;

@@ -62,6 +62,7 @@ pub(crate) fn operations() -> Vec<Operation> {
             sharing,
             labels,
             details: None,
+            publish_at: None,
         }
         .into(),
         WithLink { link, operation }.into(),
@@ -88,6 +89,8 @@ pub(crate) fn records(out: &mut String) {
     let user = record::User::new("Al".to_owned(), Timestamp(9));
     line(out, "User", &record::User { standing, ..user });
     let video = record::Video {
+        origin: Default::default(),
+        schedule: None,
         author: UserId(1025),
         title: "t".to_owned(),
         video: blob("v", "video/mp4"),
@@ -103,6 +106,7 @@ pub(crate) fn records(out: &mut String) {
         },
     };
     line(out, "Video", &video);
+    crate::dates::records(out, video);
     let barrier = Barrier {
         blocks: true,
         is_muted: true,
@@ -125,6 +129,7 @@ pub(crate) fn add_data(world: &mut World, bob: UserId, video: VideoId) {
             sharing,
             labels: Labels::default(),
             details: None,
+            publish_at: None,
         }
         .into(),
     );

@@ -218,6 +218,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.push(crate::abuse::lift_bar());
     operations.push(crate::admin::set_language("de"));
     operations.push(crate::viewing::record_impressions(VideoId(2)));
+    operations.extend(crate::dates::operations());
     operations
 }
 
@@ -583,6 +584,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     all.extend(crate::login::REJECTIONS);
     all.extend([Rejection::CannotRepost, Rejection::CannotPinReply]);
     all.extend([Rejection::ProviderRequired, Rejection::IdentityHeld]);
+    all.push(Rejection::AlreadyPublished);
     all
 }
 

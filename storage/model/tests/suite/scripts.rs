@@ -189,6 +189,8 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
         ", reply_to: None, reply_count: 0",
         ", guest_play_count: 0",
         ", media: None",
+        ", origin: Upload, schedule: None",
+        ", imports: 0",
         ", view_count: 0",
         ", scopes: Scopes(0)",
         ", provider_only_since: None",

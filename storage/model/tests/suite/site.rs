@@ -78,6 +78,7 @@ pub(crate) fn records(out: &mut String) {
             counts: [1, 2, 3],
             texts: vec![(4, 5)],
             new_account_actions: 0,
+            imports: 0,
         },
     );
     let target = Some(Target {

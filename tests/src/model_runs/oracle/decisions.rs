@@ -350,12 +350,7 @@ impl Oracle {
     ) -> Result<Option<Subject>, Rejection> {
         use VideoState::{Deleted, Held, Live, TakenDown};
         let was_held = self.in_force(subject).is_some_and(|it| it.prior.1);
-        let newest = self
-            .videos
-            .iter()
-            .map(|it| it.published.0)
-            .max()
-            .unwrap_or(0);
+        let next = self.next_time(stamp);
         let owner = self
             .users
             .iter_mut()
@@ -377,9 +372,9 @@ impl Oracle {
                     (M::Restore, TakenDown) => {
                         video.access.state = if was_held { Held } else { Live }
                     }
+                    (M::Approve, Held) if video.import.is_some() => video.access.state = Live,
                     (M::Approve, Held) => {
-                        (video.access.state, video.published) =
-                            (Live, Timestamp(stamp.0.max(newest + 1)));
+                        (video.access.state, video.published) = (Live, next);
                     }
                     _ => return Err(ActionNotApplicable),
                 }

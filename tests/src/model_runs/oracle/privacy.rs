@@ -33,20 +33,16 @@ impl Oracle {
         let done = match &command.operation {
             Operation::Publish(it) => {
                 let reply = actor.and_then(|me| self.publish_video(me, it, command.stamp, time));
-                if let (Ok(_), Some(video)) = (&reply, self.videos.last_mut()) {
-                    share(&mut video.access, it.sharing, it.labels);
-                }
-                return Some(reply);
+                return Some(reply.inspect(|_| self.share_new(it)));
             }
+            Operation::PublishDue(_) => return Some(Ok(self.publish_due(command.stamp))),
             Operation::EditTitle(it) => run(
                 self,
                 model::video::EditVideo::title(it.video, it.title.clone()).into(),
             )
             .map(drop),
             Operation::EditVideo(it) => actor.and_then(|me| {
-                self.edit_video(me, it)?;
-                let edited = self.videos.iter_mut().filter(|video| video.id == it.video);
-                edited.for_each(|video| share(&mut video.access, it.sharing, it.labels));
+                self.edit_and_share(me, it.clone())?;
                 let details = it.details.clone();
                 details.map_or(Ok(()), |changes| self.edit_details(me, it.video, changes))
             }),
@@ -251,7 +247,7 @@ impl Oracle {
     }
 }
 
-fn share(access: &mut Access, sharing: Sharing, labels: Labels) {
+pub(super) fn share(access: &mut Access, sharing: Sharing, labels: Labels) {
     access.labels.is_sensitive |= labels.is_sensitive;
     access.labels.is_ai_generated |= labels.is_ai_generated;
     access.audience = sharing.audience.unwrap_or(access.audience);

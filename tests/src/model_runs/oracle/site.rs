@@ -117,7 +117,7 @@ impl Oracle {
         text: Option<&str>,
     ) -> Result<(), Rejection> {
         let (day, retry_ms) = (self.site.now / DAY_MS, DAY_MS - self.site.now % DAY_MS);
-        let name = ["uploads", "comments", "conversations"][quota as usize];
+        let name = ["uploads", "comments", "conversations", "imports"][quota as usize];
         let daily = self.limit(&format!("quota.{name}_per_day"));
         let daily = daily.map(|limit| {
             (

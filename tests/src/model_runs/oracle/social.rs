@@ -23,17 +23,20 @@ impl Oracle {
             return Err(Rejection::BlobRetired);
         }
         let spent = self.site.actions.len();
-        self.spend_upload(author, it.video.bytes)?;
+        let created = it.import.as_ref().and_then(|it| it.created);
+        let is_old = created.is_some_and(|it| it.0 + 7 * super::DAY_MS < self.site.now);
+        self.check_storage(author, it.video.bytes)?;
+        self.spend(
+            author,
+            [Daily::Uploads, Daily::Imports][usize::from(is_old)],
+            None,
+        )?;
         let state = self.admit_upload(author, it.video.sha256);
         let state = state.inspect_err(|_| self.site.actions.truncate(spent))?;
         self.used.extend(keys.into_iter().cloned());
         let video = VideoId(numbered(self.videos.len() + 1, slot::of_id(author.0)));
-        let after = self
-            .videos
-            .iter()
-            .map(|it| it.published.0 + 1)
-            .fold(1, u64::max);
-        let published = Timestamp(stamp.0.max(after));
+        let arrived = self.next_time(stamp);
+        let published = created.unwrap_or(arrived).min(arrived);
         self.videos.push(Video {
             id: video,
             author,
@@ -49,6 +52,10 @@ impl Oracle {
             },
             hash: it.video.sha256,
             is_barred: false,
+            arrived,
+            import: it.import.as_ref().map(|it| it.key.clone()),
+            schedule: None,
+            is_dated: self.is_dated(author),
             details: Default::default(),
         });
         Ok(Reply::Published { video, published })

@@ -33,6 +33,9 @@ impl Oracle {
                 Ok(Reply::Done)
             }),
             Operation::Publish(it) if it.is_current && it.upload.is_none() => {
+                if let Some(reply) = actor.ok().and_then(|me| self.earlier_import(me, it)) {
+                    return Some(Ok(reply));
+                }
                 let mut publish = command.clone();
                 publish.operation = Publish {
                     is_current: false,

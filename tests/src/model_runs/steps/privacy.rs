@@ -58,6 +58,7 @@ impl Steps {
                     sharing,
                     labels,
                     details: None,
+                    publish_at: None,
                 }
                 .into()
             }

@@ -13,13 +13,14 @@ use model::social::comment::AddComment;
 
 use super::{DAY_MS, Oracle, Steps, change_setting, user, video};
 
-const SETTINGS: [(&str, &str); 9] = [
+const SETTINGS: [(&str, &str); 10] = [
     ("registration", "invite"),
     ("registration", "invite"),
     ("registration", "closed"),
     ("registration", "nonsense"),
     ("quota.stored_bytes", "60"),
     ("quota.uploads_per_day", "1"),
+    ("quota.imports_per_day", "1"),
     ("quota.comments_per_day", "3"),
     ("quota.identical_comments_per_day", "1"),
     ("quota.conversations_per_day", "1"),

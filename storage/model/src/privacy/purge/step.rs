@@ -21,6 +21,7 @@ use crate::social::message::{self, UserPair};
 use crate::social::notification::{self, Notification};
 use crate::social::saved::{self, Collection};
 use crate::social::{comment, favorite, relation};
+use crate::video::dates::Origin;
 use crate::video::job::{self, Task};
 use crate::video::replaced;
 use crate::{moderation, video};
@@ -444,6 +445,14 @@ impl record::Video {
             cover: video::BlobRef::default(),
             published: self.published,
             media: None,
+            origin: self
+                .origin
+                .imported()
+                .map_or(Origin::Upload, |arrived| Origin::Import {
+                    key: String::new(),
+                    arrived,
+                }),
+            schedule: None,
             access: Access {
                 state: VideoState::Deleted,
                 ..Access::default()

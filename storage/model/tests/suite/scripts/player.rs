@@ -36,6 +36,7 @@ use model::video::{self, VideoItem};
 
 use super::line::{Args, Line};
 use super::transcript;
+use crate::dates::{dated, reschedule};
 use crate::samples::{self, blob, identity, node, renewal};
 use crate::world::{World, idempotency_key, token as token_of};
 
@@ -224,6 +225,11 @@ impl Player {
             "logout" => Operation::Logout(Logout {
                 everywhere: args.words.iter().any(|it| it == "everywhere"),
             }),
+            "publish_dated" => {
+                dated(args.word(0), args.number("created"), args.number("at")).into()
+            }
+            "edit_schedule" => reschedule(video(), args.number("at")),
+            "publish_due" => video::schedule::PublishDue {}.into(),
             "like" => Operation::Like(Like { video: video() }),
             "unlike" => Operation::Unlike(Unlike { video: video() }),
             "add_comment" => Operation::AddComment(AddComment {
@@ -468,7 +474,8 @@ impl Player {
                 list(item.map(|it| vec![it]), item_line)
             }
             "published" => list(
-                video::published_by(view, viewer, user(), after_video, limit).unwrap(),
+                video::published_by(view, viewer, user(), after_video.map(|it| it.0), limit)
+                    .unwrap(),
                 item_line,
             ),
             "liked" => list(
