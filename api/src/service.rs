@@ -10,6 +10,7 @@ mod bar;
 pub(crate) mod call;
 pub mod codes;
 pub(crate) mod comment;
+pub(crate) mod dates;
 pub(crate) mod details;
 pub(crate) mod feed;
 pub(crate) mod health;

@@ -77,8 +77,8 @@ pub(crate) fn id_or_count(text: &str) -> Option<u64> {
 
 /// Times below this are in seconds, all others in milliseconds.
 const SECONDS_BELOW: u64 = 100_000_000_000;
-/// No client means a second before 2001. Small numbers mean "from the beginning".
-const SECONDS_FROM: u64 = 1_000_000_000;
+/// No client means a second before 1973. Small numbers mean "from the beginning".
+const SECONDS_FROM: u64 = 100_000_000;
 
 /// A bound in time. A value in seconds means the whole second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -175,7 +175,7 @@ mod tests {
         let second = |text| Moment::parse(Some(text)).and_then(Moment::second);
         assert_eq!(second("1700000000"), Some(Timestamp(1_700_000_000_000)));
         assert_eq!(second("1000000000"), Some(Timestamp(1_000_000_000_000)));
-        for other in ["1", "999999999", "1700000000123"] {
+        for other in ["1", "99999999", "1700000000123"] {
             assert_eq!(second(other), None, "{other}");
         }
     }

@@ -3,7 +3,7 @@ use axum::extract::{Request, State};
 use bytes::Bytes;
 use model::account::user;
 use model::error::Fault;
-use model::id::{UserId, VideoId};
+use model::id::UserId;
 use model::page::Page;
 use model::video::{self, VideoItem};
 use storage::state::SharedView;
@@ -14,7 +14,8 @@ use crate::douyin::list::{self, Listing};
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::part::PartHead;
 use crate::service::call::Call;
-use crate::service::video::{UploadForm, publish};
+use crate::service::video::form::UploadForm;
+use crate::service::video::publish;
 
 /// `POST /douyin/publish/action/`: a form with `data`, `token` and `title` in any order.
 pub(crate) async fn action(State(api): State<Douyin>, request: Request) -> HandlerResult {
@@ -69,7 +70,7 @@ impl Listing for Published {
         after: Option<u64>,
         limit: usize,
     ) -> Result<Option<Page<VideoItem>>, Fault> {
-        video::published_by(view, self.viewer, self.author, after.map(VideoId), limit)
+        video::published_by(view, self.viewer, self.author, after, limit)
     }
 
     fn media_viewer(&self) -> Option<UserId> {

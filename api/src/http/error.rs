@@ -110,6 +110,7 @@ codes! {
     3016 TooManyCaptions       200 409 "this video has captions in the maximum number of languages: remove some first";
     3017 CannotRepost          200 409 "only public videos of other users can be reposted";
     3018 CannotPinReply        200 409 "a reply cannot be pinned: pin the comment that begins its thread";
+    3019 AlreadyPublished      200 409 "only a private video can be scheduled";
     3020 Blocked               200 403 "you have blocked this user: unblock them first";
     3021 CommentsOff           200 403 "comments are turned off for this video";
     3022 MessagesRestricted    200 403 "this user does not accept messages from you";
@@ -340,6 +341,7 @@ impl From<Rejection> for ApiError {
             Rejection::TooManyCredentials => Code::TooManyCredentials,
             Rejection::CannotRepost => Code::CannotRepost,
             Rejection::CannotPinReply => Code::CannotPinReply,
+            Rejection::AlreadyPublished => Code::AlreadyPublished,
             Rejection::LastAdmin => Code::LastAdmin,
             Rejection::OwnCase => Code::OwnCase,
             Rejection::SubjectChanged => Code::SubjectChanged,

@@ -8,6 +8,7 @@ use model::engine::read::Read as _;
 use model::error::{Error, Fault};
 use model::time;
 use model::time::{Timestamp, log_time};
+use model::video::import::{self, Source};
 use model::video::job;
 use storage::state::SharedView;
 
@@ -55,12 +56,16 @@ impl Call {
         &self,
         caller: Caller,
         bytes_min: u64,
+        source: Option<&Source>,
     ) -> Result<(), ApiError> {
         let user = caller.user;
         self.precheck(|view| match self.idempotency_key {
             // A retry must get the first response, even if that upload used up the quota.
             Some(key) if view.has(&key::UsedKey { user, key })? => Ok(()),
-            _ => quota::check_upload(view, user, bytes_min, self.now(view)?),
+            _ => {
+                let now = self.now(view)?;
+                quota::check_upload(view, user, bytes_min, import::quota(source, now), now)
+            }
         })
         .await
     }

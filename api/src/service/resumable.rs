@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt as _;
+use model::video::import::Source;
 use model::video::upload::{self, AppendUpload, EndUpload, Piece, Upload};
 use raft::interface::Consistency;
 use storage::state::SharedView;
@@ -134,6 +135,7 @@ impl<'a> Resumable<'a> {
         call: &'a Call,
         caller: Caller,
         id: u64,
+        source: Option<&Source>,
     ) -> Result<ReceivedVideo, ApiError> {
         // A complete upload can only end, which the command detects. A stale view is therefore enough.
         let local = Self::find_in(&call.read_locally().await?.view, call, caller, id);
@@ -145,7 +147,7 @@ impl<'a> Resumable<'a> {
             return Err(Code::UploadIncomplete.into());
         }
         // The upload's bytes are already counted.
-        call.precheck_upload(caller, 0).await?;
+        call.precheck_upload(caller, 0, source).await?;
         upload.copy_to_spool().await
     }
 

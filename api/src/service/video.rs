@@ -1,43 +1,47 @@
 //! Publishing a video: receives a multipart form, stores the video, and writes the command.
+mod commit;
+pub(crate) mod form;
+
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use axum::extract::Request;
-use bytes::{Bytes, BytesMut};
-use http::{HeaderMap, request};
+use bytes::BytesMut;
+use http::request;
 use model::engine::command::{Operation, Reply};
 use model::engine::level;
 use model::id::UserId;
-use model::privacy::visibility::Labels;
+use model::privacy::visibility::{Audience, Labels};
 use model::privacy::{Sharing, WithLink};
+use model::video::Publish;
 use model::video::details::Changes;
-use model::video::media::{Need, Trim};
-use model::video::{self, Publish};
+use model::video::media::Need;
 use raft::interface::Written;
 use sha2::{Digest as _, Sha256};
 use storage::breaker::OUTAGE_AFTER;
 use tokio::time;
 
+use self::commit::{earlier_import, earlier_reply, write};
+use self::form::{UploadForm, body_error, not_a_form};
 use crate::delivery::outage;
 use crate::http::address::ConnectionInfo;
-use crate::http::body::{compression, declared, describe_body, too_large};
+use crate::http::body::{compression, declared, too_large};
 use crate::http::error::{ApiError, Code};
 use crate::http::multipart::{self, Multipart};
-use crate::http::part::PartHead;
-use crate::http::trace::WriteStatus;
 use crate::limits::fair_share::Share;
 use crate::limits::rate_limit::LimitScope;
 use crate::runtime;
 use crate::service::app::App;
 use crate::service::bar::check_bar;
 use crate::service::call::Call;
+use crate::service::dates::Dates;
 use crate::service::details;
 use crate::service::idempotency::fingerprint_of;
 use crate::service::resumable::Resumable;
 use crate::service::session::Caller;
 use crate::service::text::check_line;
-use crate::upload::body::{UploadBody, UploadBodyError};
+use crate::upload::body::UploadBody;
 use crate::upload::pieces;
 use crate::upload::video::{IncomingVideo, ReceivedVideo, StoredVideo};
 
@@ -47,34 +51,6 @@ const FIELD_BYTES_MAX: usize = 16 << 10;
 /// The maximum size of a form, excluding its video.
 const FORM_BYTES_MAX: u64 = 1 << 20;
 const REPORT_EVERY: Duration = Duration::from_millis(500);
-
-/// An API's upload form. Its fields may arrive in any order, and unknown fields are ignored.
-pub(crate) trait UploadForm: Send + Sync + 'static {
-    /// The name of the field with the video.
-    const FILE: &'static str;
-    /// The names of the fields that are passed to [`UploadForm::add`].
-    const TEXTS: &'static [&'static str];
-    /// Like `TEXTS`, for fields that may be absent.
-    const OPTIONAL: &'static [&'static str] = &[];
-    /// What else the route accepts, as the end of the error message for a body that is not a form.
-    const ALTERNATIVE: &'static str = "";
-
-    fn call(&self) -> &Call;
-    /// Records a text field. If it is a token, this sets the call's credential.
-    fn add(&mut self, head: PartHead, value: Bytes);
-    fn title(&self) -> Result<&str, ApiError>;
-    /// Returns the author's choices. The caller adds the link.
-    fn choices(&self) -> Result<(Sharing, Labels), ApiError> {
-        Ok(Default::default())
-    }
-    fn trim(&self) -> Result<Trim, ApiError> {
-        Ok(Trim::default())
-    }
-    /// Returns the details as they were sent.
-    fn details(&self) -> Result<Changes, ApiError> {
-        Ok(Changes::default())
-    }
-}
 
 /// Returns a secret for the link of an unlisted video.
 pub(crate) fn new_link(app: &App) -> u64 {
@@ -132,6 +108,7 @@ pub(crate) async fn publish<F: UploadForm>(
         bytes_min: length.saturating_sub(FORM_BYTES_MAX).max(1),
         user_slot: None,
         rejection: admitted.err(),
+        is_over_quota: false,
         video: None,
         sha256: None,
         resumable: None,
@@ -176,23 +153,12 @@ pub(crate) async fn publish_resumable<F: UploadForm>(
         bytes_min: 0,
         user_slot,
         rejection: None,
+        is_over_quota: false,
         video: None,
         sha256: None,
         resumable: Some(id),
     };
     complete(&app, upload, slot, connection).await
-}
-
-/// Returns the reply of the request that has published the upload `id`, if any.
-async fn earlier_reply(call: &Call, caller: Caller, id: u64) -> Result<Option<Written>, ApiError> {
-    let reader = call.read_behind_barrier().await?;
-    let found = video::upload::get(&reader.view, caller.user, id, call.now(&reader.view)?)?;
-    let published = found.and_then(|it| it.published);
-    Ok(published.map(|(video, published)| Written {
-        reply: Reply::Published { video, published },
-        position: reader.position,
-        responded_after: Duration::ZERO,
-    }))
 }
 
 /// Stores and publishes a video that has arrived.
@@ -245,6 +211,8 @@ struct Upload<F> {
     user_slot: Option<Share<UserId>>,
     /// Why a new video would be rejected. The file is then only hashed, to compare it with the first request.
     rejection: Option<ApiError>,
+    /// An ordinary upload would be rejected, but the form may turn out to be an import.
+    is_over_quota: bool,
     video: Option<ReceivedVideo>,
     /// Of the file in the form, once it has arrived.
     sha256: Option<[u8; 32]>,
@@ -259,7 +227,15 @@ impl<F: UploadForm> Upload<F> {
         while let Some(head) = multipart.next_field().await.map_err(failed)? {
             let name = head.name.as_str();
             if name == F::FILE && self.sha256.is_none() {
-                self.sha256 = Some(self.receive_video(&mut multipart).await?);
+                // A short request may still have its import key behind the file.
+                if self.bytes_min > 1 {
+                    self.check_quota().await?;
+                }
+                let received = self.receive_video(&mut multipart).await;
+                if received.is_err() {
+                    self.check_quota().await?;
+                }
+                self.sha256 = Some(received?);
             } else if F::TEXTS.contains(&name) || F::OPTIONAL.contains(&name) {
                 let mut value = BytesMut::new();
                 while let Some(chunk) = multipart.chunk().await.map_err(failed)? {
@@ -328,13 +304,29 @@ impl<F: UploadForm> Upload<F> {
                 return Err(Code::IdempotencyKeyReused.into());
             } else if first.is_none() {
                 self.rejection.clone().map_or(Ok(()), Err)?;
-                call.precheck_upload(caller, self.bytes_min).await?;
+                match call.precheck_upload(caller, self.bytes_min, None).await {
+                    Err(_) if F::OPTIONAL.contains(&"import_key") => self.is_over_quota = true,
+                    checked => checked?,
+                }
             } else if call.has_level(level::V0_10).await? {
                 self.rejection
                     .get_or_insert_with(|| Code::Unavailable.into());
             }
             self.user_slot = Some(call.app.uploads.enter_as(caller.user).await?);
             self.caller = Some(caller);
+        }
+        Ok(())
+    }
+
+    /// Repeats a failed check of the quotas with the fields that have arrived since.
+    async fn check_quota(&mut self) -> Result<(), ApiError> {
+        if let Some(caller) = self.caller.filter(|_| self.is_over_quota) {
+            let (call, source) = (self.form.call(), self.form.dates()?.import);
+            let source = source.as_ref();
+            if earlier_import(call, caller, source, None).await?.is_none() {
+                call.precheck_upload(caller, self.bytes_min, source).await?;
+            }
+            self.is_over_quota = false;
         }
         Ok(())
     }
@@ -349,7 +341,11 @@ impl<F: UploadForm> Upload<F> {
             labels.is_ai_generated.into(),
         ];
         let trim = self.form.trim()?;
-        let details = serde_json::to_vec(&self.form.details()?).expect("texts are JSON");
+        let mut details = serde_json::to_vec(&self.form.details()?).expect("texts are JSON");
+        let dates = self.form.dates()?;
+        if dates != Dates::default() {
+            details.extend(serde_json::to_vec(&dates).expect("dates are JSON"));
+        }
         let sent = fingerprint_of(&[
             &self.sha256.unwrap_or_default(),
             &choices,
@@ -359,7 +355,17 @@ impl<F: UploadForm> Upload<F> {
             &details,
             self.form.title()?.trim().as_bytes(),
         ]);
-        let stored = self.store(caller, sharing, labels).await;
+        if let Some(written) = earlier_import(
+            self.form.call(),
+            caller,
+            dates.import.as_ref(),
+            self.resumable,
+        )
+        .await?
+        {
+            return Ok((caller, written));
+        }
+        let stored = self.store(caller, sharing, labels, dates).await;
         let call = self.form.call();
         let written = match (stored, self.resumable) {
             (Ok((operation, stored)), _) => write(call, caller, sent, operation, stored).await?,
@@ -376,8 +382,10 @@ impl<F: UploadForm> Upload<F> {
         caller: Caller,
         mut sharing: Sharing,
         labels: Labels,
+        dates: Dates,
     ) -> Result<(Operation, StoredVideo), ApiError> {
         self.rejection.take().map_or(Ok(()), Err)?;
+        self.check_quota().await?;
         let call = self.form.call();
         let title = checked_title(&call.app, self.form.title()?)?;
         let details = details::checked(&call.app, &self.form.details()?)?;
@@ -385,10 +393,12 @@ impl<F: UploadForm> Upload<F> {
         if !is_upgraded && details != Changes::default() {
             return Err(Code::UpgradeInProgress.into());
         }
+        dates.check(call, sharing).await?;
+        let source = dates.import.as_ref();
         let video = match (self.video.take(), self.resumable) {
             (Some(video), _) => video,
             (None, None) => return Err(ApiError::missing(F::FILE)),
-            (None, Some(id)) => Resumable::assemble(call, caller, id).await?,
+            (None, Some(id)) => Resumable::assemble(call, caller, id, source).await?,
         };
         // The command sees only the hash of the cleaned file, and cleaning changes a rendition.
         check_bar(call, video.sha256()).await?;
@@ -398,6 +408,10 @@ impl<F: UploadForm> Upload<F> {
             .store(&call.app.uploads, &call.trace, &options, trim)
             .await?;
         sharing.link = new_link(&call.app);
+        // The site that it comes from may have withheld the parts which this one cannot remove.
+        if source.is_some() && stored.properties.need == Need::Exposed {
+            sharing.audience = Some(Audience::Private);
+        }
         let mut video = Publish {
             title,
             video: stored.video.clone(),
@@ -411,80 +425,12 @@ impl<F: UploadForm> Upload<F> {
             trim,
             details,
             captions,
+            import: dates.import,
+            publish_at: dates.publish_at,
         };
         if !is_upgraded && video.properties.need == Need::Exposed {
             video.properties.need = Need::Playable;
         }
         Ok((video.into(), stored))
-    }
-}
-
-/// Writes the command that publishes `stored`, and deletes the blobs if no video refers to them.
-async fn write(
-    call: &Call,
-    caller: Caller,
-    sent: u64,
-    operation: Operation,
-    stored: StoredVideo,
-) -> Result<Written, ApiError> {
-    let may_repeat = call.idempotency_key.is_some()
-        || matches!(&operation, Operation::Publish(it) if it.upload.is_some());
-    let mut written = call.write_checked(caller, sent, Ok(operation)).await;
-    if let Err(error) = &mut written
-        && error.code == Code::FileBarred
-        && let Err(detailed) = check_bar(call, stored.video.sha256).await
-        && detailed.code == error.code
-    {
-        error.message = detailed.message;
-    }
-    let is_unused = match &written {
-        // If this check fails, the sweeper decides later.
-        Ok(written) => may_repeat && is_repeat(call, written, &stored).await == Ok(true),
-        // After an unknown outcome, a video may refer to the blobs.
-        Err(_) => call.write_status() != WriteStatus::Unknown,
-    };
-    if is_unused {
-        stored.remove(&call.app.uploads).await;
-    } else if let Ok(Reply::Published { video, .. }) = written.as_ref().map(|it| &it.reply) {
-        call.app.uploads.confirm(&stored.video).await;
-        call.app.uploads.confirm(&stored.cover).await;
-        if stored.properties.need != Need::Withheld {
-            call.app.fetcher.keep_upload(*video, &stored).await;
-        }
-    }
-    written
-}
-
-/// Returns whether the reply names an earlier video with the same idempotency key or upload. If so, no video will
-/// ever refer to the blobs that this request stored.
-async fn is_repeat(call: &Call, written: &Written, stored: &StoredVideo) -> Result<bool, ApiError> {
-    let Reply::Published { video, .. } = written.reply else {
-        return Ok(false);
-    };
-    let reader = call.read_after(written).await?;
-    let named = video::blobs(&reader.view, video)?;
-    Ok(named.is_some_and(|(video, _)| video.key != stored.video.key))
-}
-
-fn not_a_form<F: UploadForm>(headers: &HeaderMap) -> ApiError {
-    let (body, file, texts) = (describe_body(headers), F::FILE, F::TEXTS.join(" and "));
-    let message = format!(
-        "{body} is not supported: send {file}, {texts} as uncompressed multipart/form-data{}",
-        F::ALTERNATIVE
-    );
-    ApiError::invalid(Code::ParameterMissing, file, message)
-}
-
-fn body_error(error: multipart::Error<UploadBodyError>, bytes_max: u64) -> ApiError {
-    match error {
-        multipart::Error::Broken(reason) => ApiError::new(Code::BodyMalformed, reason),
-        multipart::Error::Stream(UploadBodyError::TooLarge) => too_large(bytes_max),
-        multipart::Error::Stream(UploadBodyError::Stalled | UploadBodyError::Trickled) => {
-            Code::TooSlow.into()
-        }
-        multipart::Error::Stream(UploadBodyError::Cut) => ApiError::new(
-            Code::BodyMalformed,
-            "the upload was interrupted: send it again",
-        ),
     }
 }

@@ -7,6 +7,7 @@ use model::engine::command::Reply;
 use model::privacy::Sharing;
 use model::privacy::visibility::Labels;
 use model::video::details::Changes;
+use model::video::import::Source;
 use model::video::media::Trim;
 use raft::interface::Written;
 use serde::Deserialize;
@@ -17,15 +18,17 @@ use crate::http::body::content_type;
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::part::PartHead;
 use crate::service::call::Call;
+use crate::service::dates::{self, Dates};
 use crate::service::session::Caller;
-use crate::service::video::{UploadForm, publish, publish_resumable};
+use crate::service::video::form::UploadForm;
+use crate::service::video::{publish, publish_resumable};
 use crate::v1::V1;
 use crate::v1::call::{V1Call, created, not_utf8};
 use crate::v1::privacy::AUDIENCES;
 use crate::v1::scalar::{Names, parse_id};
 use crate::v1::video::Video;
 
-/// A video to publish. The fields may be in any order.
+/// A video to publish. The fields may be in any order, but `import_key` and `created_at` should precede `file`.
 #[derive(ToSchema)]
 #[expect(
     dead_code,
@@ -63,6 +66,17 @@ struct NewVideo {
     /// Only frames that begin before this time are published. It counts from the start of the file.
     #[schema(nullable = false)]
     trim_end_ms: Option<u64>,
+    /// Marks the video as an import, which notifies nobody. If you have a video with this key, that one is returned
+    /// unchanged. Requires the feature `import`.
+    #[schema(nullable = false, max_length = 200)]
+    import_key: Option<String>,
+    /// The original date of an import, in RFC 3339: from 1974 until now. Requires `import_key`.
+    #[schema(nullable = false)]
+    created_at: Option<String>,
+    /// A future time in RFC 3339. The video is private until then, and then gets its `audience`. Requires the feature
+    /// `scheduling`.
+    #[schema(nullable = false)]
+    publish_at: Option<String>,
 }
 
 /// Like [`NewVideo`], for a resumable upload.
@@ -80,6 +94,9 @@ struct UploadedVideo {
     ai_generated: Option<bool>,
     trim_start_ms: Option<u64>,
     trim_end_ms: Option<u64>,
+    import_key: Option<String>,
+    created_at: Option<String>,
+    publish_at: Option<String>,
 }
 
 struct Form {
@@ -112,6 +129,9 @@ impl UploadForm for Form {
         "ai_generated",
         "trim_start_ms",
         "trim_end_ms",
+        "import_key",
+        "created_at",
+        "publish_at",
     ];
     const ALTERNATIVE: &'static str = ", or upload_id and title as application/json";
 
@@ -148,6 +168,26 @@ impl UploadForm for Form {
             true => Err(invalid("trim_end_ms", "greater than trim_start_ms")),
             false => Ok(Trim { start_ms, end_ms }),
         }
+    }
+
+    fn dates(&self) -> Result<Dates, ApiError> {
+        let time = |name| {
+            self.text(name)?
+                .map(|it| dates::parse(name, it))
+                .transpose()
+        };
+        let (key, created) = (self.text("import_key")?, time("created_at")?);
+        if key.is_none() && created.is_some() {
+            let message = "created_at is only for imports: also send import_key";
+            return Err(ApiError::invalid(
+                Code::ParameterMissing,
+                "created_at",
+                message,
+            ));
+        }
+        let import = key.map(str::to_owned).map(|key| Source { key, created });
+        let publish_at = time("publish_at")?;
+        Ok(Dates { import, publish_at })
     }
 
     fn details(&self) -> Result<Changes, ApiError> {
@@ -220,6 +260,9 @@ async fn publish_upload(api: &V1, request: Request) -> Result<(Form, Caller, Wri
         ("language", video.language),
         ("automatic_captions", flag(video.automatic_captions)),
         ("audience", video.audience),
+        ("import_key", video.import_key),
+        ("created_at", video.created_at),
+        ("publish_at", video.publish_at),
         ("comments_enabled", flag(video.comments_enabled)),
         ("sensitive", flag(video.sensitive)),
         ("ai_generated", flag(video.ai_generated)),

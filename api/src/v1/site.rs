@@ -1,5 +1,5 @@
 //! `/v1/site`: what a client needs to know about this service.
-use model::account::quota::{self, Daily};
+use model::account::quota::{self, Daily, DailyUse};
 use model::cluster::site;
 use model::engine::level;
 use model::moderation::admin::ICON_SIDES;
@@ -24,6 +24,7 @@ const FEATURES: &[(&str, u32)] = &[
     ("discovery", level::UNSET),
     ("email", level::UNSET),
     ("everyday", level::V0_10),
+    ("import", level::V0_11),
     ("language", level::V0_11),
     ("login_methods", level::V0_10),
     ("moderation", level::UNSET),
@@ -33,6 +34,7 @@ const FEATURES: &[(&str, u32)] = &[
     ("reauthentication", level::V0_11),
     ("replies", level::UNSET),
     ("resumable_uploads", level::UNSET),
+    ("scheduling", level::V0_11),
     ("search", level::UNSET),
     ("video_editing", level::UNSET),
 ];
@@ -87,8 +89,9 @@ struct Site {
     min_password_length: u64,
     /// The available features. Known values: `accounts`, `admin`, `automatic_captions`, `bars`, `captions`, `conversations`,
     /// `conversion`, `deletion`, `discovery`, `email`, `everyday` (bookmarks, reposts, muted words, statistics, message
-    /// requests, and changes to comments and messages), `language`, `login_methods`, `moderation`, `notifications`, `privacy`,
-    /// `push`, `reach`, `reauthentication`, `replies`, `resumable_uploads`, `search`, `transcoding`, `video_editing`.
+    /// requests, and changes to comments and messages), `import`, `language`, `login_methods`, `moderation`,
+    /// `notifications`, `privacy`, `push`, `reach`, `reauthentication`, `replies`, `resumable_uploads`, `scheduling`,
+    /// `search`, `transcoding`, `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
     features: Vec<&'static str>,
 }
@@ -103,6 +106,10 @@ struct Quotas {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     uploads_per_day: Option<u64>,
+    /// Imports whose `created_at` is more than seven days old. Other imports count as uploads.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    imports_per_day: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     comments_per_day: Option<u64>,
@@ -117,6 +124,7 @@ struct Quotas {
 struct Usage {
     stored_bytes: u64,
     uploads_per_day: u64,
+    imports_per_day: u64,
     comments_per_day: u64,
     conversations_per_day: u64,
 }
@@ -126,11 +134,14 @@ struct Usage {
 pub(super) async fn get_usage(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
     let now = call.now(&reader.view)?;
-    let counts = quota::today(&reader.view, caller.user, now)?.counts;
+    let DailyUse {
+        counts, imports, ..
+    } = quota::today(&reader.view, caller.user, now)?;
     let reserved = model::video::upload::reserved_bytes(&reader.view, caller.user, now)?;
     Ok(ok(&Usage {
         stored_bytes: quota::stored_bytes(&reader.view, caller.user)? + reserved,
         uploads_per_day: counts[Daily::Uploads as usize],
+        imports_per_day: imports,
         comments_per_day: counts[Daily::Comments as usize],
         conversations_per_day: counts[Daily::Conversations as usize],
     }))
@@ -169,6 +180,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
         quotas: Quotas {
             stored_bytes: site::limit(&view, &site::STORED_BYTES)?,
             uploads_per_day: site::limit(&view, &site::UPLOADS)?,
+            imports_per_day: site::limit(&view, &site::IMPORTS)?,
             comments_per_day: site::limit(&view, &site::COMMENTS)?,
             conversations_per_day: site::limit(&view, &site::CONVERSATIONS)?,
         },

@@ -57,6 +57,22 @@ pub(super) struct Video {
     pub(super) mentions: Vec<String>,
     #[schema(value_type = String, format = DateTime)]
     created_at: Time,
+    /// When an imported video arrived. `created_at` is then the date that its author has stated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, value_type = Option<String>, format = DateTime)]
+    imported_at: Option<Time>,
+    /// Only for the author, and not in all feeds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    import_key: Option<String>,
+    /// When this private video will be published. Only for the author.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, value_type = Option<String>, format = DateTime)]
+    publish_at: Option<Time>,
+    /// The audience that it gets at `publish_at`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    publish_audience: Option<&'static str>,
     /// This, `width` and `height` are absent until the file has been examined.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -140,6 +156,7 @@ page!(VideoPage of Video);
 pub(super) struct Marks {
     pub(super) follows_you: bool,
     pub(super) saved: Saved,
+    viewer: UserId,
 }
 
 impl Marks {
@@ -153,7 +170,11 @@ impl Marks {
             .into_iter()
             .zip(marks::followed_by(view, viewer, authors)?);
         Ok(both
-            .map(|(saved, follows_you)| Self { follows_you, saved })
+            .map(|(saved, follows_you)| Self {
+                follows_you,
+                saved,
+                viewer,
+            })
             .collect())
     }
 
@@ -193,22 +214,23 @@ impl Video {
             .map(|media| media.original)
             .filter(|it| it.width > 0);
         let thumbnail = item.media.as_ref().and_then(|it| it.thumbnail.as_ref());
-        let (status, failure_reason) = match item.status() {
-            _ if item.access.state == VideoState::TakenDown => ("taken_down", None),
-            Status::Ready if item.access.state == VideoState::Held => ("held", None),
-            Status::Ready => ("ready", None),
-            Status::Processing => ("processing", None),
-            Status::Failed(cause) => ("failed", Some(cause.clone())),
-        };
+        let (status, failure_reason) = status(&item);
         let details = details::get(view, item.id)?;
         let track = |it: &Track| CaptionTrack {
             language: it.language.clone(),
             url: urls.captions(call.site(), &item, it),
             automatic: it.is_automatic,
         };
+        let is_own = marks.is_some_and(|it| it.viewer == item.author.id);
+        let schedule = item.schedule.filter(|_| is_own);
+        let import_key = item.origin.import_key().filter(|_| is_own);
         Ok(Self {
             id: Id(item.id.0),
             created_at: Time(item.published),
+            imported_at: item.origin.imported().map(Time),
+            import_key: import_key.map(str::to_owned),
+            publish_at: schedule.map(|it| Time(it.at)),
+            publish_audience: schedule.map(|it| AUDIENCES.name(it.audience)),
             duration_ms: original.map(|it| it.duration_ms),
             width: original.map(|it| it.width.into()),
             height: original.map(|it| it.height.into()),
@@ -295,6 +317,17 @@ impl Video {
             warning: is_exposed.then_some("hidden_content"),
             ..Self::of(call, &reader, item)?
         })
+    }
+}
+
+/// Returns `status` and `failure_reason`.
+fn status(item: &VideoItem) -> (&'static str, Option<String>) {
+    match item.status() {
+        _ if item.access.state == VideoState::TakenDown => ("taken_down", None),
+        Status::Ready if item.access.state == VideoState::Held => ("held", None),
+        Status::Ready => ("ready", None),
+        Status::Processing => ("processing", None),
+        Status::Failed(cause) => ("failed", Some(cause.clone())),
     }
 }
 
@@ -415,8 +448,7 @@ pub(super) async fn list_user_videos(call: V1Call) -> HandlerResult {
     let (id, paging) = (call.id("id", UserId)?, Paging::of(&call)?);
     let reader = paging.read().await?;
     let page = fill(&paging, reader.viewer(), |after, limit| {
-        let page =
-            video::published_by(&reader.view, reader.viewer(), id, after.map(VideoId), limit)?;
+        let page = video::published_by(&reader.view, reader.viewer(), id, after, limit)?;
         page.ok_or_else(|| ApiError::from(Code::UserNotFound))
     });
     respond(&call, &reader, &paging, page?)

@@ -13,10 +13,12 @@ use model::privacy::visibility::{self, Context, Labels, Role, VideoState};
 use model::video::EditVideo;
 use model::video::details::Changes;
 use model::video::media::ChooseCover;
-use serde::Deserialize;
+use model::video::schedule::PublishAt;
+use serde::{Deserialize, Deserializer};
 use utoipa::ToSchema;
 
 use crate::http::error::{ApiError, Code, HandlerResult};
+use crate::service::dates::{self, Dates};
 use crate::service::details::checked;
 use crate::service::video::{checked_title, new_link};
 use crate::v1::call::{V1Call, ok};
@@ -49,6 +51,11 @@ struct VideoUpdate {
     /// Like `sensitive`.
     #[schema(nullable = false)]
     ai_generated: Option<bool>,
+    /// Schedules a private video for this future time in RFC 3339; `audience` is then the one that it will get. An empty
+    /// string ends the schedule, and so does `audience` without this member. Requires the feature `scheduling`.
+    #[serde(default, deserialize_with = "null_as_empty")]
+    #[schema(nullable = false)]
+    publish_at: Option<String>,
 }
 
 /// The frame to use as a video's cover.
@@ -84,6 +91,13 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
         language: update.language,
         is_opted_out: update.automatic_captions.map(|is_on| !is_on),
     };
+    let publish_at = update.publish_at.as_deref().filter(|it| !it.is_empty());
+    let publish_at = publish_at
+        .map(|it| dates::parse("publish_at", it))
+        .transpose()?;
+    let choice = update
+        .publish_at
+        .map(|_| publish_at.map_or(PublishAt::Never, PublishAt::Time));
     let operation = |title, changes: Changes| {
         Operation::from(EditVideo {
             video,
@@ -91,6 +105,7 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
             sharing,
             labels,
             details: (changes != Changes::default()).then_some(changes),
+            publish_at: choice,
         })
     };
     let title = update.title.as_deref().map(str::trim);
@@ -99,6 +114,11 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
         .map(|title| checked_title(&call.app, title))
         .transpose();
     let checked = title.and_then(|title| Ok(operation(title, checked(&call.app, &changes)?)));
+    let dates = Dates {
+        import: None,
+        publish_at,
+    };
+    let checked = dates.check(&call, sharing).await.and(checked);
     let written = call.write_checked(caller, sent, checked).await?;
     Ok(ok(&Video::written(&call, caller, &written, video).await?))
 }
@@ -170,4 +190,9 @@ pub(super) async fn choose_cover(call: V1Call) -> HandlerResult {
     call.write(Some(caller.token), ChooseCover { video, time_ms }.into())
         .await?;
     Ok(StatusCode::ACCEPTED.into_response())
+}
+
+/// Ignoring `null` would publish a video whose author meant to cancel that.
+fn null_as_empty<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+    Ok(Some(Option::deserialize(input)?.unwrap_or_default()))
 }

@@ -172,6 +172,7 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     let video = export.json(&format!(".{own}/video.json"));
     let fields = ["title", "audience", "description"].map(|it| &video[it]);
     assert_eq!(fields, ["mine", "private", "More"]);
+    assert_eq!(video.get("trim_start_ms"), Some(&Value::Null));
     let captions = export.file(&format!(".{own}/captions.en.vtt"));
     assert!(captions.unwrap().ends_with(b"\nSaid\n"));
     let play_url = anna.get(&own).await["play_url"].clone();

@@ -5,6 +5,7 @@ mod captions;
 mod comments;
 mod conventions;
 mod cursors;
+mod dates;
 mod deletion;
 mod discovery;
 mod export;

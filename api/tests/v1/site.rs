@@ -12,7 +12,7 @@ use crate::support::client::TestResponse;
 use crate::support::clip::H264;
 use crate::support::node::Cluster;
 
-async fn set(cluster: &Cluster, values: &[(&str, &str)]) {
+pub(super) async fn set(cluster: &Cluster, values: &[(&str, &str)]) {
     let edit = |&(name, value): &(&str, &str)| SettingEdit {
         name: name.to_owned(),
         value: value.to_owned(),

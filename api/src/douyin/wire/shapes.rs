@@ -171,6 +171,8 @@ fn any_video() -> impl Strategy<Value = VideoItem> {
             is_favorite: counts.2,
             media: None,
             access: Default::default(),
+            origin: Default::default(),
+            schedule: None,
         })
 }
 

@@ -100,7 +100,7 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
     let missing = || Fault(format!("user {user} has an account but no record"));
     let record = view.read(&key::UserById { user })?.ok_or_else(missing)?;
     let (recovery, privacy) = (account::recovery(view, user)?, record.standing.privacy);
-    let today = quota::today(view, user, time::log_time(view)?)?.counts;
+    let today = quota::today(view, user, time::log_time(view)?)?;
     let feed = viewing::preferences(view, user)?;
     let methods = account::methods::of(view, user)?;
     let account = json!({
@@ -136,9 +136,10 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
         "notifications": NotificationPreferences::from(notification::settings(view, user)?),
         "usage": {
             "stored_bytes": quota::stored_bytes(view, user)?,
-            "uploads_per_day": today[Daily::Uploads as usize],
-            "comments_per_day": today[Daily::Comments as usize],
-            "conversations_per_day": today[Daily::Conversations as usize],
+            "uploads_per_day": today.counts[Daily::Uploads as usize],
+            "imports_per_day": today.imports,
+            "comments_per_day": today.counts[Daily::Comments as usize],
+            "conversations_per_day": today.counts[Daily::Conversations as usize],
         },
     });
     let avatar = record
@@ -179,6 +180,7 @@ pub(super) fn video(
     let stored = details::get(view, video)?;
     let tracks = stored.tracks.iter();
     let tracks = tracks.map(|it| json!({"language": it.language, "automatic": it.is_automatic}));
+    let media = record.media.as_ref();
     let details = json!({
         "id": Id(video.0),
         "title": record.title,
@@ -187,6 +189,13 @@ pub(super) fn video(
         "captions": Vec::from_iter(tracks),
         "automatic_captions": !stored.is_opted_out,
         "created_at": Time(record.published),
+        "imported_at": record.origin.imported().map(Time),
+        "import_key": record.origin.import_key(),
+        "publish_at": record.schedule.map(|it| Time(it.at)),
+        "publish_audience": record.schedule.map(|it| variant_name(it.audience)),
+        "duration_ms": media.map(|it| it.original.duration_ms),
+        "trim_start_ms": media.map(|it| it.trim.start_ms).filter(|it| *it > 0),
+        "trim_end_ms": media.and_then(|it| it.trim.end_ms),
         "status": variant_name(record.access.state),
         "audience": variant_name(record.access.audience),
         "comments_enabled": !record.access.comments_off,

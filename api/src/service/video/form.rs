@@ -1,0 +1,69 @@
+//! The upload forms of both APIs, and the errors of their bodies.
+use bytes::Bytes;
+use http::HeaderMap;
+use model::privacy::Sharing;
+use model::privacy::visibility::Labels;
+use model::video::details::Changes;
+use model::video::media::Trim;
+
+use crate::http::body::{describe_body, too_large};
+use crate::http::error::{ApiError, Code};
+use crate::http::multipart;
+use crate::http::part::PartHead;
+use crate::service::call::Call;
+use crate::service::dates::Dates;
+use crate::upload::body::UploadBodyError;
+
+/// An API's upload form. Its fields may arrive in any order, and unknown fields are ignored.
+pub(crate) trait UploadForm: Send + Sync + 'static {
+    /// The name of the field with the video.
+    const FILE: &'static str;
+    /// The names of the fields that are passed to [`UploadForm::add`].
+    const TEXTS: &'static [&'static str];
+    /// Like `TEXTS`, for fields that may be absent.
+    const OPTIONAL: &'static [&'static str] = &[];
+    /// What else the route accepts, as the end of the error message for a body that is not a form.
+    const ALTERNATIVE: &'static str = "";
+
+    fn call(&self) -> &Call;
+    /// Records a text field. If it is a token, this sets the call's credential.
+    fn add(&mut self, head: PartHead, value: Bytes);
+    fn title(&self) -> Result<&str, ApiError>;
+    /// Returns the author's choices. The caller adds the link.
+    fn choices(&self) -> Result<(Sharing, Labels), ApiError> {
+        Ok(Default::default())
+    }
+    fn trim(&self) -> Result<Trim, ApiError> {
+        Ok(Trim::default())
+    }
+    fn dates(&self) -> Result<Dates, ApiError> {
+        Ok(Dates::default())
+    }
+    /// Returns the details as they were sent.
+    fn details(&self) -> Result<Changes, ApiError> {
+        Ok(Changes::default())
+    }
+}
+
+pub(super) fn not_a_form<F: UploadForm>(headers: &HeaderMap) -> ApiError {
+    let (body, file, texts) = (describe_body(headers), F::FILE, F::TEXTS.join(" and "));
+    let message = format!(
+        "{body} is not supported: send {file}, {texts} as uncompressed multipart/form-data{}",
+        F::ALTERNATIVE
+    );
+    ApiError::invalid(Code::ParameterMissing, file, message)
+}
+
+pub(super) fn body_error(error: multipart::Error<UploadBodyError>, bytes_max: u64) -> ApiError {
+    match error {
+        multipart::Error::Broken(reason) => ApiError::new(Code::BodyMalformed, reason),
+        multipart::Error::Stream(UploadBodyError::TooLarge) => too_large(bytes_max),
+        multipart::Error::Stream(UploadBodyError::Stalled | UploadBodyError::Trickled) => {
+            Code::TooSlow.into()
+        }
+        multipart::Error::Stream(UploadBodyError::Cut) => ApiError::new(
+            Code::BodyMalformed,
+            "the upload was interrupted: send it again",
+        ),
+    }
+}
