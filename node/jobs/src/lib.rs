@@ -7,6 +7,7 @@ pub mod name_index;
 pub mod purge;
 pub mod rotation;
 mod runner;
+pub mod schedule;
 mod status;
 pub mod sweeps;
 pub mod views;

@@ -6,11 +6,12 @@ use model::cluster::setting::{APPLIED, SettingKind, SettingSpec};
 use model::cluster::site;
 
 /// The values that `yin config preset public` and `yin up` set.
-pub(crate) const PUBLIC_PRESET: [(&str, &str); 9] = [
+pub(crate) const PUBLIC_PRESET: [(&str, &str); 10] = [
     (site::REGISTRATION.name, "invite"),
     (site::CONFUSABLE_NAMES.name, "all"),
     (site::STORED_BYTES.name, "5000000000"),
     (site::UPLOADS.name, "20"),
+    (site::IMPORTS.name, "1000"),
     (site::COMMENTS.name, "200"),
     (site::IDENTICAL_COMMENTS.name, "10"),
     (site::CONVERSATIONS.name, "20"),
@@ -32,8 +33,8 @@ pub(crate) const COMMUNITY: [(&str, &[&str]); 5] = [
     ]),
     ("quotas", &[
         "quota.stored_bytes", "api.upload.bytes_max", "api.upload.duration_s_max", "quota.uploads_per_day",
-        "quota.comments_per_day", "quota.identical_comments_per_day", "quota.conversations_per_day",
-        "quota.new_account_actions_per_day",
+        "quota.imports_per_day", "quota.comments_per_day", "quota.identical_comments_per_day",
+        "quota.conversations_per_day", "quota.new_account_actions_per_day",
     ]),
     ("words", &["api.words.list", "api.words.titles", "api.words.comments", "api.words.messages", "api.words.names"]),
 ];

@@ -332,6 +332,7 @@ impl Boot {
                 interval: Duration::from_millis(200),
                 limit: 50,
             }),
+            jobs::schedule::PublishScheduled::job(replica.clone(), self.clock.clone()),
             // So few keys per step that faults and other commands interrupt purges.
             Box::new(Purger::new(replica.clone(), Duration::from_millis(250), 5)),
             Box::new(BlobSweep {

@@ -88,6 +88,7 @@ mod video {
     pub(crate) mod playback;
     pub(crate) mod publish;
     pub(crate) mod renditions;
+    pub(crate) mod schedule;
     pub(crate) mod shared_bucket;
     pub(crate) mod stores;
 }

@@ -11,6 +11,7 @@ use jobs::media::MediaJobs;
 use jobs::name_index::NameIndexer;
 use jobs::purge::Purger;
 use jobs::rotation::KeyRotation;
+use jobs::schedule::PublishScheduled;
 use jobs::sweeps::ExpirySweep;
 use model::id::NodeId;
 use model::moderation::outbox::Hook;
@@ -178,6 +179,7 @@ impl RunningNode {
                 interval: Duration::from_secs(30),
                 limit: 1_000,
             }),
+            PublishScheduled::job(replica(), self.clock.clone()),
             Box::new(Purger::new(replica(), Duration::from_secs(1), 200)),
             self.bucket.sweep_job(self.sweeper.clone()),
             ReportTraffic::job(me, replica(), feeds()),

@@ -3,8 +3,10 @@ use std::time::Duration;
 
 use checkers::history::Action;
 use http::Method;
-use model::engine::command::Reply as Replied;
+use model::engine::command::{Operation, Reply as Replied};
 use model::error::Rejection;
+use model::time::Timestamp;
+use model::video::import::Source;
 use raft::interface::{Error, Proposal, Written};
 use serde_json::Value;
 
@@ -20,17 +22,31 @@ fn key_of(author: u64) -> String {
 impl Client {
     /// Like the router, but without a temporary file.
     pub(super) async fn publish(&mut self, node: u64) {
-        let title = self.text();
-        let (Ok(operation), Ok(actor)) = (
+        let mut title = self.text();
+        let (is_import, is_scheduled) = (self.texts % 4 == 1, self.texts % 4 == 2);
+        if is_scheduled {
+            // Its author sees it earlier than others, so the history omits it.
+            title.insert_str(0, "video");
+        }
+        let (Ok(Operation::Publish(mut publish)), Ok(actor)) = (
             self.context.upload(&format!("{CLUSTER}/"), &title).await,
             token_hash(&self.me.token),
         ) else {
             return;
         };
+        // All imports have one date, and all schedules are due at once.
+        let (key, created) = (title.clone(), Some(Timestamp(1_000_000)));
+        publish.is_current = is_import || is_scheduled;
+        publish.import = is_import.then_some(Source { key, created });
+        publish.publish_at = created.filter(|_| is_scheduled);
         let proposal = Proposal {
             actor: Some(actor),
-            ..proposal(&mut self.rng, operation)
+            ..proposal(&mut self.rng, publish.into())
         };
+        if is_scheduled {
+            self.propose(node, proposal).await;
+            return;
+        }
         let add = Action::Add {
             key: key_of(self.me.id),
             element: title,
@@ -106,6 +122,9 @@ impl Client {
             .record
             .ok_with(begun, read(Some(own.collect())));
         let ids = column(&body, "video_list", "id", Value::as_u64);
+        let is_unique = std::collections::BTreeSet::from_iter(&ids).len() == ids.len();
+        let verdict = is_unique.then_some(()).ok_or_else(|| format!("{ids:?}"));
+        self.evaluate("a profile has each video once", verdict);
         let counts = column(&body, "video_list", "comment_count", Value::as_i64);
         match ids.iter().zip(counts).find(|(id, _)| **id == video) {
             Some((_, found)) => self.context.record.ok_with(counting, count(Some(found))),

@@ -75,6 +75,8 @@ mod tests {
         };
         let video = Video {
             access: Default::default(),
+            origin: Default::default(),
+            schedule: None,
             author: UserId(1),
             title: String::new(),
             video: file.clone(),

@@ -23,6 +23,7 @@ async fn slow_jobs_are_listed_and_a_failing_one_is_a_warning() {
     let follower = 1 - leader;
     let has_succeeded = |job: &Value| job["last_success_ms"].is_u64();
     until_job(&cluster.nodes[leader], "sweep-expired", has_succeeded).await;
+    until_job(&cluster.nodes[leader], "publish-scheduled", has_succeeded).await;
     let is_standby = |job: &Value| job["state"] == "standby";
     until_job(&cluster.nodes[follower], "sweep-expired", is_standby).await;
 
