@@ -32,7 +32,7 @@ use crate::job::{Job, Progress, Spec};
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// A lease is renewed this often within its length, which also updates the progress.
 const RENEWALS: u32 = 8;
-/// How often a result is proposed while there is no leader.
+/// How often a claim or a result is proposed while there is no leader.
 const COMMIT_TRIES: usize = 6;
 /// How many records one run of [`CleanVideos`] examines.
 const SCANNED_MAX: usize = 1_000;
@@ -179,6 +179,32 @@ impl MediaJobs {
             reply => Ok(Some(reply)),
         }
     }
+
+    /// Like [`Self::propose`], but outlasts a change of leader. The repeat of a committed operation returns `None`.
+    async fn commit(&self, operation: Operation) -> Result<Option<Reply>> {
+        let mut tries = 1;
+        loop {
+            match self.propose(operation.clone()).await {
+                Err(error) if tries < COMMIT_TRIES && !error.is::<Rejection>() => tries += 1,
+                committed => return committed,
+            }
+            sleep(self.interval).await;
+        }
+    }
+
+    /// Also replies `Done` if a try with an unknown outcome took the lease, which would otherwise have to expire.
+    async fn claim(&self, job: JobId, lease: u64) -> Result<Option<Reply>> {
+        let (node, lease_ms) = (self.node, self.lease.as_millis().try_into()?);
+        let claim = ClaimJob {
+            job,
+            node,
+            lease,
+            lease_ms,
+        };
+        let reply = self.commit(claim.into()).await?;
+        let latest = job::get(&self.read().await?.view, job)?.and_then(|it| it.lease);
+        Ok(reply.or(latest.filter(|it| it.id == lease).map(|_| Reply::Done)))
+    }
 }
 
 /// Works on one media job at a time.
@@ -208,17 +234,8 @@ impl Job for Worker {
         };
         let mut lease = [0; 8];
         self.shared.random.fill_id(&mut lease);
-        let (node, lease) = (self.shared.node, u64::from_be_bytes(lease));
-        let lease_ms = self.shared.lease.as_millis().try_into()?;
-        let claimed = self
-            .shared
-            .propose(ClaimJob {
-                job,
-                node,
-                lease,
-                lease_ms,
-            })
-            .await;
+        let lease = u64::from_be_bytes(lease);
+        let claimed = self.shared.claim(job, lease).await;
         let (video, task) = (job.video.0, job.task.name());
         match claimed.context("claiming a job")? {
             Some(Reply::Done) => {}
@@ -309,16 +326,8 @@ impl Worker {
             }
             Err(error @ ProcessError::Transient(_)) => return Err(error.into()),
         };
-        let finish = FinishJob { job, lease, result };
-        // A repeat is harmless: once the result is committed, the lease is gone.
-        let mut tries = 1;
-        loop {
-            match self.shared.propose(finish.clone()).await {
-                Err(error) if tries < COMMIT_TRIES && !error.is::<Rejection>() => tries += 1,
-                committed => return committed.map(|reply| reply.is_some()),
-            }
-            sleep(self.shared.interval).await;
-        }
+        let finished = self.shared.commit(FinishJob { job, lease, result }.into());
+        Ok(finished.await?.is_some())
     }
 
     async fn process(
