@@ -54,7 +54,7 @@ impl Spool {
 
 const EXTENSION: &str = "upload";
 /// Of the temporary files that `media` writes beside its output.
-const SCRATCH_EXTENSIONS: [&str; 3] = ["cube", "mka", "mp4"];
+const SCRATCH_EXTENSIONS: [&str; 4] = ["cube", "mka", "mp4", "wav"];
 
 pub(crate) struct SpoolWriter {
     file: BufWriter<File>,
