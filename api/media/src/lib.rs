@@ -22,6 +22,7 @@ mod inspect;
 mod invalid;
 mod movie;
 mod mp4;
+mod pause;
 mod picture;
 mod process;
 mod programs;
@@ -46,6 +47,7 @@ pub use ffmpeg::{
 };
 pub use inspect::{Input, inspect, inspect_file};
 pub use invalid::InvalidVideo;
+pub use pause::pausable;
 pub use picture::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX, Picture, avatar, background, poster};
 pub use sandbox::{ResourceLimits, limit_process};
 pub use sniff::{SNIFF_BYTES, sniff};

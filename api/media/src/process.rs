@@ -9,9 +9,12 @@ use std::sync::Once;
 use std::time::Duration;
 
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socketpair};
+use rustix::process::Pid;
 use tokio::io::AsyncReadExt;
 use tokio::net::UnixDatagram;
 use tokio::process::{ChildStdout, Command};
+
+use crate::pause;
 
 /// The exit code of a child that could not do its work (`EX_OSERR`). It differs from ffmpeg's codes.
 pub(crate) const EXIT_CHILD_FAILED: u8 = 71;
@@ -97,7 +100,7 @@ pub(crate) fn print_missing(missing: &[String]) {
 }
 
 /// Runs `<program> <args> <input> <output>` with an empty environment, and passes its standard
-/// output and error to `on_output`. The child is killed after `timeout`, or when the future is dropped.
+/// output and error to `on_output`. The child is killed once it has run for `timeout`, or when the future is dropped.
 pub(crate) async fn run(
     program: &Path,
     args: &[OsString],
@@ -123,11 +126,19 @@ pub(crate) async fn run(
         .spawn()
         .map_err(start)?;
     let stdout = child.stdout.take().expect("it is piped");
+    let pid = child.id().and_then(|it| Pid::from_raw(it.cast_signed()));
+    let pid = pid.expect("it was not awaited yet");
     let all = async {
         let [stdout, stderr] = drain(stdout, stderr, on_output).await;
         (child.wait().await, stdout, stderr)
     };
-    let Ok((status, stdout, stderr)) = tokio::time::timeout(timeout, all).await else {
+    let ended = tokio::select! {
+        biased;
+        // First, so that endless output cannot postpone it.
+        () = pause::supervise(pid, timeout) => None,
+        ended = all => Some(ended),
+    };
+    let Some((status, stdout, stderr)) = ended else {
         // Dropping the child kills it too. Waiting for its end here leaves no zombie.
         child.kill().await.map_err(start)?;
         return Err(CoverWorkerError::TimedOut {
