@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bench bench-availability bench-before bench-delivery bench-discovery bench-feed bench-micro bench-playback bench-scale bench-transcode bench-zones compare demo stop node-kill node-start release build check test test-long test-debian foreign-s3 stores clients sim model-runs chaos \
+.PHONY: help bench bench-availability bench-backlog bench-before bench-delivery bench-discovery bench-feed bench-micro bench-playback bench-scale bench-transcode bench-zones compare demo stop node-kill node-start release build check test test-long test-debian foreign-s3 stores clients sim model-runs chaos \
 	chaos-profiles chaos-selftest distance mutants lint fmt docs book reference check-deps \
 	check-deploy check-web rocksdb release-rocksdb explore deps packages check-packages demo-deps test-deps long-deps clean-data
 
@@ -98,6 +98,10 @@ bench-transcode: $(if $(BINARY),,test-deps build) ## compares CPU time and bytes
 
 bench-playback: $(if $(BINARY),,test-deps build) ## compares playback on slow links with 0.9.0 (TRACES="FILE:RTT_MS ...", ONLY=0.8,2,10,first,memory, SEED=, KEEP=1, BINARY=)
 	@$(call MEDIA_BENCH,playback) --browser "$$(tests/scripts/chromium.sh)" $(if $(SEED),--seed $(SEED)) $(if $(KEEP),--keep) $(TRACES)
+
+bench-backlog: $(if $(BINARY),,test-deps build) ## measures how much a backlog of media jobs delays a short upload (ROUNDS=, BINARY=)
+	@$(ENV); YIN_APP_TOOLS=$$(tests/scripts/app-tools.sh) exec node tests/bench/media/backlog.mjs \
+		--yin "$(or $(BINARY),$$CARGO_TARGET_DIR/debug/yin)" --dir $(DATA)/bench $(if $(ROUNDS),--rounds $(ROUNDS))
 
 bench-availability: release ## compares outages under faults with 0.10.0 and etcd; needs root and strace (ROUNDS=, ONLY="FAULT ...")
 	@$(ENV); before=$$(tests/scripts/old-yin.sh); exec unshare --net tests/bench/availability.py \

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::TryStreamExt;
+pub use media::pausable;
 use media::{Cleaned, Codec, Container, Input, InvalidVideo, Target, TranscodeError, Transcoder};
 use model::engine::key;
 use model::engine::read::Read as _;

@@ -1,5 +1,6 @@
 //! The jobs that process videos: workers for the replicated queue ([`model::video::job`]), its upkeep, and the cleaning
 //! of imported videos.
+mod schedule;
 mod upgrade;
 
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use api::processing::{Capacity, ProcessError, Processor};
+use api::processing::{Capacity, ProcessError, Processor, pausable};
 use api::runtime::Random;
 use async_trait::async_trait;
 use model::engine::command::{Operation, Reply};
@@ -25,8 +26,10 @@ use model::video::media::RecordCleaning;
 use model::{time, video};
 use raft::interface::{Consistency, Reading};
 use raft::replica::Replica;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+use self::schedule::{Lane, Running, Scheduler};
 use crate::job::{Job, Progress, Spec};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -39,17 +42,6 @@ const SCANNED_MAX: usize = 1_000;
 /// Videos that could not be cleaned are tried again after this time.
 const RECLEAN_AFTER: Duration = Duration::from_secs(6 * 3_600);
 
-/// Users or moderators wait for these.
-const URGENT: [Task; 5] = [
-    Task::Transcode,
-    Task::Cover,
-    Task::Fingerprint,
-    Task::Compare,
-    Task::Thumbnail,
-];
-/// These have workers of their own, so that a long one never delays a new upload.
-const BACKGROUND: [Task; 3] = [Task::Downscale, Task::Backfill, Task::Av1];
-
 /// What the media jobs of one node share.
 #[derive(Clone)]
 pub struct MediaJobs {
@@ -61,11 +53,13 @@ pub struct MediaJobs {
     pub lease: Duration,
     /// How often an idle job looks for work.
     pub interval: Duration,
+    /// The number of CPUs that the node may use.
+    pub cpus: usize,
 }
 
 impl MediaJobs {
     /// Returns the jobs of a node that works on up to `workers` urgent media jobs concurrently, on as many in the
-    /// background, and on one transcript. With 0, the node does not transcode.
+    /// background, and on one transcript. Twice as many urgent jobs may be paused. With 0, the node does not transcode.
     #[must_use]
     pub fn all(self, workers: usize) -> Vec<Box<dyn Job>> {
         let spec = |spec: Spec| spec.every(self.interval);
@@ -82,14 +76,28 @@ impl MediaJobs {
                 retry: None,
             }),
         ];
+        let running = Running::new(workers, self.cpus);
+        let worker = |named: Spec, lane| {
+            Box::new(Worker {
+                spec: spec(named),
+                shared: self.clone(),
+                scheduler: Scheduler::new(lane, &running),
+            })
+        };
         for number in 1..=workers {
-            for (name, tasks) in [("transcode", &URGENT[..]), ("backfill", &BACKGROUND)] {
-                jobs.push(self.worker(Spec::every_node(format!("{name}-{number}").leak()), tasks));
+            for (name, lane) in [
+                ("transcode", Lane::Regular),
+                ("transcode-express", Lane::Express),
+                ("transcode-short", Lane::Short),
+                ("backfill", Lane::Background),
+            ] {
+                let name = format!("{name}-{number}").leak();
+                jobs.push(worker(Spec::every_node(name), lane));
             }
         }
         if workers > 0 && self.processor.transcribes() {
             let named = |name| Spec::every_node(name).from_level(level::V0_10);
-            jobs.push(self.worker(named("transcribe"), &[Task::Transcribe]));
+            jobs.push(worker(named("transcribe"), Lane::Captions));
             let announcer = self.clone();
             jobs.push(
                 spec(named("announce-transcriber"))
@@ -97,16 +105,6 @@ impl MediaJobs {
             );
         }
         jobs
-    }
-
-    fn worker(&self, spec: Spec, tasks: &'static [Task]) -> Box<dyn Job> {
-        Box::new(Worker {
-            spec: spec.every(self.interval),
-            shared: self.clone(),
-            served: [UserId(0); Task::ALL.len()],
-            previous: Task::Cover,
-            tasks,
-        })
     }
 
     async fn announce_transcriber(self) -> Result<()> {
@@ -211,11 +209,7 @@ impl MediaJobs {
 struct Worker {
     spec: Spec,
     shared: MediaJobs,
-    /// For each task, the author of the latest job.
-    served: [UserId; Task::ALL.len()],
-    previous: Task,
-    /// By priority.
-    tasks: &'static [Task],
+    scheduler: Scheduler,
 }
 
 #[async_trait]
@@ -229,12 +223,14 @@ impl Job for Worker {
         if self.shared.processor.capacity() == Capacity::None {
             return Ok(Progress::Done);
         }
-        let Some(job) = self.next().await? else {
+        let view = self.shared.read().await?.view;
+        let Some(choice) = self.scheduler.next(&view, &*self.shared.processor).await? else {
             return Ok(Progress::Done);
         };
+        drop(view);
         let mut lease = [0; 8];
         self.shared.random.fill_id(&mut lease);
-        let lease = u64::from_be_bytes(lease);
+        let (job, lease) = (choice.job, u64::from_be_bytes(lease));
         let claimed = self.shared.claim(job, lease).await;
         let (video, task) = (job.video.0, job.task.name());
         match claimed.context("claiming a job")? {
@@ -249,12 +245,14 @@ impl Job for Worker {
             }
             None => return Ok(Progress::More),
         }
-        (self.served[job.task as usize], self.previous) = (job.author, job.task);
+        let entry = self.scheduler.begin(choice, lease);
 
-        let percent = AtomicU8::new(0);
+        let (percent, (pause, is_paused)) = (AtomicU8::new(0), watch::channel(false));
+        let run = pausable(is_paused, self.run(job, lease, &percent));
         let is_committed = tokio::select! {
             biased;
-            ran = self.run(job, lease, &percent) => ran.with_context(|| format!("{task} of video {video}"))?,
+            () = entry.control(pause) => false,
+            ran = run => ran.with_context(|| format!("{task} of video {video}"))?,
             () = self.renew(job, lease, &percent) => false,
         };
         if is_committed {
@@ -267,40 +265,6 @@ impl Job for Worker {
 }
 
 impl Worker {
-    /// Transcodes and covers alternate. No background job begins while an upload waits.
-    async fn next(&self) -> Result<Option<JobId>> {
-        let (view, processor) = (self.shared.read().await?.view, &self.shared.processor);
-        let mut tasks = self.tasks.to_vec();
-        tasks.retain(|it| {
-            *it != Task::Av1 || (processor.encodes_av1() && processor.capacity() == Capacity::Ample)
-        });
-        if self.tasks != URGENT && job::next(&view, Task::Transcode, UserId(0))?.is_some() {
-            return Ok(None);
-        }
-        if self.previous == Task::Transcode {
-            tasks.swap(0, 1);
-        }
-        for task in tasks {
-            // The smaller renditions come first, because phones need them to play the video.
-            if task == Task::Transcribe && job::next(&view, Task::Downscale, UserId(0))?.is_some() {
-                continue;
-            }
-            // A comparison would miss a fingerprint that another worker is computing.
-            if task == Task::Compare
-                && job::list(&view, Task::Fingerprint, UserId(0))
-                    .next()
-                    .transpose()?
-                    .is_some()
-            {
-                continue;
-            }
-            if let Some(job) = job::next(&view, task, self.served[task as usize])? {
-                return Ok(Some(job));
-            }
-        }
-        Ok(None)
-    }
-
     /// Returns whether this node committed the result. After an error, the lease expires and the job is tried
     /// again. Files that no result references are left to the sweep.
     async fn run(&self, job: JobId, lease: u64, percent: &AtomicU8) -> Result<bool> {

@@ -12,6 +12,7 @@ use model::engine::key;
 use model::engine::read::Read as _;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
+use model::video::import::is_import;
 use model::video::job::{self, Task};
 use model::video::ladder::{self, QueueJobs};
 use model::video::replaced::{self, HoldBlobs};
@@ -173,13 +174,16 @@ fn queue(view: &SharedView, task: Task, limit: usize) -> Result<Queue, Fault> {
         ..Queue::default()
     };
     for entry in job::list(view, task, UserId(0)).take(limit) {
-        let (_, job) = entry?;
+        let (id, job) = entry?;
         match job.valid_lease(now) {
             Some(_) => queue.running += 1,
             None => queue.waiting += 1,
         }
         let age_s = now.0.saturating_sub(job.queued.0) / 1_000;
-        queue.oldest_age_s = queue.oldest_age_s.max(age_s);
+        // Imports may wait for hours, which is no reason for an alert.
+        if age_s > queue.oldest_age_s && !(task == Task::Transcode && is_import(view, id.video)?) {
+            queue.oldest_age_s = age_s;
+        }
     }
     Ok(queue)
 }

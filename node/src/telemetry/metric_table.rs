@@ -169,7 +169,7 @@ fn describe_media() {
         "yin_media_job_age_seconds",
         Unit::Seconds,
         "Age of the cluster's oldest unfinished media job, by task. For transcode, this is how long an uploader \
-         has been waiting"
+         has been waiting; imports do not count"
     );
 }
 

@@ -325,6 +325,7 @@ impl Boot {
             // Shorter than many jobs and most faults, so that leases are renewed and expire.
             lease: Duration::from_millis(800),
             interval: Duration::from_millis(250),
+            cpus: 1,
         };
         let mut jobs: Vec<Box<dyn Job>> = vec![
             Box::new(ExpirySweep {

@@ -82,6 +82,7 @@ mod social {
 }
 
 mod video {
+    pub(crate) mod backlog;
     pub(crate) mod bucket;
     pub(crate) mod captions;
     pub(crate) mod media_cache;

@@ -258,6 +258,7 @@ impl RunningNode {
             random: Arc::new(SystemRandom),
             lease: Duration::from_secs(20),
             interval: Duration::from_secs(1),
+            cpus: std::thread::available_parallelism().map_or(1, usize::from),
         };
         jobs.all(workers.into())
     }
