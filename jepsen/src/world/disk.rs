@@ -1,9 +1,8 @@
 //! A real ext4 file system in an image file, which can lose power, fill up and be corrupted.
 use std::fs::File;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use harness::wait;
 
 use super::power;
@@ -51,17 +50,12 @@ impl Disk {
         is_gone || kept.is_empty()
     }
 
-    /// Writes until the disk is almost full.
+    /// Allocates almost all free space. Writing it would take seconds, which would count against the fault's budget.
     pub(crate) fn fill(&self) -> Result<()> {
-        let mut file = File::create(self.ballast()).context("creating the ballast file")?;
-        let block = vec![1; 1 << 20];
-        for _ in 0..BYTES >> 20 {
-            if self.free_bytes()? < LEFT_FREE {
-                return Ok(());
-            }
-            file.write_all(&block).context("filling the disk")?;
-        }
-        bail!("the disk does not fill up")
+        let file = File::create(self.ballast()).context("creating the ballast file")?;
+        let bytes = self.free_bytes()?.saturating_sub(LEFT_FREE) + 1;
+        rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, bytes)
+            .context("filling the disk")
     }
 
     /// Removes the file that fills the disk.
