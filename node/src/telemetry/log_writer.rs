@@ -30,10 +30,15 @@ pub(crate) fn silence_openraft() {
 /// another one is in progress, or because the leader changed. It also returns that error. yin then asks again, or
 /// reports the failure itself.
 const MEMBERSHIP_CHANGES: &str = "openraft::raft::api::management";
+/// This part of openraft warns whenever a heartbeat has no response within its interval. That happens several times a
+/// second for each healthy learner or distant voter. `yin status` reports the nodes that are really unreachable.
+const LATE_HEARTBEATS: &str = "openraft::core::heartbeat::failure_log";
 
 /// Returns whether an event belongs into the log.
 pub(crate) fn is_wanted(event: &Metadata<'_>) -> bool {
-    if *event.level() == Level::ERROR && event.target() == MEMBERSHIP_CHANGES {
+    if let (Level::ERROR, MEMBERSHIP_CHANGES) | (Level::WARN, LATE_HEARTBEATS) =
+        (*event.level(), event.target())
+    {
         return false;
     }
     !event.target().starts_with("openraft") || !IS_REPLICA_ENDING.load(Ordering::Relaxed)

@@ -223,10 +223,11 @@ mod tests {
         assert_eq!(lines[0]["level"], "WARN");
     }
 
-    /// The first line is one that openraft 0.10.0-alpha.37 logged while a healthy cluster grew.
+    /// openraft logs the first two lines in a healthy cluster.
     #[test]
-    fn a_membership_change_that_has_to_wait_is_no_error() {
+    fn late_heartbeats_and_postponed_membership_changes_are_not_logged() {
         let lines = logged(|| {
+            tracing::warn!(target: "openraft::core::heartbeat::failure_log", "heartbeat failed");
             tracing::error!(target: "openraft::raft::api::management", "the first step error");
             tracing::info!(target: "openraft::raft::api::management", "a step");
             tracing::error!(target: "openraft::core::raft_core", "a storage error");
