@@ -90,13 +90,15 @@ export async function playbackStory({ browser, home, second, out, sample, step }
   const reaches = (condition) => until(() => element().evaluate(condition), Boolean);
   const ranges = () => guest.page.evaluate(() => ranges);
 
-  await step("a guest seeks, loops and swipes, and the start is downloaded once", async () => {
+  await step("a guest seeks, loops and swipes, and the first fragment is downloaded once", async () => {
     await arrive(home.url);
     await guest.page.evaluate(watchThoroughly);
     const starts = video.sources
       .slice(1)
       .map((it) => new RegExp(`/${video.id}-.*=${Number(it.index_range.split("-")[1]) + 1}-`));
-    assert.equal((await ranges()).filter((range) => starts.some((start) => start.test(range))).length, 1);
+    // A taller size may replace it.
+    const [first, ...later] = (await ranges()).flatMap((range) => starts.filter((start) => start.test(range)));
+    assert.ok(first && !later.includes(first));
   });
 
   await step("a hidden page pauses, and playback continues with a new URL when the old one expires", async () => {

@@ -147,6 +147,12 @@ class Player {
     else loadNext();
   }
 
+  /** Drops what is loaded, and keeps the position. */
+  discard() {
+    if (this === current && isActive && !interrupted) this.reload();
+    else this.#unload();
+  }
+
   #unload() {
     // A video that is left before it was ahead shows a slow connection.
     if (this.#isLoading) this.#measureBandwidth();
@@ -367,6 +373,8 @@ for (const { element } of players) {
 Object.assign(scheduler.options, { quality: quality.value, resolve: reachable, onError });
 quality.subscribe((value) => {
   scheduler.options.quality = value;
+  // What is loaded may have a smaller size.
+  for (const player of players) if (player.video && (value === "best" || !player.stream)) player.discard();
 });
 
 async function onError(url, count) {

@@ -12,6 +12,8 @@ const SAMPLE_BYTES = 16_000;
 /** The link counts as unsteady for this long after its rate has fallen below `LOW_RATE` and half of its average. */
 const UNSTEADY_S = 30;
 const LOW_RATE = 250_000;
+/** That of one sample is at least 0.13. */
+const EXPIRED_WEIGHT = 0.01;
 
 export class Link {
   #averages = HALF_LIVES.map((halfLife) => ({ halfLife, sum: 0, weight: 0 }));
@@ -57,6 +59,13 @@ export class Link {
     // The last bytes of a longer response may arrive at once, such as one TLS record.
     const isTelling = this.#sample.wasIdle ? this.#sample.bytes >= SAMPLE_BYTES : this.#elapsed(now) >= SAMPLE_S / 2;
     if (--this.#requests === 0 && isTelling) this.#close(now);
+  }
+
+  /** Keeps the estimate, but lets the next measurement outweigh it. */
+  expire() {
+    for (const average of this.#averages.filter(({ weight }) => weight > EXPIRED_WEIGHT)) {
+      Object.assign(average, { sum: (average.sum / average.weight) * EXPIRED_WEIGHT, weight: EXPIRED_WEIGHT });
+    }
   }
 
   /** Records a finished measurement. */

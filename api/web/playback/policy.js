@@ -8,6 +8,10 @@ const SAFE_S = 2.5;
 /** Below this, nothing may compete with the current video. */
 export const URGENT_S = 1.7;
 const SAVER_HEIGHT = 360;
+/** A group is replaced at most this long before it plays, because the viewer may leave. */
+const REPLACE_S = 5;
+/** The decoder reads about this far ahead. */
+const DECODED_S = 0.4;
 
 const heightOf = ({ width, height }) => Math.min(width, height) || 0;
 
@@ -42,6 +46,21 @@ export function chooseSource(sources, { quality, rate }, ahead = 0) {
   const byRate = [...sources].sort((one, other) => one.rate - other.rate);
   const fitting = byRate.filter((it) => it.rate <= limit && (quality !== "saver" || heightOf(it) <= SAVER_HEIGHT));
   return fitting.reduce((best, it) => (heightOf(it) > heightOf(best) ? it : best), byRate[0]);
+}
+
+/**
+ * Returns the `number` of a group to load again from a taller `source`, or `null`. The download must end before the
+ * group plays, in this loop or the next, and before the `gap` becomes urgent.
+ */
+export function chooseReplacement({ sources, loaded, gap, duration }, { quality, rate, latency, isUnsteady }) {
+  if (quality === "saver" || isUnsteady) return null;
+  const source = chooseSource(sources, { quality, rate });
+  const group = loaded.find(({ source: present, seconds, ahead }) => {
+    const download = (source.rate * seconds) / rate + latency;
+    const playsIn = ahead > download + DECODED_S ? ahead : ahead + duration;
+    return heightOf(present) < heightOf(source) && playsIn < REPLACE_S && gap.ahead - download > URGENT_S;
+  });
+  return group ? { number: group.number, source } : null;
 }
 
 /**

@@ -2,7 +2,7 @@
 //
 // boot.js loads this folder before the app, so it imports nothing else.
 import { Link } from "./link.js";
-import { URGENT_S, chooseSource, chooseVideo, shouldAbandon, sourcesOf } from "./policy.js";
+import { URGENT_S, chooseReplacement, chooseSource, chooseVideo, shouldAbandon, sourcesOf } from "./policy.js";
 import { MediaSourceClass, Stream, typeOf } from "./stream.js";
 
 const TICK_MS = 100;
@@ -13,6 +13,8 @@ const PREFETCH = { timeoutS: 1.5, pauseS: 3 };
 const BACKOFF_MAX_S = 3;
 /** An aborted response still drains from the network's buffers, so requests are small unless latency forbids it. */
 const REQUEST_BYTES = 200_000;
+/** While a small size loops, nothing else measures the link. The interval doubles with each probe. */
+const PROBE = { bytes: 64_000, intervalS: 4, intervalMaxS: 30 };
 
 const now = () => performance.now() / 1_000;
 /** What the app tells the scheduler, and wants to know. */
@@ -125,7 +127,7 @@ export function silenceOf({ request }) {
 function tick() {
   link.received(0, now());
   for (const stream of wanted) if (stream?.request) supervise(stream);
-  if (wanted[0]?.element?.readyState < HTMLMediaElement.HAVE_FUTURE_DATA) wanted[0].recover();
+  for (const stream of wanted) stream?.check();
   sendNext();
 }
 
@@ -136,9 +138,10 @@ function supervise(stream) {
   } = stream;
   if (silenceOf(stream) > (stream === wanted[0] ? TIMEOUT_S : PREFETCH.timeoutS + link.latency))
     return request.abort("timeout");
-  if (request.fragments.length === 0) return;
-  // The viewer has moved elsewhere in the video.
-  if (number !== request.number) return request.abort();
+  if (request.isOptional && (stream !== wanted[0] || ahead < URGENT_S)) return request.abort();
+  if (request.isOptional || request.fragments.length === 0) return;
+  // The viewer has moved elsewhere in the video, or the browser has evicted data.
+  if (request.fragments[0] !== request.source.groups[number][count]) return request.abort();
   const lighter = chooseSource(stream.sources, conditions());
   const group = request.source.groups[number];
   const missingBytes = group.at(-1).offset + group.at(-1).bytes - request.offset;
@@ -158,37 +161,67 @@ function supervise(stream) {
 /** Sends a request if it is urgent, or if the link would otherwise be idle when its response begins. */
 function sendNext() {
   const isWatched = !document.hidden || document.pictureInPictureElement;
-  if (wanted.length === 0 || !isWatched || now() < retryAt) return;
+  const isPlaying = wanted[0]?.element?.paused === false;
+  if (wanted.length === 0 || !(isWatched || isPlaying) || now() < retryAt) return;
   const outstanding = wanted.reduce((sum, it) => sum + (it?.request ? it.request.end - it.request.offset : 0), 0);
   const states = wanted.map((it, at) => {
-    if (!it || it.failure || (at > 0 && now() < it.prefetchAt)) return { position: 0, ahead: Infinity };
+    if (!it || it.failure || it.gap.isDeferred || (at > 0 && now() < it.prefetchAt))
+      return { position: 0, ahead: Infinity };
     const requested = it.request?.fragments.reduce((sum, { start, end }) => sum + end - start, 0) ?? 0;
     return { position: it.position, ahead: it.gap.ahead + requested, isPending: Boolean(it.request) };
   });
   const stream = wanted[chooseVideo(states, conditions())];
   const isUrgent = stream === wanted[0] && states[0].ahead < URGENT_S;
-  if (stream && (isUrgent || outstanding <= link.rate * link.latency)) send(stream);
+  if (stream && (isUrgent || outstanding <= link.rate * link.latency)) fillGap(stream);
+  else if (isWatched && isPlaying && !wanted.some((it) => it?.request)) improve(wanted[0]);
 }
 
-async function send(stream) {
+function fillGap(stream) {
   const { gap } = stream;
   const source = gap.source ?? chooseSource(stream.sources, conditions(), gap.ahead);
-  const fragments = source.groups
-    ? stream.nextFragments(source, Math.max(REQUEST_BYTES, 3 * link.rate * link.latency))
-    : [];
-  const [offset, end] = source.groups
-    ? [fragments[0].offset, fragments.at(-1).offset + fragments.at(-1).bytes]
-    : [parseInt(source.init_range, 10), Number(source.index_range.split("-")[1]) + 1];
-  const [controller, url, meter] = [new AbortController(), options.resolve(source.url), link];
+  const bytesMax = Math.max(REQUEST_BYTES, 3 * link.rate * link.latency);
+  send(stream, partOf(source, gap.number, source.groups && stream.nextFragments(source, bytesMax)));
+}
+
+/** Uses the idle link to replace a group of a small size, or to find out whether that has become possible. */
+function improve(stream) {
+  if (stream.failure || link.rivals > 0 || now() < stream.prefetchAt) return;
+  const better = chooseReplacement(stream, conditions());
+  // A partly loaded group could not be continued afterwards.
+  if (better && stream.gap.source) return fillGap(stream);
+  if (better) {
+    const { source, number } = better;
+    return send(stream, { ...partOf(source, number, source.groups?.[number]), isOptional: true });
+  }
+  const isDue = now() - stream.idleSince > Math.min(PROBE.intervalS * 2 ** stream.probes, PROBE.intervalMaxS);
+  if (!isDue || stream.gap.ahead < Infinity || !chooseReplacement(stream, { ...conditions(), rate: Infinity })) return;
+  const { source } = stream.loaded[0];
+  stream.probes += 1;
+  link.expire();
+  send(stream, { source, fragments: [], offset: 0, end: Math.min(PROBE.bytes, source.bytes), isOptional: true });
+}
+
+/** Describes the request for `fragments` of a group or, without any, for the head of `source`. */
+function partOf(source, number, fragments = []) {
+  const [offset, end] =
+    fragments.length > 0
+      ? [fragments[0].offset, fragments.at(-1).offset + fragments.at(-1).bytes]
+      : [parseInt(source.init_range, 10), Number(source.index_range.split("-")[1]) + 1];
+  return { source, number, fragments: [...fragments], offset, end };
+}
+
+/** If `part.isOptional`, playback does not depend on it. */
+async function send(stream, part) {
+  const [controller, url, meter] = [new AbortController(), options.resolve(part.source.url), link];
   const abort = (reason) => controller.abort(reason);
-  stream.request = { source, number: gap.number, fragments, offset, end, dataAt: now(), abort };
+  stream.request = { ...part, dataAt: now(), abort };
   meter.begin(now());
   try {
     await receive(stream, url, controller.signal);
     errors = 0;
   } catch {
     const hasFailed = !controller.signal.aborted || controller.signal.reason === "timeout";
-    if (hasFailed && stream !== wanted[0]) {
+    if (hasFailed && (part.isOptional || stream !== wanted[0])) {
       stream.prefetchAt = now() + PREFETCH.pauseS;
     } else if (hasFailed) {
       retryAt = now() + Math.min(BACKOFF_MAX_S, 0.05 * 2 ** ++errors);
@@ -197,11 +230,11 @@ async function send(stream) {
   }
   if (stream.failure) abort();
   meter.end(now());
-  stream.request = null;
+  Object.assign(stream, { request: null, idleSince: now() });
   sendNext();
 }
 
-/** Hands each fragment to the stream as soon as it is complete. */
+/** Hands each fragment to the stream as soon as it is complete, but a replacement only as a whole. */
 async function receive(stream, url, signal) {
   const { request } = stream;
   const { source, fragments, offset: first, end } = request;
@@ -223,14 +256,10 @@ async function receive(stream, url, signal) {
     bytes.set(chunk, request.offset - first);
     Object.assign(request, { offset: request.offset + chunk.length, dataAt: now() });
     link.received(chunk.length, now());
-    while (fragments.length > 0 && fragments[0].offset + fragments[0].bytes <= request.offset) {
-      const fragment = fragments.shift();
-      stream.addFragment(
-        source,
-        request.number,
-        fragment,
-        bytes.subarray(fragment.offset - first).subarray(0, fragment.bytes),
-      );
+    const count = fragments.findLastIndex((it) => it.offset + it.bytes <= request.offset) + 1;
+    if (count > 0 && (!request.isOptional || request.offset === end)) {
+      const part = partOf(source, request.number, fragments.splice(0, count));
+      stream.addFragments(source, part.number, part.fragments, bytes.subarray(part.offset - first, part.end - first));
     }
     sendNext();
   }

@@ -1,13 +1,16 @@
 // The fragments of one video, on their way into a <video> element. Times are in seconds.
 //
 // A *group* reaches from one key frame to the next. All sources have the same groups, so each group may come from
-// another source. Fragments wait here until the stream has an element.
+// another source. Fragments wait here until the stream has an element. The browser may evict any of them again.
+import { URGENT_S } from "./policy.js";
 
 /** iPhones have only the managed kind. */
 export const MediaSourceClass = globalThis.ManagedMediaSource ?? globalThis.MediaSource;
 /** A request covers at least this much, except at the end of a group. */
 const REQUEST_S = 0.85;
 const HOLE_MAX_S = 0.5;
+/** If the browser drops the data for one position more often, it does not accept the stream. */
+const EVICTIONS_MAX = 5;
 
 export const typeOf = ({ codecs }) => `video/mp4; codecs="${codecs}"`;
 
@@ -29,18 +32,26 @@ export class Stream {
   request = null;
   /** After a failed request, it is not loaded in advance before this time. */
   prefetchAt = 0;
+  /** When its last request ended, and how many requests only measured the link. */
+  idleSince = 0;
+  probes = 0;
   /** `null`, or why it cannot continue: "gone" for a URL that has stopped working, or "unsupported". */
   failure = null;
-  /** The start and end of each group, and whether it `isLoaded`. Empty until the first index has arrived. */
+  /**
+   * The `start`, `end` and `content` of each group. Empty until the first index has arrived.
+   *
+   * A content has its `source`, the `count` of its fragments, whether it `isComplete`, and the `times` at which the
+   * buffer had it. After an eviction, a group is not loaded more than `aheadMax` before it plays.
+   */
   #groups = [];
-  /** The `number`, `source` and `count` of loaded fragments of the group that can be continued, if any. */
+  /** The partly loaded group. Only the one that was appended last can be continued. */
   #open = null;
   #lastSource = null;
   #media = null;
   #buffer = null;
   /** Operations that wait for the buffer. */
   #queue = [];
-  /** The positions at which evicted data was last noticed. */
+  /** The positions at which urgent data was last evicted. */
   #evictions = [];
 
   /** Each of `sources` gets its `init` segment and `groups` once they are loaded. */
@@ -52,24 +63,50 @@ export class Stream {
     return this.element?.currentTime ?? 0;
   }
 
+  get duration() {
+    return this.#groups.at(-1)?.end ?? 0;
+  }
+
   /**
    * Returns what is missing first: the group's `number`, and its `source` and `count` if it is partly loaded. `ahead`
-   * is the time until then, which is infinite if nothing is missing. Videos loop.
+   * is the time until then, which is infinite if nothing is missing. It `isDeferred` while the buffer has no room.
    */
   get gap() {
-    const [groups, { position }] = [this.#groups, this];
+    const missing = this.#upcoming.find(({ group }) => !group.content?.isComplete);
+    if (!missing) return { number: 0, source: null, count: 0, ahead: this.#groups.length > 0 ? Infinity : 0 };
+    const { group, number } = missing;
+    const { source = null, count = 0 } = group.content ?? {};
+    const ahead = missing.ahead + (source ? source.groups[number][count].start - group.start : 0);
+    return { number, source, count, ahead, isDeferred: missing.ahead > group.aheadMax };
+  }
+
+  /** Returns the complete groups in the order of playback: `number`, `source`, length in `seconds`, and time `ahead`. */
+  get loaded() {
+    return this.#upcoming
+      .filter(({ group }) => group.content?.isComplete)
+      .map(({ group, number, ahead }) => ({
+        number,
+        ahead,
+        source: group.content.source,
+        seconds: group.end - group.start,
+      }));
+  }
+
+  /** All groups from the current one on, each with the time until its start. Videos loop. */
+  get #upcoming() {
+    const [groups, { position, duration }] = [this.#groups, this];
     const first = Math.max(
       0,
       groups.findLastIndex(({ start }) => start <= position),
     );
-    for (let step = 0; step < groups.length; step++) {
+    return groups.map((_, step) => {
       const number = (first + step) % groups.length;
-      if (groups[number].isLoaded) continue;
-      const { source = null, count = 0 } = this.#open?.number === number ? this.#open : {};
-      const start = source?.groups[number][count].start ?? groups[number].start;
-      return { number, source, count, ahead: start - position + (number < first ? groups.at(-1).end : 0) };
-    }
-    return { number: 0, source: null, count: 0, ahead: groups.length > 0 ? Infinity : 0 };
+      return {
+        group: groups[number],
+        number,
+        ahead: groups[number].start - position + (number < first ? duration : 0),
+      };
+    });
   }
 
   /** Returns the fragments of `source` to request for the gap. */
@@ -89,7 +126,7 @@ export class Stream {
     const [first, last] = source.index_range.split("-").map(Number);
     source.init = bytes.subarray(0, bytes.length - (last + 1 - first));
     source.groups = parseIndex(new DataView(bytes.buffer, bytes.byteOffset + source.init.length), last + 1);
-    const spans = source.groups.map((it) => ({ start: it[0].start, end: it.at(-1).end, isLoaded: false }));
+    const spans = source.groups.map((it) => ({ start: it[0].start, end: it.at(-1).end, content: null }));
     if (this.#groups.length === 0) this.#groups = spans;
     const isAligned =
       spans.length === this.#groups.length &&
@@ -97,51 +134,50 @@ export class Stream {
     if (!isAligned) this.sources = this.sources.filter((it) => it !== source);
   }
 
-  /** Takes the next fragment of a group. */
-  addFragment(source, number, fragment, bytes) {
-    const [previous, count] = [this.#lastSource, source.groups[number].indexOf(fragment) + 1];
-    if (source !== previous) {
-      this.#enqueue(() => {
-        if (!previous) this.#createBuffer(source);
-        else if (previous.kind !== source.kind) this.#buffer.changeType(typeOf(source));
-        this.#buffer.appendBuffer(source.init);
-      });
+  /** Takes consecutive `fragments` of a group. If they begin it, they replace its content. */
+  addFragments(source, number, fragments, bytes) {
+    const [group, all] = [this.#groups[number], source.groups[number]];
+    if (fragments[0] === all[0]) {
+      if (this.#open) this.#open.content = null;
+      Object.assign(group, { content: { source, count: 0, times: [] }, aheadMax: Infinity });
     }
-    this.#lastSource = source;
-    this.#groups[number].isLoaded = count === source.groups[number].length;
-    this.#open = this.#groups[number].isLoaded ? null : { number, source, count };
-    this.#enqueue(() => this.#buffer.appendBuffer(bytes));
+    const { content } = group;
+    // Their key frame has been evicted.
+    if (!content) return;
+    content.count += fragments.length;
+    content.isComplete = content.count === all.length;
+    this.#open = content.isComplete ? null : group;
+    const steps = [
+      () => this.#select(source),
+      () => this.#buffer.appendBuffer(bytes),
+      // Where one track is shorter, the buffer never reports the data. That must not count as an eviction.
+      () => content.times.push(...fragments.map(({ start, end }) => (start + end) / 2).filter(within(this.#buffer))),
+    ];
+    for (const step of steps) this.#queue.push(() => group.content === content && this.#withRoom(group, step));
+    this.#drain();
   }
 
   /** Drops the partly loaded group, so that another source can supply it. */
   abandon() {
     if (!this.#open) return;
-    const { start, end } = this.#groups[this.#open.number];
+    const { start, end } = this.#open;
+    this.#open.content = null;
     this.#open = null;
-    this.#enqueue(() => this.#buffer.remove(start, end));
+    this.#enqueue(() => this.#buffer?.remove(start, end));
     // The decoder must begin again at the key frame.
     this.#enqueue(() => {
       if (this.position > start - 0.3) this.element.currentTime = this.position;
     });
   }
 
-  /** Skips a small hole, and notices data that the browser has evicted. Call this while the element waits. */
-  recover() {
-    if (!this.#buffer || this.#buffer.updating || this.#queue.length > 0) return;
-    const { buffered } = this.element;
-    const ranges = Array.from(buffered, (_, at) => [buffered.start(at), buffered.end(at)]);
+  /** Notices evicted data, and skips a small hole. Call this regularly: most browsers evict without an event. */
+  check() {
+    if (!this.#buffer || this.failure) return;
+    this.#drain();
+    if (this.#buffer.updating || this.element.readyState >= HTMLMediaElement.HAVE_FUTURE_DATA) return;
     // GStreamer 1.22 shows reordered frames two frames late, so WebKitGTK has no picture at 0 when it loops.
-    const next = ranges.find(([start]) => start > this.position && start < this.position + HOLE_MAX_S);
+    const next = rangesOf(this.element).find(([start]) => start > this.position && start < this.position + HOLE_MAX_S);
     if (next && this.gap.ahead > HOLE_MAX_S) this.element.currentTime = next[0] + 0.001;
-    const has = (time) => ranges.some(([start, end]) => start <= time && time <= end);
-    const lost = this.#groups.filter(
-      ({ isLoaded, start, end }) => isLoaded && end - start > 0.6 && !has((start + end) / 2),
-    );
-    for (const group of lost) group.isLoaded = false;
-    if (lost.length === 0) return;
-    // If the browser drops the same data again and again, it does not accept it.
-    this.#evictions = [...this.#evictions.filter((it) => it === this.position), this.position];
-    if (this.#evictions.length > 5) this.failure = "unsupported";
   }
 
   attach(element) {
@@ -160,10 +196,54 @@ export class Stream {
     [this.#media, this.#queue] = [null, []];
   }
 
-  #createBuffer(source) {
-    this.#media.duration = this.#groups.at(-1).end;
-    this.#buffer = this.#media.addSourceBuffer(typeOf(source));
-    this.#buffer.addEventListener("updateend", () => this.#drain());
+  /** Prepares the buffer for fragments of `source`. */
+  #select(source) {
+    if (source === this.#lastSource) return;
+    if (!this.#buffer) {
+      this.#media.duration = this.duration;
+      this.#buffer = this.#media.addSourceBuffer(typeOf(source));
+      for (const event of ["updateend", "bufferedchange"]) this.#buffer.addEventListener(event, () => this.#drain());
+    } else if (this.#lastSource?.kind !== source.kind) {
+      this.#buffer.changeType(typeOf(source));
+    }
+    // The next line throws if the buffer is full.
+    this.#lastSource = null;
+    this.#buffer.appendBuffer(source.init);
+    this.#lastSource = source;
+  }
+
+  /** Runs `append`. If the buffer is full, gives up `group` for now, and removes all that plays after it. */
+  #withRoom(group, append) {
+    try {
+      append();
+    } catch (error) {
+      if (error.name !== "QuotaExceededError") throw error;
+      const { start } = this.#upcoming[0].group;
+      const spans =
+        group.start < start
+          ? [[group.start, start]]
+          : [
+              [0, start],
+              [group.start, Infinity],
+            ];
+      this.#forget(
+        (it) => it === group || (it.content && spans.some(([from, to]) => from <= it.start && it.start < to)),
+      );
+      for (const [from, to] of spans) if (from < to) this.#queue.unshift(() => this.#buffer.remove(from, to));
+    }
+  }
+
+  /** Marks the groups that pass `isLost` as missing. */
+  #forget(isLost) {
+    const lost = this.#upcoming.filter(({ group }) => isLost(group));
+    for (const { group, ahead } of lost) {
+      // If it were loaded again at once, the browser would evict it again.
+      Object.assign(group, { content: null, aheadMax: Math.max(ahead / 2, URGENT_S) });
+      if (group === this.#open) this.#open = null;
+    }
+    if (!lost.some(({ ahead }) => ahead <= URGENT_S)) return;
+    this.#evictions = [...this.#evictions.filter((it) => Math.abs(it - this.position) < HOLE_MAX_S), this.position];
+    if (this.#evictions.length > EVICTIONS_MAX) this.failure = "unsupported";
   }
 
   #enqueue(operation) {
@@ -175,11 +255,24 @@ export class Stream {
     if (!this.#media || this.#media.readyState === "closed") return;
     try {
       while (this.#queue.length > 0 && !this.#buffer?.updating) this.#queue.shift()();
-      const isAtEnd = this.#groups.at(-1)?.isLoaded && this.#media.readyState === "open";
-      if (isAtEnd && !this.#buffer.updating) this.#media.endOfStream();
+      if (!this.#buffer || this.#buffer.updating) return;
+      // This comes first, because an ended stream reports the picture as buffered to the end of the sound.
+      const isBuffered = within(this.#buffer);
+      this.#forget(({ content }) => content && !content.times.every(isBuffered));
+      if (this.#groups.at(-1).content?.isComplete && this.#media.readyState === "open") this.#media.endOfStream();
     } catch (error) {
       console.warn("adaptive playback failed", error);
       this.failure = "unsupported";
     }
   }
+}
+
+function rangesOf({ buffered }) {
+  return Array.from(buffered, (_, at) => [buffered.start(at), buffered.end(at)]);
+}
+
+/** Returns a function that tests whether `buffer` has data for a time. */
+function within(buffer) {
+  const ranges = rangesOf(buffer);
+  return (time) => ranges.some(([start, end]) => start <= time && time <= end);
 }

@@ -1,0 +1,116 @@
+// Unit tests of the players, the scheduler and the streams together, on the model in media.mjs.
+import { strict as assert } from "node:assert";
+import { test } from "node:test";
+
+import { elapse, load } from "./browser.mjs";
+import { serveVideo } from "./media.mjs";
+
+const app = await load("feed/players");
+const [SLOW, FAST] = [75_000, 2_500_000];
+const player = app.playerAt(0);
+const { element } = player;
+
+/** Starts a new video, with no estimate of the link. */
+function start(seconds, rate, quality = null) {
+  app.pauseAll();
+  app.quality.value = quality;
+  dispatchEvent(new Event("online"));
+  const link = { rate };
+  const served = serveVideo(seconds, link);
+  app.watch([served.video], 0);
+  return { link, ...served };
+}
+
+/** Returns the heights that are shown within the next `seconds`; 0 is a hole. */
+async function heights(seconds) {
+  element.shown.clear();
+  await elapse(1_000 * seconds);
+  return [...element.shown];
+}
+
+test("the small start of a video is replaced before it loops, and only once", async () => {
+  for (const seconds of [1, 3, 8, 20]) {
+    const { requests } = start(seconds, FAST);
+    assert.equal((await heights(seconds))[0], 240);
+    assert.deepEqual(await heights(seconds), [720]);
+    requests.length = 0;
+    await elapse(10_000);
+    assert.deepEqual(requests, []);
+  }
+});
+
+test("a looping video notices a faster link, unless the viewer saves data", async () => {
+  for (const quality of [null, "saver"]) {
+    const { link, requests } = start(8, SLOW, quality);
+    await elapse(8_000);
+    requests.length = 0;
+    assert.deepEqual(await heights(16), [240]);
+    assert.equal(requests.length, quality ? 0 : 2);
+    link.rate = FAST;
+    await elapse(20_000);
+    assert.deepEqual(await heights(8), [quality ? 240 : 720]);
+  }
+});
+
+test("a replacement that arrives too slowly leaves no hole", async () => {
+  const { link, requests } = start(20, FAST);
+  await elapse(14_000);
+  const { index_range } = player.stream.sources[0];
+  const range = `bytes=${Number(index_range.split("-")[1]) + 1}-`;
+  for (let tries = 0; !requests.at(-1).headers.Range?.startsWith(range); tries++) {
+    assert.ok(tries < 600, "the start is not replaced");
+    await elapse(10);
+  }
+  link.rate = 40_000;
+  assert.deepEqual(await heights(10), [720, 240]);
+});
+
+test("the best quality applies to a video that is already loaded", async () => {
+  const { link, video } = start(8, SLOW);
+  await elapse(12_300);
+  app.pauseAll();
+  const position = element.currentTime;
+  [link.rate, app.quality.value] = [FAST, "best"];
+  app.watch([video], 0);
+  assert.equal(element.currentTime, position);
+  assert.deepEqual(await heights(9), [720]);
+});
+
+test("evicted data is loaded again before it plays", async () => {
+  for (const [atMs, from, to] of [
+    [9_000, 0, 4],
+    [13_000, 5.5, 6],
+    [13_000, 10, 12],
+    [1_000, 2, 12],
+  ]) {
+    start(12, FAST, "best");
+    await elapse(atMs);
+    element.buffer.evict(from, to);
+    assert.deepEqual(await heights(12), [720]);
+  }
+});
+
+test("a full buffer causes neither a hole nor repeated downloads during a pause", async () => {
+  const { requests } = start(20, FAST, "best");
+  element.buffer.capacity = 12;
+  assert.deepEqual(await heights(35), [720]);
+  element.pause();
+  await elapse(2_000);
+  requests.length = 0;
+  await elapse(5_000);
+  assert.deepEqual(requests, []);
+});
+
+test("a buffer that takes nothing leads to the plain file", async () => {
+  start(8, FAST);
+  element.buffer.capacity = 0;
+  await elapse(3_000);
+  assert.match(element.src, /^http:..a.\d+$/);
+});
+
+test("a short sound track is not taken for an eviction", async () => {
+  const { requests } = start(8, FAST, "best");
+  element.buffer.soundEnd = 6;
+  assert.deepEqual(await heights(16), [720]);
+  assert.equal(new Set(requests.map((it) => it.headers.Range)).size, requests.length);
+});
