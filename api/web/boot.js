@@ -5,7 +5,7 @@
   const modules = `
     vendor/preact.mjs vendor/hooks.mjs vendor/htm.mjs main.js
     feed/captions.js feed/feed.js feed/keys.js feed/players.js feed/slide.js feed/tabs.js feed/timeline.js
-    feed/videos.js feed/views.js
+    feed/session.js feed/videos.js feed/views.js
     lib/account.js lib/keys.js lib/reactions.js lib/records.js lib/route.js lib/server.js lib/site.js lib/store.js
     lib/changes.js lib/list.js lib/outage.js lib/texts.js lib/times.js lib/video.js
     playback/link.js playback/policy.js playback/scheduler.js playback/stream.js
@@ -87,7 +87,8 @@
     if (modules.length === 0) return;
     scheduler.options.quality = kept("quality");
     const element = Object.assign(document.createElement("video"), { muted: true, playsInline: true, loop: true });
-    const [stream, source] = [scheduler.streamOf(first), scheduler.plainSource(first)];
+    const stream = scheduler.streamOf(first);
+    const source = stream ? null : scheduler.nativeSource(first, element);
     if (stream) stream.attach(element);
     else element.src = source.url;
     element.addEventListener("timeupdate", () => element.currentTime > 0 && startApp());

@@ -72,6 +72,13 @@ export async function captionsStory({ browser, home, out, sample, step }) {
     const [cues, author] = await Promise.all([".cues", ".byline"].map((it) => guest.video.locator(it).boundingBox()));
     assert.ok(cues.y + cues.height <= author.y, "the captions are above the author and the title");
     await lookAt(guest, "captions", out);
+    assert.equal(await guest.page.evaluate(() => navigator.mediaSession.metadata.title), "Festival night");
+    await guest.button("Pause").press("Enter");
+    await guest.button("Play").and(guest.page.locator(":focus")).waitFor();
+    await guest.video.getByRole("slider").press("Home");
+    await guest.page.keyboard.press("ArrowRight");
+    await guest.video.locator("[aria-valuetext^='0:01 of 0:0']").waitFor();
+    await guest.sees("I <3 this song");
     await guest.button("more").click();
     await guest.link("#lanterns").waitFor();
     await lookAt(guest, "description", out);

@@ -127,16 +127,27 @@ export async function playbackStory({ browser, home, second, out, sample, step }
     assert.ok((await ranges()).some((it) => it.includes("&renewed")));
   });
 
-  await step("without autoplay nothing is loaded, and without Media Source the smallest file plays", async () => {
-    await arrive(
-      home.url,
-      "localStorage.setItem('yin.autoplay', false); delete window.MediaSource; delete AbortSignal.any",
-    );
-    await guest.button("Play").waitFor();
-    assert.ok(await guest.page.evaluate(() => [...document.querySelectorAll("video")].every((it) => !it.src)));
-    await guest.button("Play").click();
-    await reaches((it) => it.currentTime > 0.2 && it.videoWidth === 240);
-  });
+  await step(
+    "without autoplay nothing is loaded, and without Media Source a failure of HLS leads to the smallest file",
+    async () => {
+      await arrive(
+        home.url,
+        "localStorage.setItem('yin.autoplay', false); delete window.MediaSource; delete AbortSignal.any",
+      );
+      await guest.button("Play").waitFor();
+      assert.ok(await guest.page.evaluate(() => [...document.querySelectorAll("video")].every((it) => !it.src)));
+      // Not every browser has HLS of its own.
+      await element().evaluate((it) => Object.assign(it, { canPlayType: () => "maybe" }));
+      const playlists = [];
+      await guest.context.route(/\.m3u8/, (route) => {
+        playlists.push(route.request().url());
+        return route.fulfill({ status: 404, headers: { "Access-Control-Allow-Origin": "*" } });
+      });
+      await guest.button("Play").click();
+      await reaches((it) => it.currentTime > 0.2 && it.videoWidth === 240);
+      assert.ok(playlists.length > 0);
+    },
+  );
 
   await step("each kind of rendition plays from its URL, and AV1 is used where it is efficient", async () => {
     // AV1 is encoded at the lowest priority, so it gets only the CPU time that is left.

@@ -1,14 +1,24 @@
 // Draws a video's captions. The browser's own would lie under the title and the buttons.
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 
 import { isLoud } from "./players.js";
 import { checked, withFailover } from "../lib/server.js";
 import { persistentStore, useStore } from "../lib/store.js";
 import { language } from "../lib/texts.js";
-import { reloadVideo } from "../lib/video.js";
+import { follow, reloadVideo } from "../lib/video.js";
 import { html } from "../ui/html.js";
 
 const ENTITIES = { "&amp;": "&", "&lt;": "<", "&gt;": ">" };
+/** While a video stalls just before a cue, its position is read at most this often. */
+const WAIT_MIN_MS = 10;
+const DISPLAY_EVENTS = [
+  "fullscreenchange",
+  "enterpictureinpicture",
+  "leavepictureinpicture",
+  "webkitpresentationmodechanged",
+];
+/** By element. A text track cannot be removed, so it is reused. */
+const textTracks = new WeakMap();
 
 /** `null` (while muted), "always" or "never". */
 export const showCaptions = persistentStore("captions", null);
@@ -41,51 +51,95 @@ export async function loadCues({ url }) {
     });
 }
 
+/** `Captions`, if the viewer wants them. */
+export function FeedCaptions(props) {
+  const [mode, isOn] = [useStore(showCaptions), useStore(isLoud)];
+  return (mode ? mode === "always" : !isOn) && html`<${Captions} ...${props} />`;
+}
+
 /**
- * The captions of the video that `player` plays.
+ * The captions of the video that `element` plays. Without one, they are only loaded, so that the first cue is on time.
  * @param {Props} props
  */
-export function Captions({ video, player }) {
-  const [mode, isOn, state] = [useStore(showCaptions), useStore(isLoud), useStore(player.state)];
+export function Captions({ video, element }) {
   useStore(captionLanguage);
-  const track = (mode ? mode === "always" : !isOn) ? trackOf(video) : undefined;
+  const track = trackOf(video);
+  // `cues` is `null` after a failure.
   const [loaded, setLoaded] = useState(null);
-  // The first frame goes first. After a failure, the next change of the state tries again.
-  const isDue = track && loaded?.url !== track.url && state === "playing";
+  const isDue = track && loaded?.url !== track.url;
   useEffect(() => {
     if (!isDue) return;
     let isOver = false;
-    loadCues(track).then(
-      (cues) => isOver || setLoaded({ url: track.url, cues }),
-      // A signed URL may have expired.
-      (failure) => failure.isNotFound && reloadVideo(video),
-    );
+    loadCues(track)
+      .catch((failure) => {
+        // A signed URL may have expired.
+        if (failure.isNotFound) reloadVideo(video);
+        return null;
+      })
+      .then((cues) => isOver || setLoaded({ url: track.url, cues }));
     return () => {
       isOver = true;
     };
   }, [isDue, track?.url]);
-  return (
-    track &&
-    loaded?.url === track.url &&
-    html`<${Cues} cues=${loaded.cues} element=${player.element} lang=${track.language} />`
-  );
+  useEffect(() => {
+    if (element) return follow(element, ["playing", "seeked"], () => setLoaded((it) => (it?.cues ? it : null)));
+  }, [element]);
+  const cues = element && track && !isDue && loaded.cues;
+  return cues && html`<${Cues} cues=${cues} element=${element} lang=${track.language} />`;
 }
 
 /** Shows those `cues` that belong to the current time of a <video> `element`. */
 export function Cues({ cues, element, lang }) {
   const [text, setText] = useState("");
-  useEffect(() => {
-    const time = () => element.currentTime;
-    const show = () =>
-      setText(
-        cues
-          .filter((it) => it.start <= time() && time() < it.end)
-          .map((it) => it.text)
-          .join("\n"),
-      );
-    show();
-    element.addEventListener("timeupdate", show);
-    return () => element.removeEventListener("timeupdate", show);
-  }, [cues, element]);
+  useLayoutEffect(() => followCues(cues, element, setText), [cues, element]);
+  useLayoutEffect(() => showOutsidePage(cues, element), [cues, element]);
   return text && html`<div class="cues" lang=${lang} dir="auto"><span>${text}</span></div>`;
+}
+
+/** Calls `show` with the current text whenever it may have changed. Returns a function that cancels it. */
+export function followCues(cues, element, show) {
+  const boundaries = cues.flatMap(({ start, end }) => [start, end]).sort((one, other) => one - other);
+  let timer;
+  const update = () => {
+    const { currentTime: time, playbackRate, paused } = element;
+    show(
+      cues
+        .filter((it) => it.start <= time && time < it.end)
+        .map((it) => it.text)
+        .join("\n"),
+    );
+    // A cue can begin and end between two `timeupdate` events.
+    const waitMs = (1_000 * (boundaries.find((it) => it > time) - time)) / playbackRate;
+    clearTimeout(timer);
+    if (!paused && Number.isFinite(waitMs)) timer = setTimeout(update, Math.max(waitMs, WAIT_MIN_MS));
+  };
+  const stop = follow(element, ["timeupdate", "play", "seeking", "ratechange"], update);
+  return () => {
+    stop();
+    clearTimeout(timer);
+  };
+}
+
+/** Lets the browser draw `cues` in full screen and picture-in-picture. Returns a function that cancels it. */
+function showOutsidePage(cues, element) {
+  const clear = () => {
+    const track = textTracks.get(element);
+    if (!track) return;
+    // A disabled track does not list its cues.
+    track.mode = "hidden";
+    for (const cue of [...track.cues]) track.removeCue(cue);
+  };
+  const stop = follow(element, DISPLAY_EVENTS, () => {
+    clear();
+    const isOutside = [document.fullscreenElement, document.pictureInPictureElement].includes(element);
+    if (!isOutside && !element.webkitDisplayingFullscreen) return;
+    const track = textTracks.get(element) ?? element.addTextTrack("captions");
+    textTracks.set(element, Object.assign(track, { mode: "showing" }));
+    for (const { start, end, text } of cues.filter((it) => it.start < it.end))
+      track.addCue(new VTTCue(start, end, text.replaceAll("&", "&amp;").replaceAll("<", "&lt;")));
+  });
+  return () => {
+    stop();
+    clear();
+  };
 }

@@ -4,6 +4,7 @@ import { useCallback, useEffect, useLayoutEffect, useRef, useState } from "preac
 
 import { useFeedKeys } from "./keys.js";
 import { expect, isLoud, pauseAll, playerAt, setSound, watch } from "./players.js";
+import { acceptControls, showMetadata } from "./session.js";
 import { Slide } from "./slide.js";
 import { following, forYou, newest, reasonFor } from "./videos.js";
 import { account, isLoggedIn } from "../lib/account.js";
@@ -13,6 +14,7 @@ import { useRecords } from "../lib/records.js";
 import { closePanel, openPanel, panel } from "../lib/route.js";
 import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
+import { isVeiled } from "../lib/video.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Later } from "../ui/later.js";
@@ -85,11 +87,13 @@ export function Feed({ list, onWatch, children }) {
   useLayoutEffect(() => pauseAll, []);
   useEffect(() => followVisibility(box.current, (place) => list.moveTo(place)), [videos]);
 
+  useSystemControls(list, box);
   useFeedKeys({
     move: (step) => scrollTo(Math.max(0, Math.min(videos.length, place + step))),
     like: () => video && like(video, !video.liked),
     comments: () => (isTalking ? closePanel() : video && openPanel("comments")),
-    pause: () => togglePlayer(place),
+    pause: () => video && playerAt(place).toggle(),
+    skip: (steps) => video && playerAt(place).skip(steps),
     sound: () => setSound(!isLoud.value),
     close: closePanel,
   });
@@ -119,6 +123,7 @@ export function Feed({ list, onWatch, children }) {
           videos.length > 0 &&
           html`
           <${SoundButton} />
+          ${video && !isVeiled(video) && html`<${PauseButton} player=${playerAt(place)} />`}
           <${Steps} isFirst=${place === 0} isLast=${place >= videos.length} move=${(step) => scrollTo(place + step)} />
         `
         }
@@ -217,6 +222,14 @@ function SoundButton() {
   `;
 }
 
+/** It is one button in both states and for all videos, so that it keeps the focus. */
+function PauseButton({ player }) {
+  const action = useStore(player.state) === "paused" ? "play" : "pause";
+  return html`
+    <button class="toggle round" aria-label=${t(action)} onClick=${() => player[action]()}><${Icon} name=${action} /></button>
+  `;
+}
+
 /** For a mouse without a wheel. */
 function Steps({ isFirst, isLast, move }) {
   return html`
@@ -231,10 +244,19 @@ function Steps({ isFirst, isLast, move }) {
   `;
 }
 
-function togglePlayer(place) {
-  const player = playerAt(place);
-  if (player.element.paused) player.play();
-  else player.element.pause();
+function useSystemControls(list, box) {
+  const { items, place } = list;
+  const [video, player] = [items[place], playerAt(place)];
+  // A hidden page has no animation frames, so it neither runs `useEffect` on time nor observes scrolling.
+  useLayoutEffect(() => video && showMetadata(video, player.element), [video, video?.title, video?.isRevealed, player]);
+  useLayoutEffect(() => {
+    const move = (to) => () => {
+      jumpTo(box.current, to);
+      list.moveTo(to);
+    };
+    const [previous, next] = [place - 1, place + 1].map((to) => (items[to] ? move(to) : null));
+    return video && acceptControls(player, { previous, next });
+  }, [list, items, place]);
 }
 
 /** Without snapping, which would lead back to the video that was on the screen. */

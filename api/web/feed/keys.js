@@ -4,6 +4,8 @@ import { useEffect, useRef } from "preact/hooks";
 const ACTIONS = {
   ArrowDown: ["move", 1],
   ArrowUp: ["move", -1],
+  ArrowRight: ["skip", 1],
+  ArrowLeft: ["skip", -1],
   PageDown: ["move", 1],
   PageUp: ["move", -1],
   j: ["move", 1],
@@ -35,6 +37,7 @@ export function useFeedKeys(actions) {
 function isTaken({ key, target }) {
   if (document.querySelector("dialog[open]")) return true;
   if (key === "Escape") return false;
+  if (target.closest(".timeline")) return /^(Arrow|Page)/.test(key);
   if (key === " ") return Boolean(target.closest("button, a, input, textarea, select"));
   return Boolean(target.closest("input, textarea, select, .panel"));
 }

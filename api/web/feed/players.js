@@ -15,9 +15,13 @@ const HEDGE_MS = 1_000;
 const PREFETCH_BYTES_MAX = 8_000_000;
 /** A smaller and shorter download measures the latency rather than the bandwidth. */
 const SAMPLE = { bytes: 50_000, ms: 2_000 };
-/** A stream that has its data, but does not play for this long, is replaced by a plain file. */
+/** A stream or HLS that has its data, but does not play for this long, is replaced by a plain file. */
 const STUCK_MS = 5_000;
 const RETRY_MS = 3_000;
+/** A key moves by a tenth of the video, within these limits. */
+const SKIP_S = { min: 1, max: 5 };
+/** A seek stops this far before the end, where the video would loop. */
+const END_S = 0.05;
 const FORMAT = "videoFormat";
 export const GONE = "videoGone";
 export const UNREACHABLE = "videoUnreachable";
@@ -28,7 +32,7 @@ export const autoplay = persistentStore("autoplay", !matchMedia("(prefers-reduce
 /** `null` (automatic), "saver" or "best". */
 export const quality = persistentStore("quality", null);
 
-/** One <video> element. It plays a stream of the scheduler, or else a plain file. */
+/** One <video> element. It plays a stream of the scheduler, or else HLS or a plain file. */
 class Player {
   element;
   /** The record of the video that it has. */
@@ -80,6 +84,10 @@ class Player {
     element.addEventListener("seeking", () => seekView(element));
     element.addEventListener("suspend", () => this.#prefetch());
     element.addEventListener("error", () => this.#failed());
+    // The app draws the captions, so those of an HLS playlist would appear twice.
+    element.textTracks.addEventListener("addtrack", ({ track }) => {
+      if (track.kind === "subtitles") track.mode = "disabled";
+    });
   }
 
   /** The URL of one of the files that it plays. */
@@ -113,7 +121,7 @@ class Player {
     if (this.stream) {
       this.stream.attach(element);
     } else {
-      this.#source = scheduler.plainSource(video);
+      this.#source = scheduler.nativeSource(video, element, isPlain);
       this.#loadedAt = this.#resumeAt ? null : performance.now();
       // With "auto", Chromium loads 14 seconds, and Firefox everything.
       Object.assign(element, { preload: "metadata", src: reachable(this.#source.url) });
@@ -122,12 +130,34 @@ class Player {
     this.#resumeAt = null;
   }
 
-  /** Moves to a `part` of the video, from 0 to 1, also before it has been played. */
-  seek(part) {
+  /** In seconds; 0 if it is unknown. */
+  get duration() {
+    return [this.element.duration, this.video?.duration_ms / 1_000, 0].find(Number.isFinite);
+  }
+
+  /** Moves to a position, also before the video has been played. */
+  seek(seconds) {
     this.open();
-    this.element.currentTime = part * (this.element.duration || this.video?.duration_ms / 1_000 || 0);
+    this.element.currentTime = Math.max(0, Math.min(seconds, this.duration - END_S));
     isActive = true;
     loadNext();
+  }
+
+  /** Moves forward by `steps`, or back if that is negative. */
+  skip(steps, stepS = Math.max(SKIP_S.min, Math.min(this.duration / 10, SKIP_S.max))) {
+    this.seek((this.#resumeAt ?? this.element.currentTime) + steps * stepS);
+  }
+
+  /** Pauses at the viewer's request, so it stays paused when a hidden page returns. */
+  pause() {
+    interrupted = null;
+    this.element.pause();
+    this.state.value = "paused";
+  }
+
+  toggle() {
+    if (this.element.paused) this.play();
+    else this.pause();
   }
 
   /** Pauses. A plain file would go on loading, so it is unloaded until it plays again. */
@@ -202,6 +232,11 @@ class Player {
     return isWaiting && performance.now() - this.#dataAt > HEDGE_MS;
   }
 
+  /** If it fails, the plain file may still play. */
+  get #isAdaptive() {
+    return Boolean(this.stream || this.#source?.isHls);
+  }
+
   get #hasFailed() {
     return [GONE, UNREACHABLE].includes(this.state.value);
   }
@@ -217,7 +252,7 @@ class Player {
       [this.#source, this.#dataAt] = [stream.sources[0], now];
       this.#unload();
       this.state.value = GONE;
-    } else if (stream && (stream.failure || now - this.#progress.at > STUCK_MS)) {
+    } else if (this.#isAdaptive && (stream?.failure || now - this.#progress.at > STUCK_MS)) {
       this.reload(true);
     } else if (!stream && this.state.value === UNREACHABLE && now - this.#dataAt > RETRY_MS) {
       this.retry();
@@ -263,8 +298,8 @@ class Player {
 
   #playing() {
     if (this.element.readyState < HTMLMediaElement.HAVE_CURRENT_DATA) return;
-    // An unknown picture format plays as sound alone.
-    this.state.value = this.element.videoWidth ? "playing" : FORMAT;
+    // An unknown picture format plays as sound alone. With HLS, the size may be reported later.
+    this.state.value = this.element.videoWidth || this.#source?.isHls ? "playing" : FORMAT;
   }
 
   #measure() {
@@ -275,7 +310,7 @@ class Player {
   async #failed() {
     const { video, element } = this;
     if (!video) return;
-    if (this.stream) return this.reload(true);
+    if (this.#isAdaptive) return this.reload(true);
     const node = currentNode.value;
     const response = await fetch(element.src, { method: "HEAD" }).catch(() => null);
     if (video !== this.video) return;
@@ -302,6 +337,8 @@ let current = null;
 let upcoming = null;
 /** Whether the current video has been started, and its feed is on the screen. Otherwise nothing is downloaded. */
 let isActive = false;
+/** Whether the current video is on the screen. */
+let isShown = false;
 /** The player that was paused because the page was hidden. */
 let interrupted = null;
 
@@ -314,11 +351,14 @@ export function watch(videos, place) {
   const player = playerAt(place);
   const [next, last] = [playerAt(place + 1), playerAt(place + 2)];
   beginView(videos[place]);
+  // In a hidden page, only the system's controls keep a video playing.
+  const isAttended = !document.hidden || current?.element.paused === false;
   current = player;
-  [isActive, interrupted] = [false, document.hidden && autoplay.value ? player : null];
+  [isShown, isActive, interrupted] = [true, false, !isAttended && autoplay.value ? player : null];
   for (const other of [next, last]) other.stop();
   player.load(videos[place]);
-  if (autoplay.value && !document.hidden) player.play();
+  if (!isAttended) player.element.pause();
+  if (autoplay.value && isAttended) player.play();
   else player.state.value = "paused";
   if (last.video !== videos[place - 1]) last.load(null);
   expect(videos, place);
@@ -333,7 +373,7 @@ export function expect(videos, place) {
 
 export function pauseAll() {
   beginView(null);
-  [isActive, interrupted] = [false, null];
+  [isShown, isActive, interrupted] = [false, false, null];
   for (const player of players) player.stop();
   scheduler.schedule([]);
   document.getElementById("first").replaceChildren();
@@ -365,9 +405,24 @@ function loadNext() {
   scheduler.schedule([current.stream, next.stream, later && scheduler.streamOf(later)]);
 }
 
-for (const { element } of players) {
+for (const player of players) {
+  const { element } = player;
   for (const event of ["progress", "timeupdate", "canplaythrough", "seeking"])
     element.addEventListener(event, loadNext);
+  // The browser's own controls act on the element.
+  element.addEventListener("play", () => {
+    if (element.paused || player.firstId) return;
+    if (player !== current || !isShown) return element.pause();
+    [isActive, interrupted] = [true, null];
+    loadNext();
+  });
+  element.addEventListener("volumechange", () => {
+    if (player === current && element.readyState > 0 && element.muted === isLoud.value) setSound(!element.muted);
+  });
+  element.addEventListener("playing", () => {
+    const floating = document.pictureInPictureElement;
+    if (player === current && floating && floating !== element) element.requestPictureInPicture().catch(console.warn);
+  });
 }
 
 Object.assign(scheduler.options, { quality: quality.value, resolve: reachable, onError });
@@ -399,7 +454,9 @@ document.addEventListener("visibilitychange", () => {
   if (!document.hidden) interrupted?.play();
   const isPlaying = current && !current.element.paused && !document.pictureInPictureElement;
   interrupted = document.hidden && isPlaying ? current : null;
-  interrupted?.stop();
+  // An unloaded video would disappear from the lock screen, which lists only videos with sound.
+  if (isLoud.value) interrupted?.element.pause();
+  else interrupted?.stop();
 });
 
 onChanges(["left"], () => {
@@ -410,7 +467,7 @@ onChanges(["left"], () => {
 
 let isProbing = false;
 setInterval(() => {
-  if (!isActive || document.hidden) return;
+  if (!isActive || (document.hidden && current.element.paused)) return;
   current.check();
   if (!players.some((it) => it.isStarving && (it === current || it.stream)) || nodes.length === 1 || isProbing) return;
   // A stopped node rejects connections, but an unreachable host sends no response. This probe then fails over.

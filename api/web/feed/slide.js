@@ -1,7 +1,7 @@
 // One video of a feed, with its caption and actions.
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
-import { Captions } from "./captions.js";
+import { FeedCaptions } from "./captions.js";
 import { GONE, UNREACHABLE, autoplay } from "./players.js";
 import { Timeline } from "./timeline.js";
 import { account } from "../lib/account.js";
@@ -56,7 +56,7 @@ export function Slide({ video, player, screen, isCurrent, reason, reposted_by })
   const hasCover = isManual || hasVeil || !MediaSourceClass || !video.sources.some((it) => it.index_range);
   const cut = 1 - Math.min(ratio / screen, screen / ratio);
   const onTap = useTaps({
-    onSingle: () => toggle(player),
+    onSingle: () => player.toggle(),
     onDouble: (event) => {
       burst(event);
       if (!video.liked) like(video, true);
@@ -82,7 +82,7 @@ export function Slide({ video, player, screen, isCurrent, reason, reposted_by })
             : html`<${State} name=${isCurrent ? state : "playing"} video=${video} player=${player} />`
         }
         <${Caption} video=${video} reason=${reason} reposter=${reposted_by}>
-          ${isCurrent && !hasVeil && video.captions.length > 0 && html`<${Captions} video=${video} player=${player} />`}
+          ${!hasVeil && html`<${FeedCaptions} video=${video} element=${isCurrent ? player.element : null} />`}
         <//>
         <${Actions} video=${video} reason=${reason} />
         ${isCurrent && !hasVeil && html`<${Timeline} player=${player} />`}
@@ -167,11 +167,6 @@ function measure(video, { naturalWidth, naturalHeight }) {
   if (!video.ratio && naturalHeight) change(video, { ratio: naturalWidth / naturalHeight });
 }
 
-function toggle(player) {
-  if (player.element.paused) player.play();
-  else player.element.pause();
-}
-
 /** @param {Props} props */
 function State({ name, video, player }) {
   if (isWithheld(video)) {
@@ -185,8 +180,9 @@ function State({ name, video, player }) {
   if (name === "playing") return null;
   if (name === "loading") return html`<div class="spinner" aria-hidden="true"></div>`;
   if (name === "paused") {
+    // Keyboards and screen readers have the feed's button.
     return html`
-      <button class="play" aria-label=${t("play")} onClick=${() => player.play()}><${Icon} name="play" /></button>
+      <button class="play" aria-hidden="true" tabindex="-1" onClick=${() => player.play()}><${Icon} name="play" /></button>
     `;
   }
   return html`

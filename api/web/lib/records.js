@@ -29,6 +29,7 @@ const PLAIN_VIDEO = {
   captions: [],
   spoken: null,
   thumbnail_url: null,
+  hls_url: null,
   bookmarked: false,
   reposted: false,
 };

@@ -36,6 +36,16 @@ export function clock(ms) {
   return `${Math.floor(ms / 60_000)}:${String(Math.floor(ms / 1_000) % 60).padStart(2, "0")}`;
 }
 
+/** Returns the position of a frame, such as "1.25s". */
+export function seconds(ms) {
+  return (ms / 1_000).toLocaleString(language(), {
+    style: "unit",
+    unit: "second",
+    unitDisplay: "narrow",
+    minimumFractionDigits: 2,
+  });
+}
+
 /** @returns {Intl.DateTimeFormatOptions} */
 function dayFormat(time) {
   const isThisYear = new Date(time).getFullYear() === new Date().getFullYear();

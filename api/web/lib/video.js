@@ -40,3 +40,12 @@ export function viewsOf({ view_count, guest_play_count = 0 }) {
 export function reloadVideo(video) {
   return read(`videos/${video.id}`).then(cacheVideo, (failure) => failure);
 }
+
+/** Calls `listener` now, and on these `events` of a <video> `element`. Returns a function that cancels it. */
+export function follow(element, events, listener) {
+  listener();
+  for (const event of events) element.addEventListener(event, listener);
+  return () => {
+    for (const event of events) element.removeEventListener(event, listener);
+  };
+}

@@ -1,8 +1,10 @@
 // A queue of cases: urgent ones first, then the oldest. Each shows the content in place, and takes one tap to decide.
-import { useMemo, useState } from "preact/hooks";
+import { useEffect, useMemo, useState } from "preact/hooks";
 
 import { DAY_MS, POST_CATEGORIES, accountKinds, decide, showDecision, suggestReason, videoKinds } from "./decision.js";
 import { History } from "./log.js";
+import { Captions } from "../feed/captions.js";
+import { showMetadata } from "../feed/session.js";
 import { Badges } from "../feed/slide.js";
 import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
@@ -123,6 +125,8 @@ function Case({ item, ...choices }) {
  */
 function Player({ video }) {
   const [isStarted, setStarted] = useState(false);
+  const [element, setElement] = useState(null);
+  useEffect(() => (element ? showMetadata(video, element) : undefined), [video, element]);
   if (!isStarted) {
     return html`
       <button class="poster" aria-label=${t("play")} onClick=${() => setStarted(true)}>
@@ -135,8 +139,11 @@ function Player({ video }) {
   };
   // After an error, the signed URL may have expired.
   return html`
-    <video src=${reachable(video.play_url)} poster=${reachable(video.cover_url)} aria-label=${video.title}
-      controls playsinline loop autoplay onPlay=${pauseOthers} onError=${() => reloadVideo(video)}></video>
+    <div class="cue-preview">
+      <video src=${reachable(video.play_url)} poster=${reachable(video.cover_url)} aria-label=${video.title} ref=${setElement}
+        controls playsinline loop autoplay onPlay=${pauseOthers} onError=${() => reloadVideo(video)}></video>
+      <${Captions} video=${video} element=${element} />
+    </div>
   `;
 }
 

@@ -3,6 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 
 import { languageOptions, nameOfLanguage, nameOfTrack } from "./details.js";
 import { Cues, loadCues } from "../feed/captions.js";
+import { showMetadata } from "../feed/session.js";
 import { account, asUser, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { cacheVideo, useRecords } from "../lib/records.js";
@@ -61,6 +62,7 @@ function Editor({ video, language, track }) {
   const [cues, setCues] = useState(readStored(draft) ?? (track ? null : []));
   const [failure, setFailure] = useState(null);
   const [element, setElement] = useState(null);
+  useEffect(() => (element ? showMetadata(video, element) : undefined), [video, element]);
   useEffect(() => {
     if (!cues) loadCues(track).then(setCues, setFailure);
   }, []);

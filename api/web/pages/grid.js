@@ -68,7 +68,7 @@ export function Playlist({ list, start, to, parent }) {
   }, [list, start, logins]);
   const onWatch = (video) => {
     rename(to(video.id));
-    if (video.spoken && video.duration_ms) playerAt(list.place).seek(video.spoken.start_ms / video.duration_ms);
+    if (video.spoken && video.duration_ms) playerAt(list.place).seek(video.spoken.start_ms / 1_000);
   };
   if (place === null) return null;
   if (place < 0 && !list.failure) return html`<div class="page"><${Empty} title=${t("videoGone")} /></div>`;

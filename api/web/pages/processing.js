@@ -8,6 +8,7 @@ import { reachable } from "../lib/server.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
+import { seconds } from "../lib/times.js";
 import { reloadVideo } from "../lib/video.js";
 import { Form } from "../ui/form.js";
 import { html } from "../ui/html.js";
@@ -66,8 +67,9 @@ export function CoverChooser({ video }) {
     <${Form} action=${t("useAsCover")} onSubmit=${save} isSecondary>
       <div class="preview"><video ref=${preview} src=${reachable(video.play_url)} muted playsinline></video></div>
       <input type="range" name="time_ms" max=${video.duration_ms} step="50" defaultValue="0"
-        aria-label=${t("coverFrame")} onInput=${(event) => {
+        aria-label=${t("coverFrame")} aria-valuetext=${seconds(0)} onInput=${(event) => {
           preview.current.currentTime = event.target.value / 1000;
+          event.target.setAttribute("aria-valuetext", seconds(event.target.value));
         }} />
     <//>
   `;

@@ -1,7 +1,8 @@
 // Two handles on a strip of frames, which choose the part of an upload to publish. The server does the cutting.
 import { useEffect, useRef } from "preact/hooks";
 
-import { language, t } from "../lib/texts.js";
+import { t } from "../lib/texts.js";
+import { seconds } from "../lib/times.js";
 import { html } from "../ui/html.js";
 
 const STEP_MS = 10;
@@ -53,15 +54,6 @@ export function Trimmer({ preview, origin, durationMs, trim, onChange, disabled 
       <small>${seconds(end)}</small>
     </div>
   `;
-}
-
-function seconds(ms) {
-  return (ms / 1_000).toLocaleString(language(), {
-    style: "unit",
-    unit: "second",
-    unitDisplay: "narrow",
-    minimumFractionDigits: 2,
-  });
 }
 
 /** Draws evenly spaced frames side by side. Returns a function that cancels it. */

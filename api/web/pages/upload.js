@@ -123,16 +123,13 @@ function Preview(current) {
   useEffect(() => () => URL.revokeObjectURL(url), [url]);
   useEffect(() => setUnknown(false), [url]);
   const canTrim = useConversion() && !isUnknown && measured?.file === file && measured.durationMs >= 500;
-  // On a phone, the preview is too small for controls.
-  const toggle = ({ target }) => (target.paused ? target.play() : target.pause());
-  const controls = matchMedia("(min-width: 48rem)").matches ? { controls: true } : { onClick: toggle };
   return html`
     <div class="preview picked">
       ${
         isUnknown
           ? html`<div class="no-picture" role="img" aria-label=${t("noPreview")}><${Icon} name="film" /></div>`
-          : html`<video src=${url} muted loop playsinline ...${controls} onError=${() => setUnknown(true)}
-            onDurationChange=${measure} onLoadedData=${({ target }) => setUnknown(target.videoWidth === 0)}></video>`
+          : html`<${PreviewVideo} src=${url} onError=${() => setUnknown(true)}
+            onDurationChange=${measure} onLoadedData=${({ target }) => setUnknown(target.videoWidth === 0)} />`
       }
       <div class="details">
         <b class="file">${file.name}</b>
@@ -272,4 +269,15 @@ function Done({ video }) {
       <${CoverChooser} video=${video} />
     </div>
   `;
+}
+
+/** On a phone, the preview is too small for controls, so it is a button. */
+function PreviewVideo(props) {
+  // A change would replace the element, which the trimmer uses.
+  const [isWide] = useState(matchMedia("(min-width: 48rem)").matches);
+  const [action, setAction] = useState("play");
+  const video = html`<video muted loop playsinline controls=${isWide} ...${props}
+    onPlay=${() => setAction("pause")} onPause=${() => setAction("play")}></video>`;
+  const toggle = ({ currentTarget }) => currentTarget.firstChild[action]();
+  return isWide ? video : html`<button type="button" aria-label=${t(action)} onClick=${toggle}>${video}</button>`;
 }

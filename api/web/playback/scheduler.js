@@ -62,7 +62,7 @@ export function conditions() {
   };
 }
 
-/** Returns the stream of a video, or `null` if it must be played as a plain file. */
+/** Returns the stream of a video, or `null` if it needs a `nativeSource`. */
 export function streamOf(video) {
   if (!streams.has(video.id)) {
     const sources = sourcesOf(video, hasAv1).filter(
@@ -74,9 +74,14 @@ export function streamOf(video) {
   return streams.get(video.id);
 }
 
-/** Returns the plain file to play now. */
-export function plainSource(video) {
-  return chooseSource(sourcesOf(video), conditions());
+/** Returns the source for an `element` without a stream, and prepares the element for it. HLS has `isHls`. */
+export function nativeSource(video, element, isPlain = false) {
+  // The browser's player would ignore a chosen quality.
+  const isHls =
+    !isPlain && video.hls_url && !conditions().quality && element.canPlayType("application/vnd.apple.mpegurl");
+  // Chromium needs CORS for HLS from another origin. A plain file must play without it.
+  element.crossOrigin = isHls ? "anonymous" : null;
+  return isHls ? { url: video.hls_url, isHls: true } : chooseSource(sourcesOf(video), conditions());
 }
 
 /** Waits until the current video can spare the link for a moment, or for `timeoutS` at most. */

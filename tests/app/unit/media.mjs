@@ -155,7 +155,14 @@ Object.assign(URL, {
   revokeObjectURL() {},
 });
 Object.assign(document, { createElement: () => new Video(), getElementById: () => ({ replaceChildren() {} }) });
+navigator.mediaSession = {
+  handlers: {},
+  setActionHandler(action, handler) {
+    this.handlers[action] = handler;
+  },
+};
 Object.assign(globalThis, {
+  MediaMetadata: Object,
   MediaSource,
   HTMLMediaElement: { HAVE_NOTHING: 0, HAVE_CURRENT_DATA: 2, HAVE_FUTURE_DATA: 3, NETWORK_IDLE: 1, NETWORK_LOADING: 2 },
   matchMedia: () => ({ matches: false }),

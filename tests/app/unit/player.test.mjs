@@ -3,9 +3,9 @@ import { strict as assert } from "node:assert";
 import { test } from "node:test";
 
 import { elapse, load } from "./browser.mjs";
-import { serveVideo } from "./media.mjs";
+import { Video, serveVideo } from "./media.mjs";
 
-const app = await load("feed/players");
+const app = await load("feed/players", "feed/session", "feed/captions");
 const [SLOW, FAST] = [75_000, 2_500_000];
 const player = app.playerAt(0);
 const { element } = player;
@@ -26,6 +26,10 @@ async function heights(seconds) {
   element.shown.clear();
   await elapse(1_000 * seconds);
   return [...element.shown];
+}
+
+function setHidden(hidden) {
+  Object.assign(document, { hidden }).dispatchEvent(new Event("visibilitychange"));
 }
 
 test("the small start of a video is replaced before it loops, and only once", async () => {
@@ -113,4 +117,88 @@ test("a short sound track is not taken for an eviction", async () => {
   element.buffer.soundEnd = 6;
   assert.deepEqual(await heights(16), [720]);
   assert.equal(new Set(requests.map((it) => it.headers.Range)).size, requests.length);
+});
+
+test("a hidden page loads only while the system's controls play it", async () => {
+  const { requests } = start(20, FAST, "best");
+  await elapse(500);
+  setHidden(true);
+  requests.length = 0;
+  assert.deepEqual([await heights(2), requests], [[], []]);
+  element.play();
+  assert.deepEqual(await heights(12), [720]);
+  element.pause();
+  setHidden(false);
+  assert.ok(element.paused);
+});
+
+test("a media key does not start a video that has left the screen", async () => {
+  start(8, FAST);
+  await elapse(500);
+  app.pauseAll();
+  element.play();
+  assert.deepEqual(await heights(1), []);
+});
+
+test("the system's controls pause, and seek in whole steps within the video", () => {
+  start(8, FAST);
+  const { handlers } = navigator.mediaSession;
+  const stop = app.acceptControls(player, { previous: null, next: null });
+  handlers.pause();
+  assert.ok(element.paused);
+  for (const [action, details, position] of [
+    ["seekto", { seekTime: 6 }, 6],
+    ["seekbackward", {}, 5],
+    ["seekforward", { seekOffset: 10 }, 7.95],
+    ["seekbackward", { seekOffset: 10 }, 0],
+  ]) {
+    handlers[action](details);
+    assert.equal(element.currentTime, position);
+  }
+  stop();
+  assert.deepEqual(Object.values(handlers).filter(Boolean), []);
+});
+
+test("the lock screen names the video while it is shown, without a sensitive cover", () => {
+  for (const [labels, artwork] of [
+    [[], [{ src: "cover" }]],
+    [["sensitive"], []],
+  ]) {
+    const video = { title: "Boats", author: { id: "1", display_name: "Lin" }, cover_url: "cover", labels };
+    const stop = app.showMetadata(video, element);
+    assert.deepEqual(navigator.mediaSession.metadata, { title: "Boats", artist: "Lin", artwork });
+    stop();
+    assert.equal(navigator.mediaSession.metadata, null);
+  }
+});
+
+test("every short cue appears, at any speed", async () => {
+  const cues = Array.from({ length: 25 }, (_, at) => ({ start: 0.16 * at, end: 0.16 * at + 0.08, text: `${at}` }));
+  for (const playbackRate of [1, 2]) {
+    const [video, shown] = [Object.assign(new Video(), { playbackRate }), new Set()];
+    const stop = app.followCues(cues, video, (text) => text && shown.add(text));
+    video.play();
+    await elapse(4_000);
+    video.pause();
+    stop();
+    assert.deepEqual(
+      [...shown],
+      cues.map((it) => it.text),
+    );
+  }
+});
+
+test("without a stream, HLS plays unless it fails or the viewer has chosen a quality", (context) => {
+  context.mock.method(MediaSource, "isTypeSupported", () => false);
+  const source = () => [element.src, element.crossOrigin];
+  start(8, FAST);
+  assert.deepEqual(source(), ["http://a/hls", "anonymous"]);
+  element.currentTime = 3;
+  element.emit("error");
+  assert.deepEqual([...source(), element.currentTime, element.paused], ["http://a/240", null, 3, false]);
+  start(8, FAST, "best");
+  assert.deepEqual(source(), ["http://a/720", null]);
+  context.mock.method(element, "canPlayType", () => "");
+  start(8, FAST);
+  assert.deepEqual(source(), ["http://a/240", null]);
 });
