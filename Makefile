@@ -90,14 +90,15 @@ bench-scale: release-rocksdb ## measures many nodes against 0.9.0, long lists an
 		$(if $(ONLY),--only $(ONLY)) $(if $(filter command line,$(origin NODES)),--nodes $(NODES))
 
 # These two measure ffmpeg and a browser, so the development build is enough.
-MEDIA_BENCH = $(ENV); before=$$(tests/scripts/old-yin.sh 5368dd1); YIN_APP_TOOLS=$$(tests/scripts/app-tools.sh) \
-	exec node tests/bench/media/$(1).mjs --yin "$(or $(BINARY),$$CARGO_TARGET_DIR/debug/yin)" --before "$$before" \
+# Arguments: the script, the commit to compare with (default: the previous release), and a command to run it in.
+MEDIA_BENCH = $(ENV); before=$$(tests/scripts/old-yin.sh $(2)); YIN_APP_TOOLS=$$(tests/scripts/app-tools.sh) \
+	exec $(3) node tests/bench/media/$(1).mjs --yin "$(or $(BINARY),$$CARGO_TARGET_DIR/debug/yin)" --before "$$before" \
 	--dir $(DATA)/bench $(if $(ONLY),--only $(ONLY))
 bench-transcode: $(if $(BINARY),,test-deps build) ## compares CPU time and bytes of renditions with 0.9.0 (CLIPS="FILE ...", ONLY=cpu|bytes, BINARY=)
-	@$(call MEDIA_BENCH,transcode) --vmaf "$$(tests/scripts/vmaf-ffmpeg.sh)" $(CLIPS)
+	@$(call MEDIA_BENCH,transcode,5368dd1) --vmaf "$$(tests/scripts/vmaf-ffmpeg.sh)" $(CLIPS)
 
-bench-playback: $(if $(BINARY),,test-deps build) ## compares playback on slow links with 0.9.0 (TRACES="FILE:RTT_MS ...", ONLY=0.8,2,10,first,memory, SEED=, KEEP=1, BINARY=)
-	@$(call MEDIA_BENCH,playback) --browser "$$(tests/scripts/chromium.sh)" $(if $(SEED),--seed $(SEED)) $(if $(KEEP),--keep) $(TRACES)
+bench-playback: $(if $(BINARY),,test-deps build) ## compares playback on slow and lossy links with 0.10.0; needs root (TRACES="FILE:RTT_MS ...", ONLY=transfer,0.8,2,10,lossy,first,memory, VISITS=, SEED=, KEEP=1, BINARY=)
+	@$(call MEDIA_BENCH,playback,,unshare --net) --browser "$$(tests/scripts/chromium.sh)" $(if $(SEED),--seed $(SEED)) $(if $(VISITS),--visits $(VISITS)) $(if $(KEEP),--keep) $(TRACES)
 
 bench-backlog: $(if $(BINARY),,test-deps build) ## measures how much a backlog of media jobs delays a short upload (ROUNDS=, BINARY=)
 	@$(ENV); YIN_APP_TOOLS=$$(tests/scripts/app-tools.sh) exec node tests/bench/media/backlog.mjs \

@@ -1,57 +1,63 @@
-// `make bench-playback`: a scripted guest watches and swipes in Chromium, over HTTP/2 on shaped links.
+// `make bench-playback`: a scripted guest watches and swipes in Chromium, over HTTP/2 on the links of link.mjs.
 //
 // A visit opens a share link with an empty cache, and swipes ten times. *Start* and *swipe* are the seconds until the
-// picture moves. *Data* is the bytes on the link, including the app, divided by the bytes watched.
+// picture moves. *Total wait* is their sum plus the stalls, per visit.
+// *Data* is the bytes on the link, including the app, divided by the bytes watched.
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { parseArgs } from "node:util";
 
-import { printHeader, printRow, startSite } from "./site.mjs";
-import { shape } from "../../app/link.mjs";
+import { shape } from "./link.mjs";
+import { measureMemory } from "./memory.mjs";
+import { printHeader, printRow, quantile, startSite } from "./site.mjs";
+import { measureTransfers } from "./transfer.mjs";
 import { PHONE, openBrowser } from "../../app/people.mjs";
 
 const text = (value) => ({ type: "string", default: value });
 const { values: args, positionals: traces } = parseArgs({
   allowPositionals: true,
-  options: { yin: text(), before: text(), browser: text(), dir: text(), only: text(""), visits: text("3"), seed: text("1"), keep: { type: "boolean" } },
+  options: { yin: text(), before: text(), browser: text(), dir: text(), only: text(""), visits: text("10"), seed: text("1"), keep: { type: "boolean" } },
 });
 const dir = resolve(args.dir, "playback");
 /** The seconds for which each video is watched. A third of real viewers leave within three. */
 const WATCHED = [6, 1.5, 3, 15, 2, 1.2, 10, 4.5, 2, 15, 3];
-/** Name, round trip in milliseconds, and Mbit/s for each 100 ms. A trace is given as FILE:ROUND_TRIP. */
-const LINKS = [["0.8", 150, [0.8]], ["2", 100, [2]], ["10", 40, [10]], ...traces.map((it) => {
+/** Name, round trip in milliseconds, Mbit/s for each 100 ms, and loss. A trace is given as FILE:ROUND_TRIP. */
+const LINKS = [["0.8", 150, [0.8]], ["2", 100, [2]], ["10", 40, [10]], ["lossy", 100, [5], 0.02], ...traces.map((it) => {
   const [file, roundTrip] = it.split(":");
   return [basename(file, ".txt"), Number(roundTrip), readFileSync(file, "utf8").trim().split("\n").map(Number)];
 })];
 const isChosen = (name) => !args.only || args.only.split(",").includes(name);
 const sum = (numbers) => numbers.reduce((all, it) => all + it, 0);
-const quantile = (numbers, part) => [...numbers].sort((a, b) => a - b)[Math.ceil(part * numbers.length) - 1];
 
 if (!args.keep) rmSync(dir, { recursive: true, force: true });
 const builds = [["before", args.before], ["now", args.yin]].filter(([, yin]) => yin);
 const sites = await Promise.all(builds.map(prepare));
+if (isChosen("transfer")) await measureTransfers(sites);
 const browser = await openBrowser(args.browser, "--ignore-certificate-errors");
-printHeader("Link", "Build", "Start", "Swipe p50", "Swipe p90", "Stalled %", "Mean height", "Data");
-for (const link of LINKS.filter(([name]) => isChosen(name))) {
-  for (const site of sites) {
-    const visits = [];
-    while (visits.length < args.visits) visits.push(await visit(site, link, visits.length));
-    report(site, link[0], visits);
+const links = LINKS.filter(([name]) => isChosen(name));
+if (links.length > 0) printHeader("Link", "Build", "Start", "Swipe p50", "Swipe p90", "Stalled %", "Total wait", "Mean height", "Data");
+for (const link of links) {
+  const visits = sites.map(() => []);
+  // The builds take turns, so that other load on the machine affects both.
+  for (let number = 0; number < args.visits; number++) {
+    for (const [at, site] of sites.entries()) visits[at].push(await visit(site, link, number));
   }
+  for (const [at, site] of sites.entries()) report(site, link[0], visits[at]);
 }
 if (isChosen("first")) await measureFirstVisits();
-if (isChosen("memory")) await measureMemory(sites.at(-1));
 await browser.close();
+if (isChosen("memory")) await measureMemory(args.browser, `${dir}/profile`, `https://127.0.0.1:${sites.at(-1).port}/#/latest`, repeatFeed);
 console.log(`\nThe plots are in ${dir}.`);
+process.exit();
 
 /** Publishes 720p videos of 1.6 to 2.8 Mbit/s. Their noise is coarse, so that small renditions reach their limits too. */
 async function prepare([name, yin]) {
-  const site = await startSite(resolve(yin), `${dir}/${name}`);
-  for (let number = 0; site.isNew && number < (args.only === "first" ? 3 : WATCHED.length + 1); number++) {
-    const [file, kbps] = [`${dir}/${number % 3}.mp4`, 1_600 + 600 * (number % 3)];
+  const site = await startSite(resolve(yin), `${dir}/${name}`, "0.0.0.0");
+  for (let number = 0; site.isNew && number < 3; number++) {
+    const [file, kbps] = [`${dir}/${number}.mp4`, 1_600 + 600 * number];
     const recipe = `-v error -f lavfi -i testsrc2=180x320:r=30,noise=alls=18:allf=t,scale=720:1280 -f lavfi -i anoisesrc=seed=1
-      -t ${16 + 2 * (number % 3)} -ac 2 -aac_coder fast -preset superfast -b:v ${kbps}k -maxrate ${kbps}k -bufsize ${kbps}k -g 60`;
+      -t ${16 + 2 * number} -ac 2 -aac_coder fast -preset superfast -b:v ${kbps}k -maxrate ${kbps}k -bufsize ${kbps}k -g 60`;
     if (!existsSync(file)) execFileSync("ffmpeg", [...recipe.split(/\s+/), file]);
     await site.author.publish(`Video ${number}`, file);
   }
@@ -59,7 +65,18 @@ async function prepare([name, yin]) {
   return { ...site, name, videos: (await site.author.call("GET", "feeds/latest")).items };
 }
 
-async function visit(site, [, roundTrip, rates], number) {
+/** Runs in the page: repeats the feed's videos under new ids, which saves transcoding. The app caches no fragments. */
+function repeatFeed() {
+  const original = fetch;
+  globalThis.fetch = async (url, options) => {
+    const response = await original(url, options);
+    if (!`${url}`.includes("v1/feeds/")) return response;
+    const items = (await response.json()).items.sort((one, other) => other.id - one.id);
+    return Response.json({ items: ["", "001", "002", "003"].flatMap((suffix) => items.map((it) => ({ ...it, id: it.id + suffix }))) });
+  };
+}
+
+async function visit(site, [, roundTrip, rates, loss], number) {
   let state = Number(args.seed) * 7_919 + number * 104_729;
   const random = () => (state = (state * 48_271) % 2_147_483_647);
   const watched = [WATCHED[0], ...WATCHED.slice(1).map((it) => [random(), it]).sort((a, b) => a[0] - b[0]).map(([, it]) => it)];
@@ -67,11 +84,12 @@ async function visit(site, [, roundTrip, rates], number) {
   const page = await context.newPage();
   page.on("pageerror", (error) => { throw error; });
   await page.addInitScript(viewer, watched);
-  const link = await shape(site.port, roundTrip, (seconds) => rates[Math.floor(10 * (seconds + 40 * number)) % rates.length]);
-  await page.goto(`https://127.0.0.1:${link.port}/v/${site.videos[0].id}`, { waitUntil: "commit" });
-  const result = { ...(await page.evaluate(() => globalThis.viewed)), bytes: link.bytes };
+  await page.addInitScript(repeatFeed);
+  // Each visit begins 40 s later in a trace.
+  const link = await shape(site.port, { roundTrip, loss, rates: rates.map((_, at) => rates[(at + 400 * number) % rates.length]) });
+  await page.goto(`${link.url}/v/${site.videos[0].id}`, { waitUntil: "commit" });
+  const result = { ...(await page.evaluate(() => globalThis.viewed)), bytes: await link.end() };
   await context.close();
-  link.close();
   return result;
 }
 
@@ -110,10 +128,14 @@ function viewer(watched) {
 function report({ name, videos }, link, visits) {
   const [samples, swipes] = [visits.flatMap((it) => it.samples), visits.flatMap((it) => it.waits.slice(1))];
   const integral = (of) => sum(samples.map((it) => it.step * of(it)));
-  const rate = ({ place, height }) => (1_000 * videos[place].sources.findLast((it) => it.width === height).bytes) / videos[place].duration_ms;
+  const rate = ({ place, height }) => {
+    const { sources, duration_ms } = videos[place % videos.length];
+    return (1_000 * sources.findLast((it) => it.width === height).bytes) / duration_ms;
+  };
   const [played, stalled] = [integral(() => 1), sum(visits.map((it) => it.stalled))];
   printRow(link, name, quantile(visits.map((it) => it.waits[0]), 0.5), quantile(swipes, 0.5), quantile(swipes, 0.9),
-    (100 * stalled) / (played + stalled), integral((it) => it.height) / played, sum(visits.map((it) => it.bytes)) / integral(rate));
+    (100 * stalled) / (played + stalled), (stalled + sum(visits.flatMap((it) => it.waits))) / visits.length,
+    integral((it) => it.height) / played, sum(visits.map((it) => it.bytes)) / integral(rate));
   writeFileSync(`${dir}/${link}-${name}.svg`, plot(visits));
 }
 
@@ -143,8 +165,8 @@ async function measureFirstVisits() {
       await page.addInitScript(() => new MutationObserver(() => {
         if (document.querySelector(".actions")) globalThis.controlsMs ??= performance.now();
       }).observe(document, { childList: true, subtree: true }));
-      const link = await shape(site.port, 150, () => 0.8);
-      await page.goto(`https://127.0.0.1:${link.port}/`, { waitUntil: "commit" });
+      const link = await shape(site.port, { roundTrip: 150, rates: [0.8] });
+      await page.goto(`${link.url}/`, { waitUntil: "commit" });
       const { waits, stalled } = await page.evaluate(() => globalThis.viewed);
       await page.keyboard.press("c");
       await page.locator(".panel textarea").waitFor();
@@ -154,30 +176,6 @@ async function measureFirstVisits() {
       const size = (isLater) => sum(code.filter((it) => it.startTime > controls === isLater).map((it) => it.encodedBodySize)) / 1_000;
       printRow(site.name, waits[0], stalled, controls / 1_000, size(false), size(true));
       await page.close();
-      link.close();
     }
-  }
-}
-
-/** Swipes down and up through the feed, so that nearly every swipe opens a new stream. */
-async function measureMemory({ port, videos }) {
-  const page = await (await browser.newContext(PHONE)).newPage();
-  const [devtools, system] = [await page.context().newCDPSession(page), await browser.newBrowserCDPSession()];
-  await page.goto(`https://127.0.0.1:${port}/#/latest`);
-  printHeader("Swipes", "Heap MB", "DOM nodes", "Listeners", "Renderers' anonymous MB");
-  for (let swipe = 0; swipe <= 200; swipe++) {
-    const place = Math.abs(((swipe + 5) % 10) - 5) + 1;
-    await page.waitForFunction((place) => {
-      const article = document.querySelector(`article[aria-posinset="${place}"]`);
-      article?.scrollIntoView({ behavior: "instant" });
-      const video = article?.querySelector("video");
-      return video?.currentTime > 0.1 && !video.paused;
-    }, Math.min(place, videos.length));
-    if (swipe === 0 || swipe % 50) continue;
-    await devtools.send("HeapProfiler.collectGarbage");
-    const { nodes, jsEventListeners } = await devtools.send("Memory.getDOMCounters");
-    const renderers = (await system.send("SystemInfo.getProcessInfo")).processInfo.filter((it) => it.type === "renderer");
-    const resident = renderers.map(({ id }) => readFileSync(`/proc/${id}/status`, "utf8").match(/RssAnon:\s*(\d+)/)[1] / 1_000);
-    printRow(`${swipe}`, (await devtools.send("Runtime.getHeapUsage")).usedSize / 1e6, `${nodes}`, `${jsEventListeners}`, sum(resident));
   }
 }

@@ -10,8 +10,8 @@ const ENV = { PATH: process.env.PATH, YIN_S3_ACCESS_KEY: "bench", YIN_S3_SECRET_
 const freePort = () => Number(execFileSync(new URL("../../scripts/free-port.py", import.meta.url).pathname));
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
-/** Starts the program `yin` with its data in `dir`. The processes end with this one. */
-export async function startSite(yin, dir) {
+/** Starts the program `yin` with its data in `dir`, listening on `address`. The processes end with this one. */
+export async function startSite(yin, dir, address = "127.0.0.1") {
   const [port, s3, isNew] = [freePort(), `127.0.0.1:${freePort()}`, !existsSync(`${dir}/node`)];
   mkdirSync(dir, { recursive: true });
   const run = (program, line) => execFileSync(program, line.split(" "), { cwd: dir, env: ENV, stdio: "pipe" });
@@ -31,7 +31,7 @@ export async function startSite(yin, dir) {
   };
   start(`dev s3 --listen ${s3} --dir s3`);
   await until(() => fetch(`http://${s3}`).catch(() => null), Boolean);
-  const pid = start(`serve --config yin.toml --data node --http-listen 127.0.0.1:${port} --s3-endpoint http://${s3} --s3-path-style`);
+  const pid = start(`serve --config yin.toml --data node --http-listen ${address}:${port} --s3-endpoint http://${s3} --s3-path-style`);
   const url = `http://127.0.0.1:${port}`;
   await until(() => call(url, null, "GET", "site").catch(() => null), (site) => site?.features.includes("transcoding"));
   const isIdle = () => JSON.parse(admin("jobs --backlog --output json")).queues.every((it) => it.waiting + it.running === 0);
@@ -48,6 +48,8 @@ export async function poll(get, intervalMs) {
   }
   throw new Error(`timed out waiting for ${get}`);
 }
+
+export const quantile = (numbers, part) => [...numbers].sort((a, b) => a - b)[Math.ceil(part * numbers.length) - 1];
 
 export function printRow(...cells) {
   console.log(`| ${cells.map((it) => (typeof it === "number" ? it.toFixed(it < 100 ? 2 : 0) : it)).join(" | ")} |`);
