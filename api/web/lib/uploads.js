@@ -1,6 +1,7 @@
 // The current upload. It begins when a file is chosen, continues while other pages are open, and resumes after a
 // reload when the same file is chosen again.
 import { account } from "./account.js";
+import { keepAwake } from "./awake.js";
 import { announce, onChanges } from "./changes.js";
 import { cacheVideo } from "./records.js";
 import { site } from "./site.js";
@@ -205,14 +206,4 @@ addEventListener("beforeunload", (event) => {
   if (["sending", "checking"].includes(upload.value.step)) event.preventDefault();
 });
 
-// A phone suspends the page when its screen turns off. The browser releases the lock when the page is hidden.
-let wakeLock = null;
-function keepAwake() {
-  const isNeeded = isBusy() && !document.hidden;
-  if (isNeeded === Boolean(wakeLock)) return;
-  wakeLock?.then((lock) => lock?.release());
-  // Without the lock, the upload continues when the screen is on again.
-  wakeLock = isNeeded ? Promise.resolve(navigator.wakeLock?.request("screen")).catch(() => null) : null;
-}
-upload.subscribe(keepAwake);
-document.addEventListener("visibilitychange", keepAwake);
+keepAwake(upload, isBusy);
