@@ -109,6 +109,32 @@ declare global {
     [name: string]: any;
   };
 
+  /** A result of import/read.js. It has the path of a `file`, or a `url`. Other fields are named as in the API. */
+  type FoundVideo = {
+    file?: string;
+    url?: string;
+    /** Stays equal in a later export. */
+    key: string;
+    title: string;
+    description: string;
+    /** RFC 3339. */
+    time?: string;
+    audience: "public" | "unlisted" | "private" | "unknown";
+    /** Paths, by language. */
+    captions: Record<string, string>;
+    sensitive: boolean;
+    comments_enabled: boolean;
+    ai_generated?: boolean;
+    language?: string;
+    automatic_captions?: boolean;
+    trim_start_ms?: number;
+    trim_end_ms?: number;
+    /** It is `private` only because the followers at this site are other people. */
+    was_for_followers?: boolean;
+    /** The file may have parts that the author had trimmed away. */
+    may_be_uncut?: boolean;
+  };
+
   interface Navigator {
     connection?: EventTarget & { saveData: boolean; type?: string };
   }
