@@ -32,6 +32,8 @@ const ENTRANCES = ["oidc", "reset-password", "verify-email"];
 /** The component and the title of each page, by the first part of its route. */
 const PAGES = new Map([
   ["upload", ["pages/upload#Upload", "upload"]],
+  ["import", ["import/page#Import", "import"]],
+  ["videos", ["pages/own_videos#OwnVideos", "own"]],
   ["captions", ["pages/edit_captions#EditCaptions", "captions"]],
   ["statistics", ["pages/statistics#Statistics", "statistics"]],
   ["messages", ["pages/messages#Messages", "inbox"]],

@@ -13,7 +13,7 @@ import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
-import { AUDIENCES, STATUSES, isOwn, isVeiled, isWithheld, reloadVideo, viewsOf } from "../lib/video.js";
+import { AUDIENCES, isOwn, isVeiled, isWithheld, reloadVideo, statusOf, viewsOf } from "../lib/video.js";
 import { conditions } from "../playback/scheduler.js";
 import { MediaSourceClass } from "../playback/stream.js";
 import { Cover } from "../ui/cover.js";
@@ -258,7 +258,7 @@ function Caption({ video, reason, reposter, children }) {
  */
 export function Badges({ video }) {
   const badges = [
-    STATUSES[video.status],
+    statusOf(video),
     video.audience !== "public" && AUDIENCES[video.audience] && [AUDIENCES[video.audience], `badge.${video.audience}`],
     ...video.labels.map((label) => LABELS[label] && [LABELS[label], `badge.${label}`]),
   ].filter(Boolean);

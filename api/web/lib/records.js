@@ -32,6 +32,8 @@ const PLAIN_VIDEO = {
   hls_url: null,
   bookmarked: false,
   reposted: false,
+  publish_at: null,
+  publish_audience: null,
 };
 
 /** For each record, the logical time of each field. A response to an earlier request does not replace the field. */

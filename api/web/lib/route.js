@@ -20,6 +20,8 @@
 //   #/admin                health and a checklist; also /settings, /settings/site.name, /history
 //   #/about                /about leads here; also /terms and /privacy
 //   #/upload               also /record
+//   #/import               videos from other sites
+//   #/videos               one's own videos, to change many at once
 //   #/me
 import { onChanges } from "./changes.js";
 import { Store, readStored } from "./store.js";

@@ -74,6 +74,7 @@ function causeOf(failure) {
   if (failure.text) return t(failure.text);
   if (failure.field === "scopes") return t("chooseScope");
   if (failure.isUpgrading) return t("upgrading");
+  if (failure.field === "publish_at" && failure.status === 400) return t("schedule.passed");
   if (failure.field === "email") return t("wrongEmail");
   if (failure.field === "muted_words") return t("mutedWords.wrong");
   const id = failure.code === FILE_BARRED && failure.message.match(/video (\d+)$/)?.[1];

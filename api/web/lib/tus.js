@@ -20,8 +20,9 @@ export const UPLOAD_NOT_FOUND = 3093;
 /**
  * Sends what the upload `id` lacks of `file`, and returns its id. Creates an upload if there is none, or it has expired.
  * `report` gets changes of `id`, `sent` (bytes) and `isWaiting`. Throws only rejections, and when `signal` aborts.
+ * `creation` has further headers for a new upload.
  */
-export async function transfer(file, id, { signal, report }) {
+export async function transfer(file, id, { signal, report, creation = {} }) {
   const sendRequest = (send) => persistently(send, { signal, report });
   const onSilence = () => report({ isWaiting: true });
   /** Unknown after a failure. */
@@ -44,7 +45,7 @@ export async function transfer(file, id, { signal, report }) {
   };
   for (let isNew = false; offset !== file.size; ) {
     if (!id) {
-      const headers = { ...TUS, "Upload-Length": file.size, "Idempotency-Key": newKey() };
+      const headers = { ...TUS, ...creation, "Upload-Length": file.size, "Idempotency-Key": newKey() };
       const created = await sendRequest((tus) => tus("POST", "v1/uploads", headers, null, { onSilence }));
       [id, offset, isNew] = [created.getResponseHeader("Location").split("/").pop(), 0, true];
       report({ id });

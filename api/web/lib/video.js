@@ -12,6 +12,11 @@ export const STATUSES = {
   taken_down: ["ban", "takenDown"],
 };
 
+/** Returns the icon and text for the reason why other users cannot see a video yet, if there is one. */
+export function statusOf(video) {
+  return STATUSES[video.status] ?? (video.publish_at ? ["clock", "own.scheduled"] : undefined);
+}
+
 export function isOwn(video) {
   return video.author.id === account.value?.id;
 }

@@ -1,29 +1,40 @@
-// The fields for a video's audience, comments and labels, at upload and later.
+// The fields for a video's audience, schedule, comments and labels, at upload and later.
 import { me } from "../lib/me.js";
+import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { AUDIENCES } from "../lib/video.js";
-import { Select, Switch } from "../ui/form.js";
+import { Field, Select, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 
+const DAY_MS = 86_400_000;
+
 /** Returns a video's settings with the field names of the requests that set them. */
-export function accessOf({ audience, comments_enabled = true, labels = [] }) {
+export function accessOf({
+  audience,
+  publish_at = undefined,
+  publish_audience = undefined,
+  comments_enabled = true,
+  labels = [],
+}) {
   const [sensitive, ai_generated] = [labels.includes("sensitive"), labels.includes("ai_generated")];
-  return { audience, comments_enabled, sensitive, ai_generated };
+  return { audience: publish_audience ?? audience, publish_at, comments_enabled, sensitive, ai_generated };
 }
 
 /**
  * `onChange` gets an object with the changed field. `savedLabels` are locked, because only a moderator can remove a
- * label. Renders nothing until all nodes support these fields.
+ * label. With `canSchedule`, `publish_at` becomes a time or `undefined`.
  */
-export function AccessFields({ access, savedLabels = [], onChange, disabled }) {
+export function AccessFields({ access, savedLabels = [], canSchedule, onChange, disabled }) {
+  const hasSchedule = useFeature("scheduling") && canSchedule && (access.audience !== "private" || access.publish_at);
   const toggle = (name) => html`
     <${Switch} label=${t(`access.${name}`)} isOn=${access[name]} disabled=${disabled || savedLabels.includes(name)}
       onChange=${(isOn) => onChange({ [name]: isOn })} />
   `;
   return html`
     <${AudienceSelect} label=${t("whoCanWatch")} value=${access.audience} disabled=${disabled}
-      onChange=${(audience) => onChange({ audience })} />
+      onChange=${(audience) => onChange({ audience, ...(audience === "private" && { publish_at: undefined }) })} />
+    ${hasSchedule && html`<${Schedule} time=${access.publish_at} disabled=${disabled} onChange=${(publish_at) => onChange({ publish_at })} />`}
     <div class="switches">
       ${["comments_enabled", "sensitive", "ai_generated"].map(toggle)}
       ${(access.sensitive || access.ai_generated) && html`<small>${t("labelsStay")}</small>`}
@@ -36,4 +47,29 @@ export function AudienceSelect(select) {
   const options = Object.keys(AUDIENCES).map((audience) => [audience, t(`audience.${audience}`)]);
   const hint = t(isLimited ? "publicButPrivate" : `audienceHint.${select.value}`);
   return html`<${Select} options=${options} hint=${hint} ...${select} />`;
+}
+
+function Schedule({ time, onChange, disabled }) {
+  const tomorrow = new Date(new Date().setMinutes(0, 0, 0) + DAY_MS).toISOString();
+  // An incomplete value keeps the form from being submitted.
+  const onInput = ({ target }) => Date.parse(target.value) && onChange(new Date(target.value).toISOString());
+  return html`
+    <div class="switches">
+      <${Switch} label=${t("schedule.later")} isOn=${Boolean(time)} disabled=${disabled}
+        onChange=${(isOn) => onChange(isOn ? tomorrow : undefined)} />
+    </div>
+    ${
+      time &&
+      html`
+      <${Field} label=${t("schedule.time")} hint=${t("schedule.hint")} name="publish_at" type="datetime-local" required
+        min=${localTime(Date.now())} max="9999-01-01T00:00" defaultValue=${localTime(time)} disabled=${disabled} onInput=${onInput} />
+    `
+    }
+  `;
+}
+
+/** Returns the value of a `datetime-local` input. */
+function localTime(time) {
+  const date = new Date(time);
+  return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
 }

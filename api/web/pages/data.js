@@ -16,7 +16,7 @@ import { ListEnd, useResource } from "../ui/lists.js";
 import { confirmFirst } from "../ui/menu.js";
 import { showNotice } from "../ui/notice.js";
 
-const QUOTAS = ["stored_bytes", "uploads_per_day", "comments_per_day", "conversations_per_day"];
+const QUOTAS = ["stored_bytes", "uploads_per_day", "imports_per_day", "comments_per_day", "conversations_per_day"];
 
 export function Usage() {
   const usage = useResource("me/usage");

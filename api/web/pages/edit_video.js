@@ -19,9 +19,17 @@ import { showNotice } from "../ui/notice.js";
 export function EditVideo({ video }) {
   const [changes, setChanges] = useState(/** @type {Props} */ ({}));
   useProcessing(video);
+  const access = { ...accessOf(video), ...changes };
+  // Ending a schedule must not publish the video by accident.
+  const changeAccess = (field) => {
+    const isEnded = video.publish_at && "publish_at" in field && !field.publish_at;
+    setChanges({ ...changes, ...field, ...(isEnded && { audience: "private" }) });
+  };
   const save = async (fields) => {
     const title = fields.title.replace(/\n/g, " ").trim();
-    const body = { ...(title !== video.title && { title }), ...changes };
+    // Without the time, a new audience would apply at once.
+    const schedule = changes.audience && access.publish_at && { publish_at: access.publish_at };
+    const body = { ...(title !== video.title && { title }), ...changes, ...schedule };
     if (Object.keys(body).length === 0) return closeModal();
     const saved = await asUser(() => call("PATCH", `videos/${video.id}`, { body, key: newKey() }));
     if (!saved) return;
@@ -39,8 +47,8 @@ export function EditVideo({ video }) {
         <${Field} label=${t("title")} name="title" rows="2" maxlength=${TITLE_MAX} required
           defaultValue=${video.title} />
         <${DetailFields} values=${{ ...video, ...changes }} onChange=${(field) => setChanges({ ...changes, ...field })} />
-        <${AccessFields} access=${{ ...accessOf(video), ...changes }} savedLabels=${video.labels}
-          onChange=${(field) => setChanges({ ...changes, ...field })} />
+        <${AccessFields} access=${access} savedLabels=${video.labels} canSchedule=${video.audience === "private"}
+          onChange=${changeAccess} />
       <//>
       <div class="stack processing"><${Processing} video=${video} /><${CoverChooser} video=${video} /></div>
     <//>

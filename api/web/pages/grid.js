@@ -9,7 +9,7 @@ import { goBack, rename } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { short, t } from "../lib/texts.js";
 import { clock } from "../lib/times.js";
-import { AUDIENCES, STATUSES, isVeiled, viewsOf } from "../lib/video.js";
+import { AUDIENCES, isVeiled, statusOf, viewsOf } from "../lib/video.js";
 import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
@@ -30,7 +30,7 @@ export function Grid({ list, to, hasTitles, children }) {
 
 /** @param {Props} props */
 function Tile({ video, to, hasTitle }) {
-  const [icon, text] = STATUSES[video.status] ?? (isVeiled(video) ? ["eyeOff", "badge.sensitive"] : []);
+  const [icon, text] = statusOf(video) ?? (isVeiled(video) ? ["eyeOff", "badge.sensitive"] : []);
   const audience = video.audience !== "public" && AUDIENCES[video.audience];
   return html`
     <li>

@@ -148,6 +148,7 @@ function Head({ user, isOwn }) {
             ? html`
             <a class="button" href="#/settings/profile">${t("editProfile")}</a>
             <a class="button" href="#/settings">${t("settings")}</a>
+            <a class="round" href="#/videos" aria-label=${t("own")} title=${t("own")}><${Icon} name="list" /></a>
           `
             : relation
         }

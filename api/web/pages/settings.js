@@ -70,6 +70,7 @@ function AccountPage({ id }) {
 
 function Overview({ own }) {
   const node = useStore(currentNode);
+  const canImport = useFeature("import");
   const { unseen } = useStore(notices);
   return html`
     <div class="page narrow settings">
@@ -94,6 +95,8 @@ function Overview({ own }) {
         own &&
         html`
         <ul class="sheet menu">
+          <${LinkRow} to="videos" icon="film" text=${t("own")} />
+          ${canImport && html`<${LinkRow} to="import" icon="archive" text=${t("import")} />`}
           <${Entry} to="storage" icon="disk" />
           <${Entry} to="tokens" icon="link" />
           <${Entry} to="export" icon="download" />

@@ -11,9 +11,10 @@ import { account } from "../lib/account.js";
 import { onChanges } from "../lib/changes.js";
 import { useMe } from "../lib/me.js";
 import { isRecorded } from "../lib/recording.js";
-import { site } from "../lib/site.js";
+import { site, useFeature } from "../lib/site.js";
 import { persistentStore, useStore } from "../lib/store.js";
 import { explain, sizeOf, t } from "../lib/texts.js";
+import { moment } from "../lib/times.js";
 import { NOT_A_VIDEO, cancel, choose, discard, edit, publish, resetUpload, upload } from "../lib/uploads.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
@@ -36,11 +37,15 @@ onChanges(["left"], () => {
 export function Upload({ id }) {
   const own = useStore(account);
   const current = useStore(upload);
+  const canImport = useFeature("import") && !current.file;
   if (!own) return html`<${Invitation} icon="plus" text=${t("logInToUpload")} />`;
   if (id === "record" && !current.file) return html`<${Recorder} />`;
   return html`
     <div class="page upload">
-      <h1>${t("upload")}</h1>
+      <header>
+        <h1>${t("upload")}</h1>
+        ${canImport && html`<a class="button small" href="#/import"><${Icon} name="archive" />${t("import")}</a>`}
+      </header>
       <${Suspension} />
       ${
         current.step === "done"
@@ -215,10 +220,10 @@ function Form({ file, title, access, step, failure }) {
       <${DetailFields} values=${{ ...habits.value, ...access }} disabled=${!isEditing}
         onChange=${(field) => edit({ access: { ...access, ...field } })} />
       <${AccessFields} access=${{ ...accessOf({ audience: audience ?? "public" }), ...access }} disabled=${!isEditing}
-        onChange=${(field) => edit({ access: { ...access, ...field } })} />
+        canSchedule onChange=${(field) => edit({ access: { ...access, ...field } })} />
       ${
         isEditing
-          ? html`<button class="button main" disabled=${!file || isRejected}>${t("publish")}</button>`
+          ? html`<button class="button main" disabled=${!file || isRejected}>${t(access.publish_at ? "schedule" : "publish")}</button>`
           : html`
           <div class="posting">
             <p role="status">${t(step === "checking" ? "upload.posting" : "upload.willPost")}</p>
@@ -241,12 +246,16 @@ function Done({ video }) {
     },
     [video],
   );
-  const [icon, title, hint] = OUTCOMES[video.status] ?? ["check", "published", `audienceHint.${video.audience}`];
+  const ready = video.publish_at
+    ? ["clock", "schedule.done"]
+    : ["check", "published", `audienceHint.${video.audience}`];
+  const [icon, title, hint] = OUTCOMES[video.status] ?? ready;
   return html`
     <div class="empty">
       <${Icon} name=${icon} />
       <h2 aria-live="polite">${t(title)}</h2>
       ${hint && hint !== "audienceHint.public" && html`<p>${t(hint)}</p>`}
+      ${video.publish_at && html`<p>${t("schedule.until", { time: moment(video.publish_at) })}</p>`}
       ${video.warning === "hidden_content" && html`<p class="warning" role="alert">${t("upload.hiddenContent")}</p>`}
       <${Processing} video=${video} />
       <div class="buttons">
