@@ -214,7 +214,7 @@ lint: packages ## checks formatting, and runs clippy with warnings as errors
 
 fmt: ## formats the Rust code and the web app
 	@cargo fmt --all
-	@"$$(tests/scripts/app-tools.sh)/node_modules/.bin/biome" format --write api/web tests/app
+	@"$$(tests/scripts/app-tools.sh)/node_modules/.bin/biome" format --write api/web tests/app deploy/*.mjs
 
 # Links to private items are allowed, since these pages are only for developers of yin.
 docs: packages ## builds the crates' documentation, with warnings as errors

@@ -38,6 +38,7 @@ jobs:
           docker cp "$(docker create yin):/usr/local/bin/yin" "$name/yin"
           cp LICENSE README.md CHANGELOG.md "$name"
           cp deploy/{server.sh,smoke-test.sh,yin.service,yin.sysusers,yin.toml} "$name/deploy"
+          cp --recursive --parents deploy/import-videos.mjs api/web/{import,locales/en.json,vendor/d3-dsv.*} "$name"
           tar --create --gzip --owner=0 --group=0 --file "$name.tar.gz" "$name"
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
