@@ -14,6 +14,7 @@ import { conversationsStory } from "./conversations.mjs";
 import { FAKE_CAMERAS, creatorsStory } from "./creators.mjs";
 import { discoveryStory } from "./discovery.mjs";
 import { homeStory } from "./home.mjs";
+import { importsStory } from "./imports.mjs";
 import { inboxStory } from "./inbox.mjs";
 import { liveStory } from "./live.mjs";
 import { meetingStory } from "./meeting.mjs";
@@ -35,6 +36,7 @@ const STORIES = {
   creators: [creatorsStory],
   discovery: [discoveryStory],
   home: [homeStory],
+  imports: [importsStory],
   inbox: [inboxStory],
   live: [liveStory],
   meeting: [meetingStory],

@@ -63,6 +63,32 @@ async fn slow_creators() {
     play("story.mjs", "creators", 1, "chromium").await;
 }
 
+/// Only in Chromium, which reports the bodies of requests.
+#[tokio::test]
+async fn slow_imports() {
+    play("story.mjs", "imports", 1, "chromium").await;
+}
+
+#[tokio::test]
+#[ignore = "long: imports 100 videos"]
+async fn an_import_survives_a_closed_tab_and_a_restart() {
+    play("long-imports.mjs", "hundred", 1, "chromium").await;
+}
+
+#[tokio::test]
+#[ignore = "long: uploads more than 4 GiB in each browser"]
+async fn a_large_archive_is_imported_in_constant_memory() {
+    for browser in ["chromium", "firefox"] {
+        play("long-imports.mjs", "large", 1, browser).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "long: transcodes at two sites"]
+async fn videos_move_to_another_site_unchanged() {
+    play("long-imports.mjs", "move", 1, "chromium").await;
+}
+
 #[tokio::test]
 async fn slow_uploads_survive_a_tunnel_and_a_dead_node() {
     play("uploads.mjs", "uploads", 3, "chromium").await;
