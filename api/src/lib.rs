@@ -42,7 +42,7 @@ pub use crate::server::certificate::acme::AcmeCertificate;
 pub use crate::server::certificate::{HttpsFiles, UnusableCertificate};
 pub use crate::server::https::Https;
 pub use crate::server::page::app_file;
-pub use crate::server::serve::{Bounds, serve, track_requests};
+pub use crate::server::serve::{Bounds, bbr_advice, serve, track_requests};
 pub use crate::server::starting::starting;
 pub use crate::server::tuner::Tuner;
 pub use crate::service::app::{Load, NodeParts};

@@ -3,8 +3,8 @@ use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody};
@@ -45,8 +45,9 @@ const VIDEO_GRACE: Duration = Duration::from_secs(3);
 /// Roughly how much of a response one connection buffers when its client does not read it. Also the longest head
 /// of a request.
 const BUFFER_BYTES: usize = 12 << 10;
-/// The same for the kernel's buffer, without the bytes that fit into the client's own buffer.
-const UNSENT_BYTES: u32 = 64 << 10;
+/// The same for the kernel's buffer, without the bytes that fit into the client's own buffer. After a swipe,
+/// the next response on an HTTP/2 connection waits behind these bytes.
+const UNSENT_BYTES: u32 = 16 << 10;
 /// New connections that may wait for this server. tokio allows 128; the kernel drops further ones, and their
 /// clients try again after a second. Linux allows at most `net.core.somaxconn`, by default this number.
 const BACKLOG: i32 = 4_096;
@@ -54,6 +55,9 @@ const BACKLOG: i32 = 4_096;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How often a silent connection gets a ping.
 const PING_EVERY: Duration = Duration::from_secs(20);
+
+/// Why the kernel refused BBR for a listener of this process.
+static BBR_REFUSAL: OnceLock<io::ErrorKind> = OnceLock::new();
 
 /// The connection limit and timeouts of the HTTP server.
 #[derive(Clone)]
@@ -130,6 +134,12 @@ pub async fn serve(
     bounds: Bounds,
 ) -> io::Result<()> {
     socket2::SockRef::from(&listener).listen(BACKLOG)?;
+    // Connections inherit it. CUBIC, the usual default, mistakes the packet loss of a radio link for congestion.
+    if let Err(error) = socket2::SockRef::from(&listener).set_tcp_congestion(b"bbr")
+        && BBR_REFUSAL.set(error.kind()).is_ok()
+    {
+        tracing::info!(%error, "the kernel refused TCP BBR; `yin status` shows the remedy");
+    }
     let server = Arc::new(http(bounds.idle_max));
     let https = bounds.https;
     let router = match &https {
@@ -180,6 +190,20 @@ pub async fn serve(
         );
     }
     Ok(())
+}
+
+/// Returns what an operator should do if the kernel has refused [`serve`] the congestion control BBR.
+#[must_use]
+pub fn bbr_advice() -> Option<String> {
+    let remedy = match BBR_REFUSAL.get()? {
+        io::ErrorKind::PermissionDenied => {
+            "add bbr to the sysctl net.ipv4.tcp_allowed_congestion_control"
+        }
+        _ => "run `sudo modprobe tcp_bbr && echo tcp_bbr | sudo tee /etc/modules-load.d/yin.conf`",
+    };
+    Some(format!(
+        "the kernel refused TCP BBR, so video is slow on links that lose packets: on the host, {remedy}, and restart this node"
+    ))
 }
 
 /// Marks the connections on which `router` is handling a request, so that [`serve`] evicts them

@@ -189,3 +189,20 @@ async fn a_response_that_precedes_the_end_of_its_request_closes_the_connection()
         }
     }
 }
+
+#[tokio::test]
+async fn the_listener_uses_bbr_or_the_operator_is_advised() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let socket = socket2::SockRef::from(&listener).try_clone().unwrap();
+    let is_available = socket.set_tcp_congestion(b"bbr").is_ok();
+    socket.set_tcp_congestion(b"reno").unwrap();
+    let bounds = api::Bounds::new(&options(), CONNECTIONS_MAX, TIMEOUT).unwrap();
+    api::serve(listener, axum::Router::new(), async {}, bounds)
+        .await
+        .unwrap();
+    assert_eq!(
+        socket.tcp_congestion().unwrap().starts_with(b"bbr"),
+        is_available
+    );
+    assert_eq!(api::bbr_advice().is_none(), is_available);
+}

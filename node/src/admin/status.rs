@@ -107,6 +107,7 @@ pub(crate) async fn show(
     };
     shape.suggestions = if_readable(community::suggestions(&admin.replica)).await;
     shape.suggestions.extend(blobs::suggestions(&admin));
+    shape.suggestions.extend(api::bbr_advice());
     shape.warnings = warnings_of_cluster(&shape, &members);
     shape.warnings.extend(backups.warnings);
     let of_erasure = if_readable(erasure::warnings(&admin.replica, &admin.settings)).await;
