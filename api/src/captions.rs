@@ -1,11 +1,15 @@
-//! Captions and languages: reads WebVTT and SRT files, writes WebVTT, and assembles cues from recognized speech.
+//! Captions and languages: reads caption files, writes WebVTT, and assembles cues from recognized speech.
 //!
 //! A cue keeps only its times and its plain text. Styles and positions are dropped, because the app must place captions
 //! clear of its own controls.
+mod markup;
 mod read;
 pub(crate) mod speech;
 
-use model::video::details::{Cue, Cues};
+use model::engine::view::View;
+use model::error::Fault;
+use model::id::VideoId;
+use model::video::details::{self, Cue, Cues};
 use model::video::media::Trim;
 
 pub(crate) use self::read::{embedded, parse};
@@ -43,6 +47,21 @@ pub(crate) fn language(text: &str) -> Result<String, ApiError> {
     tag.extend(script.map(|it| format!("-{}{}", it[..1].to_ascii_uppercase(), &it[1..])));
     tag.extend(region.map(|it| format!("-{}", it.to_ascii_uppercase())));
     Ok(tag)
+}
+
+/// Returns the tag of a stored track, and the WebVTT file for its viewers. That has no cues if the track is telemetry.
+/// The caller applies the visibility rule.
+pub(crate) fn published(
+    view: &impl View,
+    video: VideoId,
+    language: &str,
+) -> Result<Option<(u64, String)>, Fault> {
+    let mut cues = details::cues(view, video, language)?;
+    let tag = (!cues.0.is_empty()).then(|| cues.tag());
+    if index::telemetry::is_log(&cues.0) {
+        cues.0.clear();
+    }
+    Ok(tag.map(|tag| (tag, write(&cues))))
 }
 
 /// Returns a WebVTT file.
@@ -106,7 +125,7 @@ fn plain(text: &str) -> String {
     let clean = |line: &str| {
         line.replace('\t', " ")
             .replace(char::is_control, "")
-            .trim()
+            .trim_matches(|it: char| it.is_whitespace() || it == '\u{200b}')
             .to_owned()
     };
     let lines = text.split(['\n', '\r']).map(clean);

@@ -1,26 +1,37 @@
-//! Reads WebVTT and SRT files. The format follows from the content, never from a name or a media type.
+//! Reads WebVTT, SRT, SBV and ASS files. The format follows from the content, never from a name or a media type.
 //!
-//! `fasrt` parses the times of WebVTT and the markup of both formats. The blocks are found here: its parsers skip a
-//! malformed cue without saying where, and reject many SRT files that players accept.
-use fasrt::vtt::cue::{CueParser, CueToken};
-use fasrt::{srt, vtt};
+//! The blocks and times are read here: the parsers of `fasrt` skip a malformed cue without saying where, and reject
+//! many files that players accept.
+use index::telemetry;
 use model::video::details::{Cue, Cues};
 use model::video::media::Trim;
 
-use super::{CUE_CHARACTERS_MAX, TRACK_BYTES_MAX, cut, plain, size, sorted};
+use super::{CUE_CHARACTERS_MAX, TRACK_BYTES_MAX, cut, markup, plain, size, sorted};
 use crate::http::error::{ApiError, Code};
 
-const HOURS_MAX: u64 = 999;
+/// YouTube's automatic captions repeat each line in a cue of this length, which would flicker.
+const TRANSITION_MS: u64 = 10;
+
+/// The number of the line that has a cue's times, and the cue or what is wrong with it.
+type Block = (usize, Result<Cue, &'static str>);
 
 /// Reads a file in UTF-8, or in UTF-16 with a byte order mark. The result has at least one cue.
 ///
 /// # Errors
 /// Names the first line that is wrong. A browser would skip such a cue, and its author would not notice.
+/// Also rejects a camera's telemetry.
 pub(crate) fn parse(file: &[u8]) -> Result<Cues, ApiError> {
+    let blocks = blocks(&decode(file)?);
+    if telemetry::is_log(&valid(&blocks)) {
+        return Err(invalid(
+            1,
+            "this is a camera's telemetry, which can reveal where and when you filmed: send captions without it",
+        ));
+    }
     let (mut cues, mut bytes) = (Vec::new(), 0);
-    for (line, cue) in blocks(&decode(file)?) {
+    for (line, cue) in blocks {
         let cue = cue.map_err(|reason| invalid(line, reason))?;
-        if !cue.text.is_empty() {
+        if !cue.text.is_empty() && !cues.last_mut().is_some_and(|last| absorb(last, &cue)) {
             bytes += size(&cue);
             cues.push(cue);
         }
@@ -34,26 +45,36 @@ pub(crate) fn parse(file: &[u8]) -> Result<Cues, ApiError> {
     if cues.is_empty() {
         return Err(invalid(
             1,
-            "the file has no captions: send WebVTT or SRT with at least one cue",
+            "the file has no captions: send WebVTT, SRT, SBV or ASS with at least one cue",
         ));
     }
     Ok(sorted(cues))
 }
 
-/// Returns the valid cues in the part `trim` of a subtitle track. Returns none if the track has coordinates: drones and
-/// dashboard cameras record their position as subtitles.
+/// Returns the valid cues in the part `trim` of a subtitle track; none if the track may be a camera's telemetry.
 pub(crate) fn embedded(srt: &[u8], trim: Trim) -> Cues {
-    let blocks = blocks(&String::from_utf8_lossy(srt));
-    let cues = Vec::from_iter(blocks.into_iter().flat_map(|(_, cue)| cue));
-    let has_position = |cue: &Cue| {
-        let is_precise =
-            |it: &&[u8]| it[1] == b'.' && it.iter().filter(|it| it.is_ascii_digit()).count() == 5;
-        cue.text.as_bytes().windows(6).filter(is_precise).count() >= 2
-    };
-    match cues.iter().any(has_position) {
+    let mut cues = valid(&blocks(&String::from_utf8_lossy(srt)));
+    cues.dedup_by(|next, last| absorb(last, next));
+    match telemetry::may_be_log(&cues) {
         true => Cues::default(),
-        false => cut(cues.into_iter().filter(|it| !it.text.is_empty()), trim),
+        false => cut(cues.into_iter(), trim),
     }
+}
+
+fn valid(blocks: &[Block]) -> Vec<Cue> {
+    let cues = blocks.iter().flat_map(|(_, cue)| cue);
+    cues.filter(|it| !it.text.is_empty()).cloned().collect()
+}
+
+/// Extends `last` and returns true if `next` only repeats it: as a transition, or as another layer of styled text.
+fn absorb(last: &mut Cue, next: &Cue) -> bool {
+    let is_transition = next.start_ms == last.end_ms
+        && next.end_ms - next.start_ms <= TRANSITION_MS
+        && last.text.lines().last() == Some(next.text.as_str());
+    if is_transition {
+        last.end_ms = next.end_ms;
+    }
+    is_transition || *last == *next
 }
 
 fn invalid(line: usize, reason: &str) -> ApiError {
@@ -83,13 +104,53 @@ fn decode(file: &[u8]) -> Result<String, ApiError> {
     }
 }
 
-/// Returns each cue, or what is wrong with it, with the number of the line that has its times.
-fn blocks(file: &str) -> Vec<(usize, Result<Cue, &'static str>)> {
-    let file = file.trim_start_matches('\u{feff}').replace("\r\n", "\n");
-    let (is_vtt, lines) = (
-        file.trim_start().starts_with("WEBVTT"),
-        Vec::from_iter(file.split(['\n', '\r'])),
-    );
+fn blocks(file: &str) -> Vec<Block> {
+    let file = file
+        .replace('\u{feff}', "")
+        .replace("\r\r\n", "\n")
+        .replace("\r\n", "\n");
+    let lines = Vec::from_iter(file.split(['\n', '\r']));
+    let first = lines
+        .iter()
+        .map(|it| it.trim())
+        .find(|it| !it.is_empty())
+        .unwrap_or_default();
+    if first == "[Script Info]" {
+        return (1..)
+            .zip(lines)
+            .filter_map(|(number, it)| Some((number, dialogue(it)?)))
+            .collect();
+    }
+    // SBV is SRT without numbers, and with a comma for the arrow.
+    let from_sbv = |line: &str| {
+        let is_timing = line.matches(':').count() == 4
+            && line.trim().chars().all(|it| "0123456789:.,".contains(it));
+        is_timing.then(|| line.replacen(',', " --> ", 1))
+    };
+    if from_sbv(first).is_some() {
+        let lines = Vec::from_iter(
+            lines
+                .into_iter()
+                .map(|it| from_sbv(it).unwrap_or_else(|| it.to_owned())),
+        );
+        return timed_blocks(&Vec::from_iter(lines.iter().map(String::as_str)), false);
+    }
+    timed_blocks(&lines, first.starts_with("WEBVTT"))
+}
+
+/// Reads a line of ASS or SSA, if it is a cue.
+fn dialogue(line: &str) -> Option<Result<Cue, &'static str>> {
+    let fields = Vec::from_iter(line.strip_prefix("Dialogue:")?.splitn(10, ','));
+    Some(match fields[..] {
+        [_, start, end, _, _, _, _, _, _, text] => {
+            cue(times((start, end), false), &markup::ass(text))
+        }
+        _ => Err("the dialogue does not have ten fields: save the file as SRT"),
+    })
+}
+
+/// Reads WebVTT or SRT.
+fn timed_blocks(lines: &[&str], is_vtt: bool) -> Vec<Block> {
     let is_numbered = |at: usize| !is_vtt && at > 0 && lines[at - 1].trim().parse::<u32>().is_ok();
     let begins_block = |at: usize| at == 0 || lines[at - 1].trim().is_empty();
     let is_identifier = |at: usize| {
@@ -111,21 +172,28 @@ fn blocks(file: &str) -> Vec<(usize, Result<Cue, &'static str>)> {
             && (begins_block(at) || is_numbered(at) || is_identifier(at - 1))
     };
     let starts = Vec::from_iter((0..lines.len()).filter(is_timing));
+    let is_unpadded = is_unpadded(starts.iter().map(|it| lines[*it]), is_vtt);
     let ends = starts
         .iter()
         .skip(1)
         .map(|&next| next - usize::from(is_numbered(next)));
     let block = |(&start, end): (&usize, usize)| {
         let body = &lines[start + 1..end.max(start + 1)];
-        let cue = match is_vtt {
-            true => cue(vtt_times(lines[start]), &vtt_text(body)),
-            // SRT has no other blocks, so text after an empty line still belongs to the cue.
-            false => cue(
-                srt_times(lines[start]),
-                srt::text::PlainText::new(&body.join("\n")).normalize(),
+        let text = match is_vtt {
+            true => markup::vtt(
+                &body
+                    .split(|it| it.is_empty())
+                    .next()
+                    .unwrap_or_default()
+                    .join("\n"),
             ),
+            // SRT has no other blocks, so text after an empty line still belongs to the cue.
+            false => markup::srt(&body.join("\n")),
         };
-        (start + 1, cue)
+        let times = lines[start]
+            .split_once("-->")
+            .and_then(|it| times(it, is_unpadded));
+        (start + 1, cue(times, &text))
     };
     starts
         .iter()
@@ -151,60 +219,39 @@ fn cue(times: Option<[u64; 2]>, text: &str) -> Result<Cue, &'static str> {
     })
 }
 
-fn vtt_times(line: &str) -> Option<[u64; 2]> {
-    // The standard needs no spaces around the arrow.
-    let file = format!("WEBVTT\n\n{}", line.replacen("-->", " --> ", 1));
-    let vtt::Block::Cue(cue) = vtt::Parser::new(&file).next()?.ok()? else {
-        return None;
+/// Returns whether a file's times have no leading zeros, as in Microsoft Teams. `0:0:53.60` then has 60 milliseconds.
+fn is_unpadded<'a>(timings: impl Iterator<Item = &'a str>, is_vtt: bool) -> bool {
+    let times = Vec::from_iter(
+        timings
+            .flat_map(|it| it.split("-->"))
+            .filter_map(split_time),
+    );
+    let is_padded = |number: &str| number.len() > 1 && number.starts_with('0');
+    let is_plain = |(clock, fraction): &(&str, &str)| {
+        clock.matches(':').count() == 2 && !clock.split(':').any(is_padded) && !is_padded(fraction)
     };
-    let ms = |time: vtt::Timestamp| {
-        let time = Some(time).filter(|it| it.hours().as_u64() <= HOURS_MAX)?;
-        u64::try_from(time.to_duration().as_millis()).ok()
-    };
-    Some([ms(cue.header_ref().start())?, ms(cue.header_ref().end())?])
+    times.iter().all(is_plain) && (is_vtt || times.iter().any(|it| it.1.len() == 3))
 }
 
-/// Unlike a browser, this keeps a `<` that cannot begin a tag, as in `I <3 this song`.
-fn vtt_text(lines: &[&str]) -> String {
-    let body = lines
-        .split(|it| it.is_empty())
-        .next()
-        .unwrap_or_default()
-        .join("\n");
-    let mut parts = body.split('<');
-    let mut escaped = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let is_time = part
-            .trim_start_matches(|it: char| it.is_ascii_digit())
-            .starts_with(':');
-        let is_tag = is_time || part.starts_with(|it: char| it.is_ascii_alphabetic() || it == '/');
-        escaped.extend([
-            if is_tag && part.contains('>') {
-                "<"
-            } else {
-                "&lt;"
-            },
-            part,
-        ]);
-    }
-    let texts = CueParser::new(&escaped).filter_map(|token| match token {
-        CueToken::Text(text) => Some(text.normalize().to_owned()),
-        _ => None,
-    });
-    texts.collect()
+/// Splits a time before its fraction, and drops the settings or coordinates after it.
+fn split_time(text: &str) -> Option<(&str, &str)> {
+    let text = text.split_whitespace().next()?;
+    Some(text.split_once([',', '.']).unwrap_or((text, "")))
 }
 
-/// Accepts `.` for `,`, short or missing fractions, missing hours, and coordinates after the times.
-fn srt_times(line: &str) -> Option<[u64; 2]> {
+/// Accepts both `.` and `,`, short or missing fractions, and missing hours.
+fn times((start, end): (&str, &str), is_unpadded: bool) -> Option<[u64; 2]> {
     let ms = |text: &str| {
-        let text = text.split_whitespace().next()?;
-        let (clock, fraction) = text.split_once([',', '.']).unwrap_or((text, ""));
+        let (clock, fraction) = split_time(text)?;
         let parts: Option<Vec<u16>> = clock.split(':').map(|it| it.parse().ok()).collect();
         let parts = parts.filter(|it| matches!(it[..], [_, ..60] | [..1_000, ..60, ..60]))?;
         let seconds = parts.iter().fold(0, |sum, it| sum * 60 + u64::from(*it));
-        Some(seconds * 1_000 + format!("{fraction:0<3.3}").parse::<u64>().ok()?)
+        let fraction = match is_unpadded {
+            true => format!("{fraction:0>3.3}"),
+            false => format!("{fraction:0<3.3}"),
+        };
+        Some(seconds * 1_000 + fraction.parse::<u64>().ok()?)
     };
-    let (start, end) = line.split_once("-->")?;
     Some([ms(start)?, ms(end)?])
 }
 
@@ -262,6 +309,17 @@ mod tests {
     }
 
     #[test]
+    fn the_files_of_common_tools_show_what_they_mean() {
+        for sample in include_str!("samples.txt").split("==== ").skip(1) {
+            let (tool, rest) = sample.split_once('\n').unwrap();
+            let (file, expected) = rest.split_once("----\n").unwrap();
+            let cues = parse(file.as_bytes()).unwrap();
+            assert_eq!(shown(&cues), expected.trim_end(), "{tool}");
+            assert_eq!(parse(write(&cues).as_bytes()).unwrap(), cues, "{tool}");
+        }
+    }
+
+    #[test]
     fn an_error_names_its_line() {
         let good = "1\n00:00:01,000 --> 00:00:02,000\na\n\n2\n";
         let long = format!("00:00:03,000 --> 00:00:04,000\n{}\n", "a".repeat(500));
@@ -291,8 +349,15 @@ mod tests {
                 "line 4: the times",
             ),
             (format!("{good}{long}a"), "line 6: the cue is longer"),
-            (long.repeat(200), "line 259: the captions exceed"),
-            (format!("WEBVTT\n\n{good}"), "line 4: the times"),
+            (
+                (long.clone() + &long.replace('a', "b")).repeat(100),
+                "line 259: the captions exceed",
+            ),
+            (
+                long.replace("aaaaaaaaaaaaaaaaaaaa", "HOME(8.541,47.376)")
+                    .repeat(200),
+                "line 1: this is a camera's",
+            ),
             (
                 "WEBVTT\n\n9999999999999999:00:00.000 --> 00:01.000\na".to_owned(),
                 "line 3: the times",

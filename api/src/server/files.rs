@@ -19,7 +19,7 @@ use model::account::profile::{self, AvatarId};
 use model::engine::record;
 use model::id::{ID_MAX, UserId, VideoId};
 use model::privacy::visibility::{self, Context};
-use model::video::{BlobRef, details};
+use model::video::BlobRef;
 use raft::interface::Consistency;
 use storage::blob;
 use storage::breaker::OUTAGE_AFTER;
@@ -146,8 +146,8 @@ fn locate_captions(
     let Some(language) = granted(view, id, grant)?.and(file.split('.').nth(1)) else {
         return Ok(None);
     };
-    let cues = Some(details::cues(view, id, language)?).filter(|it| !it.0.is_empty());
-    Ok(cues.map(|it| Located::Captions(it.tag(), captions::write(&it))))
+    let published = captions::published(view, id, language)?;
+    Ok(published.map(|(tag, vtt)| Located::Captions(tag, vtt)))
 }
 
 /// Finds the file of a video that a URL names, if the URL grants access to it; `kind` is `video` or `cover`.

@@ -33,7 +33,7 @@ pub(super) struct SpokenMatch {
     pub(super) language: String,
 }
 
-/// A WebVTT or SRT file of at most 1 MiB, in UTF-8, or in UTF-16 with a byte order mark.
+/// A WebVTT, SRT, SBV or ASS file of at most 1 MiB, in UTF-8, or in UTF-16 with a byte order mark.
 #[derive(ToSchema)]
 #[schema(value_type = String, format = Binary)]
 #[expect(dead_code, reason = "only describes the body")]
@@ -43,7 +43,7 @@ struct CaptionFile(Vec<u8>);
 ///
 /// `language` is a BCP 47 tag. The file replaces the captions in that language, and automatic ones in any of its variants.
 /// Its times count from the start of the published video. Styles and positions are dropped. An error names the line, and
-/// changes nothing. Requires the feature `captions`.
+/// changes nothing. A camera's telemetry is rejected. Requires the feature `captions`.
 #[utoipa::path(
     put, path = "/v1/videos/{id}/captions/{language}", tag = "videos",
     request_body(content = inline(CaptionFile), content_type = "application/octet-stream"),

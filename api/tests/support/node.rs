@@ -7,7 +7,10 @@ use std::time::Duration;
 
 use api::logins::Tally;
 use api::runtime::{SystemRandom, ThreadPool};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use media::worker::CoverWorker;
+use model::account::token::TokenHash;
 use model::cluster::{Bootstrap, Identity, NodeInfo};
 use model::engine::command::{Operation, RequestId};
 use model::id::NodeId;
@@ -15,6 +18,7 @@ use raft::clock::{Clock, SystemClock};
 use raft::interface::{Proposal, Role, Written};
 use raft::position::Position;
 use raft::replica::Replica;
+use sha2::{Digest as _, Sha256};
 use storage::blob::memory::MemoryBlobs;
 use storage::log::memory::{MemoryLog, Syncing};
 use storage::metadata::MemoryMetadata;
@@ -175,12 +179,22 @@ impl Cluster {
 
     /// Proposes an operation that no client can request.
     pub(crate) async fn propose(&self, operation: Operation) -> Written {
+        self.propose_as(None, operation).await
+    }
+
+    /// Writes as the user of `token`, without the API's validation.
+    pub(crate) async fn propose_as(&self, token: Option<&str>, operation: Operation) -> Written {
+        let secret = |it: &str| {
+            URL_SAFE_NO_PAD
+                .decode(it.rsplit('.').next().unwrap())
+                .unwrap()
+        };
         let mut request = [0; 16];
         api::runtime::Random::fill(&SystemRandom, &mut request);
         let proposal = Proposal {
             request: RequestId(request),
             issued: None,
-            actor: None,
+            actor: token.map(|it| TokenHash(Sha256::digest(secret(it)).into())),
             operation,
         };
         self.nodes[0]

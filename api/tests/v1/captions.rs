@@ -1,6 +1,8 @@
 //! Descriptions and captions. The formats are tested in `src/captions`, and who may fetch them in `visibility`.
 use api::{WordAction, WordOptions};
 use model::engine::level;
+use model::id::VideoId;
+use model::video::details::{Captions, Cue, Cues, SetCaptions};
 use reqwest::multipart::{Form, Part};
 use serde_json::{Value, json};
 
@@ -144,4 +146,36 @@ async fn a_description_has_lines_hashtags_and_mentions() {
         .await
         .is(200);
     assert_eq!(shown(&cleared), json!(["", null, ["One"], []]));
+}
+
+#[tokio::test]
+async fn telemetry_is_rejected_and_what_was_stored_earlier_is_not_shown() {
+    let (cluster, guest) = super::start(1).await;
+    let anna = guest.register("anna").await;
+    let (path, text) = (
+        anna.publish("Flight").await,
+        "HOME(8.5417,47.3769)".to_owned(),
+    );
+    anna.caption(&path, "en", &text)
+        .await
+        .problem(400, "captions_invalid", "body");
+
+    let video = VideoId(id(&anna.get(&path).await).parse().unwrap());
+    let (language, start_ms, end_ms) = ("en".to_owned(), 0, 900);
+    let cues = Cues(vec![Cue {
+        start_ms,
+        end_ms,
+        text,
+    }]);
+    let (captions, token) = (
+        Captions { language, cues },
+        &anna.user.as_ref().unwrap().token,
+    );
+    cluster
+        .propose_as(Some(token), SetCaptions { video, captions }.into())
+        .await;
+    anna.caption(&path, "de", "Wolken").await.is(204);
+    let found = &anna.get("/search/videos?q=wolken").await["items"][0];
+    assert_eq!(download(&found["captions"][0]).await, "WEBVTT\n");
+    assert_eq!(anna.get("/search/videos?q=home").await["items"], json!([]));
 }

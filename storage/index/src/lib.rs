@@ -5,6 +5,7 @@
 pub mod feed;
 mod newest;
 pub mod search;
+pub mod telemetry;
 
 use model::engine::event::Event;
 use model::engine::view::View;

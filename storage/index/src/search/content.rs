@@ -80,7 +80,11 @@ fn cues(view: &impl View, video: VideoId, details: Details) -> Result<Vec<(Strin
     tracks.sort_by_key(|it| !it.is_automatic && details::primary(&it.language) != spoken);
     let (mut cues, mut bytes) = (Vec::new(), 0);
     for track in tracks {
-        for cue in details::cues(view, video, &track.language)?.0 {
+        let stored = details::cues(view, video, &track.language)?.0;
+        if crate::telemetry::is_log(&stored) {
+            continue;
+        }
+        for cue in stored {
             bytes += cue.text.len();
             if bytes > READ_BYTES_MAX {
                 return Ok(cues);
