@@ -187,16 +187,19 @@ fn player(call: &Call, reader: &Reader, item: &VideoItem) -> Result<String, ApiE
         .iter()
         .enumerate()
     {
-        // A relative URL, because a track from another origin would need CORS for the video too.
-        let url = urls
-            .captions(call.site(), item, track)
-            .replacen(call.site().as_str(), "..", 1);
+        let url = urls.captions(call.site(), item, track);
         let [url, language] = [&url, &track.language].map(|it| escape_html(it));
         let default = if number == 0 { " default" } else { "" };
         tracks += &format!(r#"<track kind="captions" src="{url}" srclang="{language}"{default}>"#);
     }
+    // A sandboxed frame has no origin, so tracks need CORS. Other videos also play from a CDN that drops its headers.
+    let cors = if tracks.is_empty() {
+        ""
+    } else {
+        " crossorigin"
+    };
     Ok(format!(
         r#"<a href="{page}" target="_blank" rel="noopener"><h1>{title}</h1><small>{author} · {site}</small></a>
-<video src="{source}" poster="{cover}" preload="none" controls playsinline>{tracks}</video>"#
+<video src="{source}" poster="{cover}" preload="none" controls playsinline{cors}>{tracks}</video>"#
     ))
 }

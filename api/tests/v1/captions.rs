@@ -84,6 +84,10 @@ async fn captions_are_validated_served_and_searched_on_every_node() {
         "WEBVTT\n\n00:00:00.500 --> 00:00:02.000\nI &lt;3 this song\n"
     );
 
+    let embed = reqwest::get(cluster.first().url(&video.replace("videos", "embed"))).await;
+    let embed = embed.unwrap().text().await.unwrap();
+    assert!(embed.contains(" crossorigin><track"), "{embed}");
+
     anna.caption(&video, "en-GB", "Corrected").await.is(204);
     let corrected = &elsewhere.get(&video).await["captions"][0];
     assert_ne!(corrected["url"], track["url"]);
