@@ -10,6 +10,7 @@ mod hot;
 pub(crate) mod maintenance;
 pub(crate) mod outage;
 pub(crate) mod player;
+pub(crate) mod playlist;
 pub(crate) mod range;
 pub(crate) mod slice;
 mod slice_file;

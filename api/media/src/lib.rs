@@ -47,6 +47,7 @@ pub use ffmpeg::{
 };
 pub use inspect::{Input, inspect, inspect_file};
 pub use invalid::InvalidVideo;
+pub use mp4::{Segment, segments};
 pub use pause::pausable;
 pub use picture::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX, Picture, avatar, background, poster};
 pub use sandbox::{ResourceLimits, limit_process};

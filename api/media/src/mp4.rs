@@ -22,6 +22,7 @@ mod presentation;
 mod remux;
 mod sample_table;
 mod scan;
+mod segments;
 mod track;
 
 pub(crate) use digest::digests;
@@ -29,4 +30,5 @@ pub(crate) use moov::pauses_us;
 pub(crate) use package::{frame_times_us, package};
 pub(crate) use remux::remux;
 pub(crate) use scan::read;
+pub use segments::{Segment, segments};
 pub(crate) use track::stretched;

@@ -1,6 +1,9 @@
 //! `/media/…` and `/static/…`: videos and covers from the bucket, captions, and default user images.
 //!
 //! Paths contain ids, never bucket keys, so clients cannot reach other blobs.
+mod hls;
+
+use std::ops::Range;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -57,7 +60,7 @@ const NO_SCRIPTS: HeaderValue =
 /// redirects to the current one. `/media/captions/{id}-{tag}.{language}.vtt` has the current captions in that language.
 pub(crate) async fn media(
     State(app): State<App>,
-    permit: RequestPermit,
+    mut permit: RequestPermit,
     method: Method,
     uri: Uri,
     headers: HeaderMap,
@@ -72,13 +75,17 @@ pub(crate) async fn media(
         Some(_) => (SIGNED_STALE_MAX, PRIVATE),
         None => (Duration::from_secs(app.options().media_stale_s_max), PUBLIC),
     };
+    // The node itself reads the bytes for a playlist, so it must not get a mapped file.
+    permit.viewer.slot.take_if(|_| file.ends_with(".m3u8"));
     let find = |view: &SharedView| match kind.as_str() {
+        "video" if tag == "hls" => hls::locate(view, VideoId(id), &file, grant.as_ref()),
         "video" | "cover" => locate(view, &kind, VideoId(id), tag, grant.as_ref()),
         "captions" => locate_captions(view, VideoId(id), &file, grant.as_ref()),
         "avatar" => {
             let tag = u64::from_str_radix(tag, 16).map_err(|_| Code::FileNotFound)?;
             let user = UserId(id);
-            Ok(profile::current_avatar(view, AvatarId { user, tag })?.map(Located::Current))
+            let avatar = profile::current_avatar(view, AvatarId { user, tag })?;
+            Ok(avatar.map(|it| Located::Current(it, None)))
         }
         _ => Err(Code::FileNotFound.into()),
     };
@@ -88,40 +95,61 @@ pub(crate) async fn media(
     for consistency in [Consistency::Bounded(stale_max), Consistency::Session(None)] {
         let timeout = app.options().read_timeout();
         let located = find(&app.parts.replica.read(consistency, timeout).await?.view)?;
-        match located {
-            Some(Located::Current(blob)) => {
+        let request = FileRequest {
+            app: &app,
+            permit: &permit,
+            method: &method,
+            headers: &headers,
+            keep: &keep,
+            may_be_stale: matches!(consistency, Consistency::Bounded(_)),
+        };
+        let response = match located {
+            Some(Located::Current(blob, part)) => {
                 let video = (kind != "avatar").then_some(VideoId(id));
-                let file = MediaFile { video, blob };
-                let may_be_stale = matches!(consistency, Consistency::Bounded(_));
-                let served = serve(&app, &permit, &method, &headers, file, &keep, may_be_stale);
-                if let Some(response) = served.await? {
-                    return Ok(response);
-                }
+                serve(request, MediaFile { video, blob }, part).await?
             }
+            Some(Located::Playlist(playlist)) => Box::pin(playlist.respond(request)).await?,
             Some(Located::ReplacedBy(blob)) => {
                 let mut location = url::file_name(VideoId(id), &blob);
                 location.extend(uri.query().into_iter().flat_map(|query| ["?", query]));
-                return Ok(Redirect::temporary(&location).into_response());
+                Some(Redirect::temporary(&location).into_response())
             }
             // Another tag is either outdated, or newer than this node's view.
             Some(Located::Captions(current, vtt))
-                if u64::from_str_radix(tag, 16) == Ok(current)
-                    || matches!(consistency, Consistency::Session(_)) =>
+                if u64::from_str_radix(tag, 16).ok() == current || !request.may_be_stale =>
             {
                 let kind = "text/vtt; charset=utf-8";
-                return send(&method, &headers, (kind, vtt.into()), REVALIDATED);
+                Some(send(&method, &headers, (kind, vtt.into()), REVALIDATED)?)
             }
-            Some(Located::Captions(..)) | None => {}
+            Some(Located::Captions(..)) | None => None,
+        };
+        if let Some(response) = response {
+            return Ok(response);
         }
     }
     Err(Code::FileNotFound.into())
 }
 
-enum Located {
-    Current(BlobRef),
+enum Located<'a> {
+    /// A file, or the part of it that the URL names.
+    Current(BlobRef, Option<Range<u64>>),
     ReplacedBy(BlobRef),
-    /// Their tag, and their WebVTT file.
-    Captions(u64, String),
+    /// Their tag if their URL has one, and their WebVTT file.
+    Captions(Option<u64>, String),
+    Playlist(Box<hls::Playlist<'a>>),
+}
+
+/// An authorised request.
+#[derive(Clone, Copy)]
+struct FileRequest<'a> {
+    app: &'a App,
+    permit: &'a RequestPermit,
+    method: &'a Method,
+    headers: &'a HeaderMap,
+    /// The `Cache-Control` of a file that never changes.
+    keep: &'a HeaderValue,
+    /// Whether the view that named the file may be outdated.
+    may_be_stale: bool,
 }
 
 /// Returns the record of a video if a guest, or the viewer of `grant`, may fetch its files.
@@ -142,12 +170,12 @@ fn locate_captions(
     id: VideoId,
     file: &str,
     grant: Option<&Grant<'_>>,
-) -> Result<Option<Located>, ApiError> {
+) -> Result<Option<Located<'static>>, ApiError> {
     let Some(language) = granted(view, id, grant)?.and(file.split('.').nth(1)) else {
         return Ok(None);
     };
     let published = captions::published(view, id, language)?;
-    Ok(published.map(|(tag, vtt)| Located::Captions(tag, vtt)))
+    Ok(published.map(|(tag, vtt)| Located::Captions(Some(tag), vtt)))
 }
 
 /// Finds the file of a video that a URL names, if the URL grants access to it; `kind` is `video` or `cover`.
@@ -157,7 +185,7 @@ fn locate(
     id: VideoId,
     tag: &str,
     grant: Option<&Grant<'_>>,
-) -> Result<Option<Located>, ApiError> {
+) -> Result<Option<Located<'static>>, ApiError> {
     let Some(record) = granted(view, id, grant)? else {
         return Ok(None);
     };
@@ -178,7 +206,7 @@ fn locate(
         (record.sources().find(is_named), best)
     };
     Ok(match (found, u64::from_str_radix(tag, 16)) {
-        (Some(blob), _) => Some(Located::Current(blob.clone())),
+        (Some(blob), _) => Some(Located::Current(blob.clone(), None)),
         (None, Ok(tag)) if model::video::media::is_former(view, id, tag)? => {
             Some(Located::ReplacedBy(best.clone()))
         }
@@ -253,21 +281,27 @@ fn number(text: &str) -> Option<u64> {
         .filter(|id| *id <= ID_MAX)
 }
 
-/// Returns `None` if the bucket lacks the file and the view that named it `may_be_stale`.
+/// Responds with a file, or with a `part` within it as if that were a file. Returns `None` if the bucket lacks the file
+/// and the view that named it may be stale.
 async fn serve(
-    app: &App,
-    permit: &RequestPermit,
-    method: &Method,
-    headers: &HeaderMap,
+    request: FileRequest<'_>,
     file: MediaFile,
-    keep: &HeaderValue,
-    may_be_stale: bool,
+    part: Option<Range<u64>>,
 ) -> Result<Option<Response>, ApiError> {
+    let FileRequest {
+        app,
+        permit,
+        method,
+        headers,
+        keep,
+        may_be_stale,
+    } = request;
     let (blob, keep) = (&file.blob, keep.clone());
-    let etag = etag(&blob.sha256);
-    let requested = RequestedBytes::of(method, headers, &etag, blob.bytes);
-    let mut response = head(requested, &etag, &blob.content_type, blob.bytes, keep)?;
-    let range = requested.range(blob.bytes);
+    let (etag, Range { start, end }) = (etag(&blob.sha256), part.unwrap_or(0..blob.bytes));
+    let requested = RequestedBytes::of(method, headers, &etag, end - start);
+    let mut response = head(requested, &etag, &blob.content_type, end - start, keep)?;
+    let range = requested.range(end - start);
+    let range = start + range.start..start + range.end;
     if !range.is_empty() && *method == Method::GET {
         let (key, bytes, on_bad_blob) =
             (blob.key.clone(), blob.bytes, app.parts.on_bad_blob.clone());

@@ -10,6 +10,7 @@ use tower::ServiceBuilder;
 use tower_http::compression::predicate::{Predicate, SizeAbove};
 use tower_http::compression::{CompressionLayer, CompressionLevel};
 
+use crate::delivery::playlist;
 use crate::http::error::{ApiError, Code};
 use crate::http::response::Unbuffered;
 use crate::http::route::RouteClass::{File, Health, Read};
@@ -113,10 +114,22 @@ fn compression() -> CompressionLayer<impl Predicate> {
         !compressed.iter().any(|start| kind.starts_with(start))
             && extensions.get::<Unbuffered>().is_none()
     };
-    let worthwhile = SizeAbove::new(1_024).and(is_text);
+    let worthwhile = LargeOrPlaylist.and(is_text);
     CompressionLayer::new()
         .quality(CompressionLevel::Fastest)
         .compress_when(worthwhile)
+}
+
+/// Apple requires gzip for HLS playlists of any size.
+#[derive(Clone)]
+struct LargeOrPlaylist;
+
+impl Predicate for LargeOrPlaylist {
+    fn should_compress<B: http_body::Body>(&self, response: &Response<B>) -> bool {
+        let kind = response.headers().get(CONTENT_TYPE);
+        kind.is_some_and(|it| it == playlist::CONTENT_TYPE)
+            || SizeAbove::new(1_024).should_compress(response)
+    }
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 
 use crate::delivery::cache::MediaCache;
 use crate::delivery::fetch::Fetcher;
+use crate::delivery::playlist::SegmentCache;
 use crate::edge::Edge;
 use crate::http::address::Origin;
 use crate::http::base_url::BaseUrl;
@@ -164,6 +165,7 @@ pub(crate) struct AppState {
     pub(crate) drain: Drain,
     pub(crate) pictures: Arc<Pictures>,
     pub(crate) fetcher: Fetcher,
+    pub(crate) segments: SegmentCache,
     pub(crate) uploads: Arc<Uploads>,
     pub(crate) newest_videos: NewestVideos,
     pub(crate) views: Views,
@@ -226,6 +228,7 @@ impl App {
             newest_videos: NewestVideos::new(fetcher.clone()),
             views: Views::new(&parts),
             fetcher,
+            segments: SegmentCache::default(),
             search: Searcher::start(&parts),
             meters: Meters::default(),
             health: Health::new(&options, &parts),

@@ -4,15 +4,16 @@
 //! The signature only proves who the viewer is, and that the viewer had the video's current link. The visibility
 //! rule is applied to that viewer on every request, so a URL stops working as soon as its viewer loses access.
 use model::cluster::secrets;
-use model::engine::record;
 use model::engine::view::View;
+use model::engine::{level, record};
+use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::privacy::visibility::{self, Context, VideoRef};
 use model::time::Timestamp;
 use model::video::details::Track;
 use model::video::{self, BlobRef, VideoItem};
 
-use crate::delivery::url;
+use crate::delivery::{playlist, url};
 use crate::http::base_url::BaseUrl;
 use crate::http::error::ApiError;
 use crate::service::call::Call;
@@ -106,6 +107,24 @@ impl MediaUrls {
         )
     }
 
+    /// Returns the URL of the HLS playlist of `item`; `None` if it has no rendition for one, or if a node may be too old
+    /// to serve it.
+    pub(crate) fn hls(&self, view: &impl View, item: &VideoItem) -> Result<Option<String>, Fault> {
+        if playlist::renditions(item.media.as_ref()).next().is_none()
+            || level::of(view)? < level::V0_11
+        {
+            return Ok(None);
+        }
+        let (base, query) = match self.signer(item) {
+            Some(signer) => (signer.site.as_str(), signer.query(item)),
+            None => (self.base.as_str(), String::new()),
+        };
+        Ok(Some(format!(
+            "{base}/media/video/{}-hls.m3u8{query}",
+            item.id
+        )))
+    }
+
     fn signer(&self, item: &VideoItem) -> Option<&Signer> {
         self.signer.as_deref().filter(|_| !item.has_public_media())
     }
@@ -120,10 +139,12 @@ impl MediaUrls {
 
 impl Signer {
     fn query(&self, item: &VideoItem) -> String {
-        let (viewer, expires) = (self.viewer.map_or(0, |it| it.0), self.expires_s);
-        let signed = message(item.id, item.access.link, self.viewer, expires);
-        let signature = self.key.sign(signed.as_flattened());
-        format!("?viewer={viewer}&expires={expires}&signature={signature}")
+        let signed = message(item.id, item.access.link, self.viewer, self.expires_s);
+        query(
+            self.viewer,
+            self.expires_s,
+            &self.key.sign(signed.as_flattened()),
+        )
     }
 }
 
@@ -141,6 +162,11 @@ impl<'a> Grant<'a> {
             received: now,
         };
         (grant.expires_s > now.0 / 1_000).then_some(grant)
+    }
+
+    /// Returns the query that grants the same for the video's other files. Verify it first, with [`Self::video`].
+    pub(crate) fn query(&self) -> String {
+        query(self.viewer, self.expires_s, self.signature)
     }
 
     /// Returns the record of a video if the signature is valid and its viewer may fetch the video's files.
@@ -161,6 +187,11 @@ impl<'a> Grant<'a> {
         let video = VideoRef { id, link };
         Ok(visibility::video(view, self.viewer, video, Context::Media)?)
     }
+}
+
+fn query(viewer: Option<UserId>, expires_s: u64, signature: &str) -> String {
+    let viewer = viewer.map_or(0, |it| it.0);
+    format!("?viewer={viewer}&expires={expires_s}&signature={signature}")
 }
 
 fn message(video: VideoId, link: u64, viewer: Option<UserId>, expires_s: u64) -> [[u8; 8]; 4] {

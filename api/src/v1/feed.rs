@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use model::engine::level;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::page::Page;
@@ -234,8 +235,8 @@ impl RenderedVideos {
             urls,
             text,
         });
-        // A mention also depends on which users exist.
-        if video.mentions.is_empty() {
+        // A mention also depends on which users exist, and `hls_url` on the feature level.
+        if video.mentions.is_empty() && level::of(view)? >= level::V0_11 {
             let mut all = self.0.write();
             if all.len() >= RENDERED_MAX {
                 all.clear();

@@ -109,6 +109,10 @@ pub(super) struct Video {
     /// This URL may change; earlier ones keep working. If guests cannot see the video, its media URLs are signed for
     /// the viewer and expire after one to two hours.
     play_url: String,
+    /// An HLS playlist with the H.264 renditions and the captions, signed like `play_url`. If it is absent, use `play_url`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    hls_url: Option<String>,
     /// The original, the renditions from the largest to the smallest, and AV1. The original is omitted if it was trimmed
     /// or could not be cleaned; `play_url` then works only once the video is `ready`.
     sources: Vec<Source>,
@@ -243,6 +247,7 @@ impl Video {
             comments_enabled: !item.access.comments_off,
             labels: label_names(item.access.labels),
             play_url: urls.url("video", &item, item.playable()),
+            hls_url: urls.hls(view, &item)?,
             sources: sources(urls, &item),
             cover_url: urls.url("cover", &item, &item.cover),
             share_url: url::video_page(call.site(), &item),

@@ -85,6 +85,7 @@ mod video {
     pub(crate) mod backlog;
     pub(crate) mod bucket;
     pub(crate) mod captions;
+    pub(crate) mod hls;
     pub(crate) mod media_cache;
     pub(crate) mod playback;
     pub(crate) mod publish;

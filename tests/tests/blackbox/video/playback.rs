@@ -122,7 +122,7 @@ fn ffmpeg() -> Option<PathBuf> {
 }
 
 /// Runs a program to its end and returns its output.
-async fn run(program: &Path, arguments: &str, folder: &Path) -> String {
+pub(super) async fn run(program: &Path, arguments: &str, folder: &Path) -> String {
     let mut command = tokio::process::Command::new(program);
     command
         .args(arguments.split_whitespace())

@@ -1,0 +1,186 @@
+//! `/media/video/{id}-hls.…`: playlists, segments and subtitles. `delivery::playlist` defines their names and text.
+//!
+//! The files of a replaced rendition are not redirected, because the new one has other offsets.
+use std::ops::Range;
+use std::sync::Arc;
+
+use axum::response::Response;
+use futures_util::future::try_join_all;
+use http::{HeaderMap, HeaderValue, Method};
+use model::id::VideoId;
+use model::privacy::visibility::{self, Context};
+use model::video::details::{self, Track};
+use model::video::media::{Fragments, Media, Rendition, tag};
+use storage::state::SharedView;
+
+use super::{FileRequest, Located, PRIVATE, REVALIDATED, granted, send, serve};
+use crate::captions;
+use crate::delivery::playlist::{self, Name, Playlists, Variant};
+use crate::delivery::slice::MediaFile;
+use crate::http::error::{ApiError, Code};
+use crate::service::media_access::Grant;
+
+/// The limit of a rendition's bytes before its first fragment. An hour of video has about 3 MB.
+const HEAD_BYTES_MAX: usize = 64 << 20;
+/// The multivariant playlist changes with each new size and language.
+const PUBLIC_REVALIDATED: HeaderValue = HeaderValue::from_static("public, no-cache");
+
+/// What a playlist needs from the state.
+pub(super) struct Playlist<'a> {
+    name: Name<'a>,
+    video: VideoId,
+    media: Option<Media>,
+    tracks: Vec<Track>,
+    query: String,
+}
+
+/// Finds what `file` names, if a guest or the viewer of `grant` may fetch it.
+pub(super) fn locate<'a>(
+    view: &SharedView,
+    video: VideoId,
+    file: &'a str,
+    grant: Option<&Grant<'_>>,
+) -> Result<Option<Located<'a>>, ApiError> {
+    let name = Name::parse(file).ok_or(Code::FileNotFound)?;
+    let Some(record) = granted(view, video, grant)? else {
+        return Ok(None);
+    };
+    Ok(match name {
+        Name::Part(named, bytes) => part(record.media.as_ref(), named, bytes),
+        Name::Cues(language) => captions::published(view, video, language)?.map(|(_, vtt)| {
+            let header = "WEBVTT\nX-TIMESTAMP-MAP=MPEGTS:0,LOCAL:00:00:00.000";
+            Located::Captions(None, vtt.replacen("WEBVTT", header, 1))
+        }),
+        Name::Multivariant | Name::Media(..) | Name::Subtitles(_) => {
+            // The grant of a public video has not been verified, so it must not reach the text.
+            let is_public = visibility::video(view, None, video, Context::Media)?.is_some();
+            Some(Located::Playlist(Box::new(Playlist {
+                name,
+                video,
+                media: record.media,
+                tracks: details::get(view, video)?.tracks,
+                query: grant
+                    .filter(|_| !is_public)
+                    .map(Grant::query)
+                    .unwrap_or_default(),
+            })))
+        }
+    })
+}
+
+fn part(media: Option<&Media>, named: u64, bytes: Range<u64>) -> Option<Located<'static>> {
+    let (Rendition { file, .. }, fragments) =
+        playlist::renditions(media).find(|it| tag(&it.0.file) == named)?;
+    let is_inside =
+        (fragments.init_start..bytes.end).contains(&bytes.start) && bytes.end <= file.bytes;
+    is_inside.then(|| Located::Current(file.clone(), Some(bytes)))
+}
+
+impl Playlist<'_> {
+    /// Returns `None` if the view that it was read from has no such playlist, or is outdated.
+    pub(super) async fn respond(
+        &self,
+        request: FileRequest<'_>,
+    ) -> Result<Option<Response>, ApiError> {
+        let is_named = |it: &Rendition| match self.name {
+            Name::Media(named, _) => tag(&it.file) == named,
+            _ => self.name == Name::Multivariant,
+        };
+        let mut reads = Vec::new();
+        for (rendition, fragments) in playlist::renditions(self.media.as_ref()) {
+            // The largest has the timeline.
+            if reads.is_empty() || is_named(rendition) {
+                reads.push(read_variant(request, self.video, rendition, fragments));
+            }
+        }
+        let variants: Option<Vec<_>> = try_join_all(reads).await?.into_iter().collect();
+        let Some(text) = variants.and_then(|it| self.text(&it)) else {
+            return Ok(None);
+        };
+        let keep = match self.name {
+            Name::Media(..) => request.keep.clone(),
+            Name::Multivariant if *request.keep != PRIVATE => PUBLIC_REVALIDATED,
+            _ => REVALIDATED,
+        };
+        send(
+            request.method,
+            request.headers,
+            (playlist::CONTENT_TYPE, text.into()),
+            keep,
+        )
+        .map(Some)
+    }
+
+    fn text(&self, variants: &[Variant<'_>]) -> Option<String> {
+        let playlists = Playlists {
+            video: self.video,
+            query: &self.query,
+            timeline: &variants.first()?.segments,
+        };
+        match self.name {
+            Name::Multivariant => Some(playlists.multivariant(variants, &self.tracks)),
+            Name::Media(named, content) => {
+                let variant = variants
+                    .iter()
+                    .find(|it| tag(&it.rendition.file) == named)?;
+                playlists.media(variant, content)
+            }
+            Name::Subtitles(language) => {
+                let track = self.tracks.iter().find(|it| it.language == language)?;
+                Some(playlists.subtitles(&track.language))
+            }
+            Name::Part(..) | Name::Cues(_) => None,
+        }
+    }
+}
+
+/// Reads the index of a rendition as a player would, which usually caches its first segment too. Returns `None` as
+/// [`serve`] does.
+async fn read_variant<'a>(
+    request: FileRequest<'_>,
+    video: VideoId,
+    rendition: &'a Rendition,
+    fragments: &'a Fragments,
+) -> Result<Option<Variant<'a>>, ApiError> {
+    let (app, Range { start, end }) = (request.app, fragments.index.clone());
+    let variant = |segments| {
+        Some(Variant {
+            rendition,
+            fragments,
+            segments,
+        })
+    };
+    if let Some(segments) = app.segments.get(&rendition.file) {
+        return Ok(variant(segments));
+    }
+    let (method, headers) = (&Method::GET, &HeaderMap::new());
+    let file = MediaFile {
+        video: Some(video),
+        blob: rendition.file.clone(),
+    };
+    let head = Some(0..end.min(file.blob.bytes));
+    let Some(response) = serve(
+        FileRequest {
+            method,
+            headers,
+            ..request
+        },
+        file,
+        head,
+    )
+    .await?
+    else {
+        return Ok(None);
+    };
+    let head = axum::body::to_bytes(response.into_body(), HEAD_BYTES_MAX).await;
+    let head = head.map_err(|error| storage::blob::Error::Unavailable {
+        reason: error.to_string(),
+    })?;
+    let parsed = crate::runtime::run(&app.parts.blocking, move || media::segments(&head, start));
+    let segments: Arc<[_]> = Arc::from(parsed.await?.map_err(|error| {
+        tracing::error!(%error, key = rendition.file.key, "a rendition's index is corrupt");
+        Code::Internal
+    })?);
+    app.segments.insert(&rendition.file, &segments);
+    Ok(variant(segments))
+}
