@@ -171,13 +171,14 @@ foreign-s3: test-deps build ## tests the error messages for common bucket miscon
 stores: test-deps build ## tests five third-party S3 servers; needs Go, Java with Maven, and Node.js (ONLY=)
 	@tests/stores/run.sh $(ONLY)
 
-clients: test-deps build ## tests generated clients, schemathesis, uploads with eleven HTTP libraries, tus and event stream clients, Web Push, feed readers, and nginx, HAProxy and Caddy
+clients: test-deps build ## tests generated clients, schemathesis, uploads with eleven HTTP libraries, tus and event stream clients, Web Push, feed readers, HLS players, and nginx, HAProxy and Caddy
 	@$(HAS_NODE_20) || { echo "the JavaScript clients need Node.js 20 or later: see https://nodejs.org"; exit 1; }
 	@$(ENV); source tests/scripts/seed.sh; tests/clients/v1.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/uploads.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/tus.py --yin "$${YIN_RELEASE:-$$CARGO_TARGET_DIR/debug/yin}"
 	@$(ENV); tests/clients/proxies.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/events.py --yin "$$CARGO_TARGET_DIR/debug/yin"
+	@$(ENV); YIN_APP_TOOLS=$$(tests/scripts/app-tools.sh) node tests/clients/hls.mjs "$$CARGO_TARGET_DIR/debug/yin" "$$(tests/scripts/chromium.sh)"
 	@$(ENV); tests/clients/push.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/reach.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 

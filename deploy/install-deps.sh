@@ -59,6 +59,7 @@ case $tier in
     --long)
         need openssl python3-venv iproute2 mariadb-server redis-server tini maven:mvn default-jdk-headless:javac
         need aardvark-dns buildah debian-archive-keyring debootstrap iptables mmdebstrap netavark podman runc
+        need gstreamer1.0-{tools,libav,plugins-good,plugins-bad} vlc-bin vlc-plugin-base
         want "the playback test with mpv is skipped" mpv:mpv
         want "the browser tests in Firefox are skipped" firefox-esr:firefox
         want "the browser test in WebKit is skipped" \
