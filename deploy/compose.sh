@@ -18,6 +18,15 @@ if [ ! -e .env ] && [ -z "${YIN_S3_SECRET_KEY:-}" ]; then
     echo "compose: generated the S3 server's keys in deploy/.env" >&2
 fi
 
+# The nodes request the congestion control BBR, and a container cannot load its module.
+if ! grep -qsw bbr /proc/sys/net/ipv4/tcp_available_congestion_control; then
+    if modprobe tcp_bbr && echo tcp_bbr >/etc/modules-load.d/yin.conf; then
+        echo "compose: loaded the kernel module tcp_bbr, and added it to /etc/modules-load.d/yin.conf" >&2
+    else
+        echo "compose: continuing without TCP BBR. See docs/guides/packet-loss.md" >&2
+    fi
+fi
+
 compose=(docker compose --file compose.yaml "$@")
 up=("${compose[@]}" up --detach --no-deps)
 healthy=(--wait --wait-timeout 3600)

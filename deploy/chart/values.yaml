@@ -60,6 +60,10 @@ learners:
 # Azure's gateway needs 40.
 drainSeconds: 15
 
+# Loads the kernel module tcp_bbr on each pod's machine, with a privileged init container. Set it if `yin status` reports
+# that the kernel refused BBR, and you cannot load the module in the machines' image.
+loadBbr: false
+
 # What makes a pod ready. `reads`: a pod without a quorum serves reads from its local data if no voter has one.
 # `writes`: it gets no requests, so without a quorum no pod serves any request.
 readyFor: reads

@@ -159,6 +159,17 @@ spec:
         - name: admin
           mountPath: /run/yin/admin
         {{- end }}
+    {{- if $values.loadBbr }}
+    - name: bbr
+      image: {{ $image | quote }}
+      imagePullPolicy: {{ $values.image.pullPolicy }}
+      # This sets the default of the pod's network only, and makes the kernel load the module.
+      command: [bash, -c, "echo bbr >/proc/sys/net/ipv4/tcp_congestion_control || echo continuing without BBR"]
+      securityContext: { privileged: true, runAsNonRoot: false, runAsUser: 0, readOnlyRootFilesystem: true }
+      resources:
+        requests: { cpu: 10m, memory: 32Mi }
+        limits: { memory: 128Mi }
+    {{- end }}
   containers:
     - name: yin
       image: {{ $image | quote }}
