@@ -97,7 +97,7 @@ class Proxy:
         config = self.work / "Caddyfile"
         tls = f"https://localhost:{self.port} {{\n\ttls {work}/cert.pem {work}/key.pem"
         example = replaced((EXAMPLES / "Caddyfile").read_text(), addresses | {"yin.example {": tls})
-        config.write_text("{\n\tadmin off\n\tauto_https disable_redirects\n}\n" + example)
+        config.write_text(replaced(example, {"\tservers {": "\tadmin off\n\tauto_https disable_redirects\n\tservers {"}))
         flags = ["--config", config, "--adapter", "caddyfile"]
         environment = ["env", f"HOME={self.work}", f"XDG_DATA_HOME={self.work}", f"XDG_CONFIG_HOME={self.work}"]
         return config, [*environment, "caddy", "validate", *flags], [*environment, "caddy", "run", *flags]
