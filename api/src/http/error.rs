@@ -106,7 +106,7 @@ codes! {
     3012 ThreadFull            200 409 "this comment has the maximum number of replies: post a new comment instead";
     3013 NotAnImage            200 400 "the file is not a supported image: send JPEG, PNG, WebP or GIF";
     3014 VideoTooLong          200 400 "the video is too long: shorten it and upload it again";
-    3015 CaptionsInvalid       200 400 "the file is not valid WebVTT or SRT: correct the line that the message names";
+    3015 CaptionsInvalid       200 400 "the file is not a valid caption file: correct the line that the message names";
     3016 TooManyCaptions       200 409 "this video has captions in the maximum number of languages: remove some first";
     3017 CannotRepost          200 409 "only public videos of other users can be reposted";
     3018 CannotPinReply        200 409 "a reply cannot be pinned: pin the comment that begins its thread";
