@@ -131,6 +131,8 @@ declare global {
     trim_end_ms?: number;
     /** It is `private` only because the followers at this site are other people. */
     was_for_followers?: boolean;
+    /** Limits the choice for an unknown audience. */
+    was_unlisted?: boolean;
     /** The file may have parts that the author had trimmed away. */
     may_be_uncut?: boolean;
   };

@@ -65,7 +65,9 @@ export function headersOf(video) {
 /** The user may choose the audience of videos where it is `unknown`, and of those that were for `followers`. */
 export function audienceOf(video, { unknown = "private", followers = "private" }) {
   if (video.was_for_followers) return followers;
-  return video.audience === "unknown" ? unknown : video.audience;
+  if (video.audience !== "unknown") return video.audience;
+  if (video.was_unlisted) return ["public", "unlisted"].includes(unknown) ? "unlisted" : "private";
+  return unknown;
 }
 
 /**

@@ -200,6 +200,15 @@ test("a trim is sent, or else the video is not", async () => {
   assert.deepEqual(await audiences(files), ["private", "private"]);
 });
 
+test("the choice for unknown audiences never lists a video that was unlisted", async () => {
+  const { files } = fixture("yin-0.10");
+  files["videos/2/video.json"].audience = "unlisted";
+  const { videos } = await found(files);
+  const sent = (unknown) => videos.map((video) => fieldsOf(video, { unknown }).audience);
+  assert.deepEqual(sent("public"), ["public", "unlisted"]);
+  assert.deepEqual(sent("followers"), ["followers", "private"]);
+});
+
 test("a plan omits what is there, completes the last captions, and keeps to the quotas", async () => {
   const files = filesOf(fixture("peertube").files);
   const { items } = await plan(files, SITE, []);

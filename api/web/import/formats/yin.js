@@ -40,6 +40,7 @@ function addVideo(scan, row, paths, isPrivate) {
     time: timeOf(row.created_at),
     audience: withinAccount(["public", "unlisted"].includes(stated) ? open : "private", isPrivate),
     was_for_followers: isForFollowers && !may_be_uncut,
+    was_unlisted: stated === "unlisted",
     captions: Object.fromEntries(tracks.filter(([tag]) => tag)),
     sensitive: Boolean(row.sensitive),
     comments_enabled: row.comments_enabled !== false,
