@@ -36,7 +36,8 @@ export async function plan(files, site, own) {
       .map(([tag, path]) => [tag, byPath.get(path)])
       .filter(([tag]) => !existing?.captions.some((it) => !it.automatic && canonical(it.language) === canonical(tag)));
     const reason = file && !existing && obstacleOf(video, file, site);
-    if (existing && (existing !== last || tracks.length === 0 || !file)) result.known += 1;
+    if (existing?.status === "failed") skipped.push({ reason: "failed", name: existing.title });
+    else if (existing && (existing !== last || tracks.length === 0 || !file)) result.known += 1;
     else if (!file) result.links.push(video.url);
     else if (reason) skipped.push({ reason, name: video.title || video.file });
     else result.items.push({ video: { ...video, time: dateOf(video, file) }, file, tracks, id: existing?.id });

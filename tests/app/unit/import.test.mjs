@@ -209,6 +209,14 @@ test("the choice for unknown audiences never lists a video that was unlisted", a
   assert.deepEqual(sent("followers"), ["followers", "private"]);
 });
 
+test("a video whose conversion failed does not count as imported", async () => {
+  const files = filesOf({ "a.mp4": null });
+  const [{ key }] = (await read(files)).videos;
+  const own = { id: "1", title: "a", created_at: TIME, import_key: key, status: "failed" };
+  const { known, skipped } = await plan(files, SITE, [own]);
+  assert.deepEqual([known, skipped], [0, [{ reason: "failed", name: "a" }]]);
+});
+
 test("a plan omits what is there, completes the last captions, and keeps to the quotas", async () => {
   const files = filesOf(fixture("peertube").files);
   const { items } = await plan(files, SITE, []);
