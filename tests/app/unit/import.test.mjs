@@ -217,6 +217,11 @@ test("a video whose conversion failed does not count as imported", async () => {
   assert.deepEqual([known, skipped], [0, [{ reason: "failed", name: "a" }]]);
 });
 
+test("captions are found for names with dots", async () => {
+  const { videos } = await found({ "b.mp4": null, "b.mp4.srt": null, "my.cat.mp4": null, "my.cat.srt": null });
+  assert.deepEqual(column(videos, "captions"), [{ und: "b.mp4.srt" }, { und: "my.cat.srt" }]);
+});
+
 test("a plan omits what is there, completes the last captions, and keeps to the quotas", async () => {
   const files = filesOf(fixture("peertube").files);
   const { items } = await plan(files, SITE, []);

@@ -49,7 +49,13 @@ export function readLooseFiles(scan) {
 function captionFinder(scan) {
   const tracks = groupBy(scan.matching(SUBTITLES), ({ path }) => path.replace(SUBTITLES, "").normalize());
   const entryOf = ({ path }) => [path.match(SUBTITLES)[1]?.replace(/-orig$/, "") ?? "und", path];
-  return (video) => Object.fromEntries((tracks.get(withoutExtension(video).normalize()) ?? []).map(entryOf));
+  return (video) => {
+    const stem = withoutExtension(video);
+    // The end of a stem such as `my.cat` looks like a language.
+    const plain = scan.at(`${stem}.vtt`) ?? scan.at(`${stem}.srt`);
+    const named = [video, stem].flatMap((name) => tracks.get(name.normalize()) ?? []);
+    return { und: plain?.path, ...Object.fromEntries(named.map(entryOf)) };
+  };
 }
 
 function ytDlp({ id, title, description, availability, ...row }) {
