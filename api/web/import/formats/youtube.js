@@ -13,7 +13,7 @@ const COUNTER = /\((\d+)\)$/;
 const [CUT_BYTES_MIN, CUT_CHARACTERS_MAX] = [40, 52];
 const AUDIENCES = {
   public: /^(public|públic[oa]|publique|pubblico|öffentlich|openbaar|viešas)$/i,
-  unlisted: /^unlisted$/i,
+  unlisted: /^(unlisted|nicht gelistet|non (répertoriée?|in elenco)|não listado|no listado|oculto|限定公開)$/i,
   private: /^(priv|prywat|非公開|비공개|私)/i,
 };
 
