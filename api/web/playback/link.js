@@ -52,7 +52,9 @@ export class Link {
   /** Also call this with 0 bytes from time to time, because silence is a measurement too. */
   received(bytes, now) {
     this.#sample.bytes += bytes;
-    if (this.#requests > 0 && this.#elapsed(now) >= SAMPLE_S) this.#close(now);
+    // After a lost packet, TCP holds data back and then delivers it at once. A longer sample includes both.
+    const isSlow = this.#sample.bytes < (this.#elapsed(now) * this.rate) / 2;
+    if (this.#requests > 0 && this.#elapsed(now) >= (isSlow ? 2 : 1) * SAMPLE_S) this.#close(now);
   }
 
   end(now) {

@@ -78,6 +78,16 @@ test("the estimate ignores latency and idle time, and falls during silence", () 
   assert.ok(link.rate < 100_000 && link.isUnsteady(21));
 });
 
+test("the pause before a retransmission does not lower the estimate", () => {
+  const link = new Link();
+  link.begin(0);
+  link.responded(0);
+  link.received(500_000, 1);
+  link.received(0, 1.35);
+  link.received(200_000, 1.4);
+  assert.equal(Math.round(link.rate), 500_000);
+});
+
 test("a burst does not raise the estimate, beside other downloads or at the end of a response", () => {
   for (const [rivals, bytes, end] of [
     [1, 90_000, 1.3],

@@ -181,7 +181,11 @@ test("a swipe aborts the request for the video that was left", async () => {
 });
 
 test("the scheduler backs off during an outage, and continues after it", async () => {
-  const [requests, [stream]] = play(refusal);
+  // The link was fast, and its rate falls while the first request gets no response.
+  app.link.add(5e6, 10);
+  const [, [stream]] = play(() => delay(1_000).then(refusal));
+  await elapse(0);
+  const requests = serve(refusal);
   await elapse(10_000);
   assert.ok(requests.length > 3 && requests.length < 10);
   serve(media);
