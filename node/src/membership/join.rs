@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
+use model::error::Rejection;
 use transport::endpoint::{Endpoint, Options};
 use transport::identity::CertificateRequest;
 use transport::join::{JoinError, JoinGrant, JoinRequest};
@@ -60,9 +61,7 @@ pub(crate) async fn join(
         level: model::engine::level::LATEST,
     };
     let granted = transport::join::join(&config.cluster.join, token, request, TIMEOUT).await;
-    if let Err(JoinError::Rejected(_)) = &granted {
-        // The cluster repeats its response to a repeated request, even with another token, so the next attempt
-        // needs a new request.
+    if granted.as_ref().is_err_and(needs_new_request) {
         directory.remove("joining.json")?;
     }
     let grant = granted.context("joining the cluster")?;
@@ -72,6 +71,13 @@ pub(crate) async fn join(
     line::set_node(identity.node);
     tracing::info!(cluster = identity.cluster_id, "joined the cluster");
     Ok(identity)
+}
+
+/// The cluster repeats its rejection of a token for a repeated request, even with another token. After any other error,
+/// the request may have used up the token, so only its repeat can succeed.
+fn needs_new_request(error: &JoinError) -> bool {
+    let invalid = Rejection::InvalidJoinToken.to_string();
+    matches!(error, JoinError::Rejected(reason) if reason.contains(&invalid))
 }
 
 /// Obtains a new id and certificate for a node with corrupt data, and moves that data aside.
@@ -218,5 +224,19 @@ impl DataDirectory {
         let aside = self.set_aside()?;
         self.promote_next_identity()?;
         Ok(Some(aside))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_join_with_an_unknown_outcome_keeps_its_request() {
+        let unknown = "the outcome is unknown: the replica stopped while waiting for a quorum";
+        assert!(!needs_new_request(&JoinError::Rejected(unknown.into())));
+        let invalid = Rejection::InvalidJoinToken;
+        let forwarded = format!("node 1 rejected the request: {invalid}");
+        assert!(needs_new_request(&JoinError::Rejected(forwarded)));
     }
 }
