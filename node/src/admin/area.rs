@@ -75,7 +75,7 @@ impl Operator for AdminArea {
             report::of_others(admin),
         );
         let own = report::PageReport {
-            warnings: status::warnings_of_node(admin),
+            warnings: status::warnings_of_node(admin, admin.bucket.problem()),
             ..report::PageReport::default()
         };
         // The status has this node's warnings too, perhaps with other numbers.

@@ -61,6 +61,7 @@ pub(crate) async fn show(
     let options = admin.settings.used().backup.clone();
     let backups = if_readable(admin.backups.health(&admin.replica, &options)).await;
     let staleness_ms = staleness_ms(&admin).await;
+    let suggestions = suggestions(&admin).await;
     let ffmpeg = admin.cover_worker.ffmpeg.as_ref();
     let mut shape = StatusResponse {
         cluster_id: admin.cluster_id.clone(),
@@ -97,7 +98,7 @@ pub(crate) async fn show(
         automatic_captions: automatic_captions(&admin),
         stopped: status.stopped.clone(),
         warnings: Vec::new(),
-        suggestions: Vec::new(),
+        suggestions,
         // The survey is some seconds old, and a new cluster has none yet.
         level: admin.replica.level().unwrap_or(survey.level),
         level_waits_for: survey.waits_for().iter().map(|id| id.0).collect(),
@@ -105,19 +106,24 @@ pub(crate) async fn show(
         restorable: backups.restorable,
         page: state.page_address(&admin.address),
     };
-    shape.suggestions = if_readable(community::suggestions(&admin.replica)).await;
-    shape.suggestions.extend(blobs::suggestions(&admin));
-    shape.suggestions.extend(api::bbr_advice());
     shape.warnings = warnings_of_cluster(&shape, &members);
     shape.warnings.extend(backups.warnings);
     let of_erasure = if_readable(erasure::warnings(&admin.replica, &admin.settings)).await;
     shape.warnings.extend(of_erasure);
     shape.warnings.extend(clocks::warnings(&survey));
-    shape.warnings.extend(warnings_of_node(&admin));
+    let of_node = warnings_of_node(&admin, shape.bucket_problem.clone());
+    shape.warnings.extend(of_node);
     shape.warnings.extend(warnings_of_keys(&admin).await);
     let of_settings = if_readable(availability::setting_warnings(&state, &admin)).await;
     shape.warnings.extend(of_settings);
     Json(shape)
+}
+
+async fn suggestions(admin: &AdminContext) -> Vec<String> {
+    let mut suggestions = if_readable(community::suggestions(&admin.replica)).await;
+    suggestions.extend(blobs::suggestions(admin));
+    suggestions.extend(api::bbr_advice());
+    suggestions
 }
 
 async fn staleness_ms(admin: &AdminContext) -> Option<u64> {
@@ -230,7 +236,12 @@ fn pod_of(name: &str) -> Option<(&str, &str)> {
 }
 
 /// Returns the warnings about this node. The operator page shows those of all nodes.
-pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
+///
+/// The caller reads `bucket_problem`, so that a response which also has it as a field is consistent.
+pub(crate) fn warnings_of_node(
+    admin: &AdminContext,
+    bucket_problem: Option<String>,
+) -> Vec<String> {
     let status = admin.replica.status();
     let data = admin.directory.path().display();
     let stall = admin.replica.disk().stall();
@@ -264,6 +275,7 @@ pub(crate) fn warnings_of_node(admin: &AdminContext) -> Vec<String> {
             .map(|what| format!("this node's disk has read errors: {what}. Check `sudo dmesg`")),
     );
     warnings.extend(warnings_of_corruption(admin));
+    warnings.extend(bucket_problem);
     warnings.extend(blobs::warnings(admin));
     warnings.extend(super::jobs::warnings(&admin.jobs.statuses()));
     warnings.extend(admin.https.iter().flat_map(api::Https::warnings));

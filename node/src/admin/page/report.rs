@@ -55,7 +55,7 @@ pub(crate) async fn own(state: &AdminState, admin: &AdminContext) -> PageReport 
         minutes: minutes.unwrap_or_default(),
         problems: status::if_readable(problems(state, admin)).await,
         media_cache: admin.cache.as_ref().map(api::MediaCache::stats),
-        warnings: status::warnings_of_node(admin),
+        warnings: status::warnings_of_node(admin, admin.bucket.problem()),
     }
 }
 
