@@ -28,7 +28,7 @@ use crate::http::error::{ApiError, Code};
 use crate::limits::fair_share::{Pool, Share};
 use crate::limits::queue::{QueueTimer, UPLOADS};
 use crate::options::{InvalidSetting, UploadOptions};
-use crate::runtime::Random;
+use crate::runtime::{BlockingExecutor, Random};
 
 /// The disk space that uploads may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +52,7 @@ pub(crate) struct UploadParts {
     /// The cluster's id, with which its blob keys begin.
     pub(crate) cluster: String,
     pub(crate) blobs: Arc<dyn Blobs>,
+    pub(crate) blocking: Arc<dyn BlockingExecutor>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) random: Arc<dyn Random>,
     pub(crate) space: Arc<dyn Fn() -> UploadSpace + Send + Sync>,
@@ -79,12 +80,12 @@ impl Uploads {
         parts: UploadParts,
     ) -> Result<Self, InvalidSetting> {
         Ok(Self {
+            piece_cache: PieceCache::new(Arc::clone(&parts.blocking)),
             parts,
             spool: Spool::open(spool).map_err(|error| InvalidSetting {
                 name: "spool",
                 reason: format!("{}: {error}", spool.display()),
             })?,
-            piece_cache: PieceCache::default(),
             transcodes: false.into(),
             by_client: Pool::new(options.parallel_max as u64),
             by_user: Pool::new(options.parallel_max as u64),

@@ -198,6 +198,7 @@ impl App {
             Arc::clone(&parts.blocking),
         ));
         let upload_parts = UploadParts {
+            blocking: Arc::clone(&parts.blocking),
             cluster: parts.cluster.clone(),
             blobs: Arc::clone(&parts.blobs),
             clock: Arc::clone(&parts.clock),

@@ -3,6 +3,7 @@
 //! Every piece is also in the bucket, so a copy can be dropped at any time, and any disk error is a miss.
 use std::collections::VecDeque;
 use std::io::{self, Read as _};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +13,7 @@ use tempfile::TempPath;
 use tokio::time::{self, Instant};
 
 use crate::http::log_throttle::is_new_cause;
+use crate::runtime::{self, BlockingExecutor};
 use crate::upload::UploadSpace;
 use crate::upload::spool::Spool;
 
@@ -22,9 +24,11 @@ const FILES_MAX: usize = 1_024;
 const LIFETIME: Duration = Duration::from_secs(3_600);
 const DISK_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The copies, oldest first.
-#[derive(Default)]
-pub(crate) struct PieceCache(Mutex<VecDeque<Entry>>);
+pub(crate) struct PieceCache {
+    /// Oldest first.
+    entries: Mutex<VecDeque<Entry>>,
+    blocking: Arc<dyn BlockingExecutor>,
+}
 
 struct Entry {
     /// The piece's key in the bucket.
@@ -35,19 +39,24 @@ struct Entry {
 }
 
 impl PieceCache {
+    pub(super) fn new(blocking: Arc<dyn BlockingExecutor>) -> Self {
+        let entries = Mutex::default();
+        Self { entries, blocking }
+    }
+
     /// Keeps a copy, unless disk space is short.
     pub(super) async fn insert(&self, spool: &Spool, space: UploadSpace, key: String, data: Bytes) {
         let (spool, bytes) = (spool.clone(), data.len());
         if bytes as u64 > limit_bytes(space) {
             return;
         }
-        let written = on_disk(move || {
+        let written = on_disk(&self.blocking, move || {
             let path = spool.scratch()?;
             std::fs::write(&path, data).map(|()| path)
         });
         if let Some(path) = written.await {
             let stored = Instant::now();
-            self.0.lock().push_back(Entry {
+            self.entries.lock().push_back(Entry {
                 key,
                 path,
                 bytes,
@@ -60,11 +69,11 @@ impl PieceCache {
     /// Returns a copy, which the caller must verify.
     pub(super) async fn get(&self, key: &str) -> Option<Bytes> {
         let (path, bytes) = {
-            let entries = self.0.lock();
+            let entries = self.entries.lock();
             let entry = entries.iter().find(|it| it.key == key)?;
             (entry.path.to_path_buf(), entry.bytes)
         };
-        on_disk(move || {
+        on_disk(&self.blocking, move || {
             let mut pages = MmapMut::map_anon(bytes)?;
             std::fs::File::open(path)?.read_exact(&mut pages)?;
             Ok(Bytes::from_owner(pages))
@@ -73,7 +82,11 @@ impl PieceCache {
     }
 
     pub(crate) fn keys(&self) -> Vec<String> {
-        self.0.lock().iter().map(|it| it.key.clone()).collect()
+        self.entries
+            .lock()
+            .iter()
+            .map(|it| it.key.clone())
+            .collect()
     }
 
     /// Deletes the copies whose keys begin with `prefix`.
@@ -93,7 +106,7 @@ impl PieceCache {
 
     /// Visits the newest first, and deletes the files without holding the lock.
     fn retain(&self, is_kept: impl FnMut(&Entry) -> bool) {
-        let mut entries = self.0.lock();
+        let mut entries = self.entries.lock();
         let (kept, deleted): (Vec<_>, Vec<_>) = entries.drain(..).rev().partition(is_kept);
         entries.extend(kept.into_iter().rev());
         drop(entries);
@@ -109,9 +122,13 @@ fn limit_bytes(space: UploadSpace) -> u64 {
 }
 
 async fn on_disk<T: Send + 'static>(
+    blocking: &Arc<dyn BlockingExecutor>,
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Option<T> {
-    let done = async { time::timeout(DISK_TIMEOUT, tokio::task::spawn_blocking(work)).await?? };
+    let done = async {
+        let result = time::timeout(DISK_TIMEOUT, runtime::run(blocking, work)).await?;
+        result.map_err(|_| io::Error::other("the task was cancelled"))?
+    };
     let report = |error: &io::Error| {
         if is_new_cause("copies of pieces") {
             tracing::warn!(%error, "the local copy of an upload failed: using the bucket instead");
@@ -126,7 +143,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn copies_are_limited_by_disk_space_and_age() {
-        let (cache, directory) = (PieceCache::default(), tempfile::tempdir().unwrap());
+        let cache = PieceCache::new(Arc::new(runtime::ThreadPool));
+        let directory = tempfile::tempdir().unwrap();
         let (spool, mut space) = (
             Spool::open(directory.path()).unwrap(),
             UploadSpace::UNLIMITED,
