@@ -75,7 +75,7 @@ export async function start() {
 export async function review(failure = null) {
   const signal = restart();
   edit({ step: "reviewing", current: null, failure });
-  // Without a connection, the earlier figures stay. The site enforces its quotas in any case.
+  // If this request fails, the page shows the previous usage. The server enforces the quotas.
   const usage = await loadUsage().catch(() => null);
   if (usage && !signal.aborted) edit({ usage });
 }
