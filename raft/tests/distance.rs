@@ -11,6 +11,7 @@ use transport::network::PeerId;
 use crate::interface::{Consistency, Role};
 use crate::options::{Options, Timing};
 use crate::tests::support::cluster::Cluster;
+use crate::tests::support::commands::TOKEN;
 use crate::tests::support::wait::until;
 
 /// Half a round trip between two continents.
@@ -34,9 +35,9 @@ fn mixed(node: NodeId) -> Options {
 }
 
 /// Moves all nodes apart.
-fn spread(cluster: &Cluster) {
+fn spread(cluster: &Cluster, delay: Duration) {
     let far = Link {
-        delay: FAR,
+        delay,
         ..Link::default()
     };
     for from in cluster.nodes.keys() {
@@ -56,7 +57,7 @@ async fn leadership(cluster: &Cluster) -> (u64, u64) {
 async fn no_profile_elects_without_need_over_long_lines() {
     for make in [Options::new, wan, mixed] {
         let cluster = Cluster::with(3, make).await;
-        spread(&cluster);
+        spread(&cluster, FAR);
         let before = leadership(&cluster).await;
         // Without writes, only the responses to heartbeats show the leader that it has a quorum.
         sleep(LONG).await;
@@ -72,7 +73,7 @@ async fn no_profile_elects_without_need_over_long_lines() {
         let next = cluster.leader_among(&others).await;
         cluster.send_message(next, "next").await.unwrap();
         cluster.hub.heal();
-        spread(&cluster);
+        spread(&cluster, FAR);
         let after = leadership(&cluster).await;
         sleep(LONG).await;
         assert_eq!(leadership(&cluster).await, after);
@@ -84,7 +85,7 @@ async fn no_profile_elects_without_need_over_long_lines() {
 #[tokio::test(start_paused = true)]
 async fn far_reads_do_not_wait_for_each_other() {
     let cluster = Cluster::raised(3).await;
-    spread(&cluster);
+    spread(&cluster, FAR);
     let leader = cluster.leader().await;
     let others = cluster.others(leader);
     let far = cluster.node(*others.first().unwrap());
@@ -107,6 +108,31 @@ async fn far_reads_do_not_wait_for_each_other() {
         let longest = join_all(reads).await.into_iter().max().unwrap();
         assert!(longest <= most, "{longest:?}, of sessions: {is_session}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn tokens_can_read_where_each_lease_expires_before_it_arrives() {
+    const SATELLITE: Duration = Duration::from_millis(300);
+    let cluster = Cluster::raised(3).await;
+    spread(&cluster, SATELLITE);
+    sleep(LONG).await;
+    let leader = cluster.leader().await;
+    let others = Vec::from_iter(cluster.others(leader));
+    let session = Consistency::Token(TOKEN);
+    for (number, writer) in [leader, others[0], others[1]].into_iter().enumerate() {
+        cluster.send_message(writer, "hello").await.unwrap();
+        for reader in &others {
+            assert_eq!(cluster.messages(*reader, session).await.len(), number + 1);
+        }
+    }
+    // A client that stays waits for a renewal that is already in progress, instead of up to three round trips.
+    let mut times = Vec::new();
+    for _ in 0..10 {
+        let began = Instant::now();
+        cluster.node(others[0]).read(session).await.unwrap();
+        times.push(began.elapsed());
+    }
+    assert!(times[3..].iter().all(|it| *it <= 4 * SATELLITE), "{times:?}");
 }
 
 #[tokio::test(start_paused = true)]

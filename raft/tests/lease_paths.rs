@@ -63,13 +63,17 @@ struct Client {
     step: Step,
 }
 
-#[derive(Clone, Hash)]
+#[derive(Clone, Default, Hash)]
 struct ReadUnderWay {
     node: usize,
     /// What it must show.
     seen: u64,
     index: Option<u64>,
     tries: u8,
+    /// A view whose permission had expired. Any later grant confirms it.
+    unconfirmed: Option<u64>,
+    /// A view under an expired lease, and its time. A renewal may confirm it.
+    speculative: Option<(ReadPermission, u64, u64)>,
 }
 
 #[derive(Clone, Hash)]
@@ -155,19 +159,11 @@ impl ModelState {
                 Step::Begun(read) => self.request(client, read, &mut next),
                 Step::Requested(read, request) => self.take(client, read, request, &mut next),
                 step @ Step::Taken { .. } => self.respond(client, step, &mut next),
-                Step::Responded(read, request, respond) => {
-                    let mut model = self.clone();
-                    let now = ms(model.now);
-                    let held = &mut model.held[read.node];
-                    let permission = held.on_response(request, Some(&respond), now)[0];
-                    model.clients[client].step = match permission {
-                        Some(permission) => Step::Permitted(read, permission),
-                        None => again(read),
-                    };
-                    next.push(model);
+                Step::Responded(read, request, response) => {
+                    next.push(self.receive(client, read, request, &response)?);
                 }
                 Step::Permitted(read, permission) => self.view(client, read, permission, &mut next),
-                Step::Viewed(read, permission, view) => {
+                Step::Viewed(mut read, permission, view) => {
                     let held = &self.held[read.node];
                     let is_valid = held.is_valid(SESSION, &permission, ms(self.now));
                     if is_valid && view < read.seen {
@@ -177,6 +173,7 @@ impl ModelState {
                     if is_valid {
                         model.end(client, view);
                     } else {
+                        read.unconfirmed = Some(view);
                         model.clients[client].step = again(read);
                     }
                     next.push(model);
@@ -197,6 +194,30 @@ impl ModelState {
             }
         }
         Some(next)
+    }
+
+    /// Passes the leader's response to a read. Returns `None` if that confirms too old a view.
+    fn receive(
+        &self,
+        client: usize,
+        read: ReadUnderWay,
+        request: u64,
+        response: &SessionResponse,
+    ) -> Option<Self> {
+        let mut model = self.clone();
+        let held = &mut model.held[read.node];
+        let permission = held.on_response(request, Some(response), ms(self.now))[0];
+        let renewed = read.speculative.and_then(|(permission, view, viewed)| {
+            let is_valid = held.is_valid(SESSION, &permission, ms(viewed));
+            is_valid.then_some(view)
+        });
+        match (renewed.or(permission.and(read.unconfirmed)), permission) {
+            (Some(view), _) if view < read.seen => return None,
+            (Some(view), _) => model.end(client, view),
+            (None, Some(it)) => model.clients[client].step = Step::Permitted(read, it),
+            (None, None) => model.clients[client].step = again(read),
+        }
+        Some(model)
     }
 
     /// Acknowledges a write, unless another node has to give up the session first.
@@ -226,8 +247,7 @@ impl ModelState {
             Some(Action::Read(node)) => Step::Begun(ReadUnderWay {
                 node: *node,
                 seen: model.seen,
-                index: None,
-                tries: 0,
+                ..ReadUnderWay::default()
             }),
             Some(Action::Write(node)) => {
                 model.committed += 1;
@@ -246,13 +266,16 @@ impl ModelState {
         self.clients[client].step = Step::Idle;
     }
 
-    fn request(&self, client: usize, read: ReadUnderWay, next: &mut Vec<Self>) {
+    fn request(&self, client: usize, mut read: ReadUnderWay, next: &mut Vec<Self>) {
         let mut model = self.clone();
         let now = ms(model.now);
         let held = &mut model.held[read.node];
         model.clients[client].step = if let Some(permission) = held.permission(SESSION, now) {
             Step::Permitted(read, permission)
         } else if read.tries < TRIES {
+            let view = self.applied[read.node];
+            let expired = held.last_permission(SESSION).filter(|it| it.index <= view);
+            read.speculative = expired.map(|it| (it, view, self.now));
             let request = held.request(vec![SESSION], now);
             Step::Requested(read, request)
         } else {

@@ -75,6 +75,8 @@ pub(crate) struct SessionLeases {
     wanted: Notify,
     /// Notified whenever a node has confirmed a revocation.
     confirmed: Notify,
+    /// Notified whenever the leader has responded to this node.
+    renewed: Notify,
 }
 
 struct LeaseState {
@@ -149,6 +151,7 @@ impl SessionLeases {
             is_age_wanted: AtomicBool::default(),
             wanted: Notify::new(),
             confirmed: Notify::new(),
+            renewed: Notify::new(),
         }
     }
 

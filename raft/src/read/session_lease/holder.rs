@@ -27,8 +27,10 @@ pub(crate) struct HeldSessions {
     sessions: BTreeMap<SessionKey, HeldSession>,
     requests: BTreeMap<u64, PendingRequest>,
     last_request: u64,
-    /// When a held session was last read.
+    /// When a session was last read.
     used: Duration,
+    /// The last grant had expired when it arrived. This node then needs renewals in order to become a holder at all.
+    is_distant: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -77,6 +79,7 @@ impl HeldSessions {
             requests: BTreeMap::new(),
             last_request: 0,
             used: Duration::ZERO,
+            is_distant: false,
         }
     }
 
@@ -86,8 +89,15 @@ impl HeldSessions {
         session: SessionKey,
         now: Duration,
     ) -> Option<ReadPermission> {
-        let held = self.sessions.get(&session).filter(|_| now < self.until)?;
+        let permission = self.last_permission(session).filter(|_| now < self.until)?;
         self.used = now;
+        Some(permission)
+    }
+
+    /// As [`HeldSessions::permission`], even if the lease has expired here. If the leader has renewed it without
+    /// interruption, a later response makes the permission valid for the time in between.
+    pub(crate) fn last_permission(&self, session: SessionKey) -> Option<ReadPermission> {
+        let held = self.sessions.get(&session)?;
         Some(ReadPermission {
             index: held.index,
             term: self.term,
@@ -97,27 +107,27 @@ impl HeldSessions {
         })
     }
 
-    /// Returns whether `permission` is still valid. Then no other node can have shown a newer state to this session, or
-    /// acknowledged a write of it, before the view was taken.
+    /// Returns whether `permission` covers a view that was taken by the time `viewed`. Then no other node can have shown
+    /// a newer state to this session, or acknowledged a write of it, before the view was taken.
     pub(crate) fn is_valid(
         &self,
         session: SessionKey,
         permission: &ReadPermission,
-        now: Duration,
+        viewed: Duration,
     ) -> bool {
         let holds = match permission.basis {
             Basis::Holder { number } => {
                 let held = self.sessions.get(&session);
-                now < self.until && held.is_some_and(|held| held.number == number)
+                viewed < self.until && held.is_some_and(|held| held.number == number)
             }
-            Basis::Once { until } => now < until,
+            Basis::Once { until } => viewed < until,
         };
         holds && permission.term == self.term
     }
 
     /// Returns whether any session was read less than `idle` ago.
     pub(crate) fn is_in_use(&self, idle: Duration, now: Duration) -> bool {
-        !self.sessions.is_empty() && now < self.used + idle
+        (self.is_distant || !self.sessions.is_empty()) && now < self.used + idle
     }
 
     /// Records a request about these sorted `sessions` before it is sent. Returns its number, for
@@ -162,6 +172,9 @@ impl HeldSessions {
         if let Some(began) = *lease {
             self.renew(began, until);
         }
+        if !request.sessions.is_empty() {
+            (self.used, self.is_distant) = (now, now >= until);
+        }
         let grants = request.sessions.iter().zip(grants);
         grants
             .map(|(session, grant)| {
@@ -174,7 +187,6 @@ impl HeldSessions {
                             return None;
                         }
                         self.hold(*session, number, *index);
-                        self.used = now;
                         Basis::Holder { number }
                     }
                 };

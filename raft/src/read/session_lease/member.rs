@@ -2,6 +2,7 @@
 //! while they are in use, and releases revoked sessions.
 //!
 //! Concurrent reads share one request to the leader.
+use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -31,7 +32,7 @@ const REQUESTS_AT_ONCE: usize = 2;
 /// Reads that share one request.
 const SHARED_MAX: usize = 1_024;
 /// Renewals in progress at once, so that a node which is far from the leader has a lease all the time.
-const RENEWALS_MAX: usize = 4;
+const RENEWALS_MAX: usize = 8;
 /// A node keeps its lease for this long after the last read of a session that it holds.
 const IDLE: Duration = Duration::from_secs(60);
 
@@ -54,10 +55,26 @@ pub(crate) async fn read(
     let session = SessionKey::from(token);
     // Given by the first permission: it covers all that happened before this read.
     let mut index = None;
+    // A view that includes `index`, but whose permission had expired.
+    let mut unconfirmed = None;
     loop {
-        let permission = match core.sessions.permission(session) {
-            Some(permission) => permission,
-            None => leader_breaker::call(core, requester, fetch(core, session, deadline)).await?,
+        let permission = if let Some(permission) = core.sessions.permission(session) {
+            permission
+        } else {
+            let response = async {
+                tokio::select! {
+                    biased;
+                    Some(reading) = read_if_renewed(core, session) => reading.map(Break),
+                    permission = fetch(core, session, deadline) => permission.map(Continue),
+                }
+            };
+            let response = leader_breaker::call(core, requester, response).await?;
+            match (response, unconfirmed) {
+                // A grant confirms a view that preceded its request, however late it arrives: the leader has
+                // revoked all other holders, and gives later ones an index that covers the view.
+                (Break(reading), _) | (Continue(_), Some(reading)) => return Ok(reading),
+                (Continue(permission), None) => permission,
+            }
         };
         let index = *index.get_or_insert(permission.index);
         if !core.applied.progress.reach(index, deadline).await {
@@ -72,7 +89,30 @@ pub(crate) async fn read(
         if Instant::now() >= deadline {
             return Err(core.unavailable("the client's session kept moving to other nodes"));
         }
+        unconfirmed = Some(reading);
     }
+}
+
+/// Takes a view under an expired lease, and returns it once a renewal shows that the lease had not expired at the
+/// leader. Far from the leader, that is sooner than the response to a new request.
+///
+/// Returns `None` if this node does not hold the session, or loses it. The caller limits the wait.
+async fn read_if_renewed(core: &Core, session: SessionKey) -> Option<Result<Reading, Error>> {
+    let held = || core.sessions.lock().held.last_permission(session);
+    let permission = held().filter(|it| it.index <= core.applied.progress.applied())?;
+    let (reading, viewed) = (core.reading(), core.clock.since_boot());
+    let is_valid = || {
+        let state = core.sessions.lock();
+        state.held.is_valid(session, &permission, viewed)
+    };
+    while held() == Some(permission) {
+        let renewed = core.sessions.renewed.notified();
+        if is_valid() {
+            return Some(reading);
+        }
+        renewed.await;
+    }
+    None
 }
 
 /// As [`read`], but only if that takes no waiting: this node holds the session.
@@ -278,7 +318,10 @@ async fn request(core: &Arc<Core>, sessions: Vec<SessionKey>) -> Vec<Option<Read
     }
     let now = core.clock.since_boot();
     let mut state = core.sessions.lock();
-    state.held.on_response(request, response.as_ref(), now)
+    let permissions = state.held.on_response(request, response.as_ref(), now);
+    drop(state);
+    core.sessions.renewed.notify_waiters();
+    permissions
 }
 
 async fn query_leader(
