@@ -1,8 +1,9 @@
 //! The tables for `architecture.rs`: allowed dependencies and libraries.
 
 /// A package, its folder, and the workspace packages that it may use. There are no cycles.
-pub(crate) const LAYERS: [(&str, &str, &[&str]); 23] = [
+pub(crate) const LAYERS: [(&str, &str, &[&str]); 24] = [
     ("model", "storage/model", &[]),
+    ("activitypub", "api/activitypub", &[]),
     ("media", "api/media", &[]),
     ("dev-s3", "node/dev-s3", &[]),
     ("transport", "raft/transport", &[]),
@@ -13,13 +14,18 @@ pub(crate) const LAYERS: [(&str, &str, &[&str]); 23] = [
     (
         "api",
         "api",
-        &["index", "media", "model", "raft", "storage"],
+        &["activitypub", "index", "media", "model", "raft", "storage"],
     ),
-    ("jobs", "node/jobs", &["api", "model", "raft", "storage"]),
+    (
+        "jobs",
+        "node/jobs",
+        &["activitypub", "api", "model", "raft", "storage"],
+    ),
     (
         "node",
         "node",
         &[
+            "activitypub",
             "api",
             "gossip",
             // For its tests only.
@@ -38,6 +44,7 @@ pub(crate) const LAYERS: [(&str, &str, &[&str]); 23] = [
         "tests",
         "tests",
         &[
+            "activitypub",
             "gossip",
             "harness",
             "model",
@@ -53,6 +60,7 @@ pub(crate) const LAYERS: [(&str, &str, &[&str]); 23] = [
         "sim",
         "tests/sim",
         &[
+            "activitypub",
             "api",
             "checkers",
             "harness",
@@ -112,7 +120,7 @@ pub(crate) const TEST_DEPENDENCIES: [(&str, &[&str]); 9] = [
 ];
 
 /// Libraries that only some packages may use, so that they can be replaced.
-pub(crate) const LIBRARY_USERS: [(&str, &[&str]); 16] = [
+pub(crate) const LIBRARY_USERS: [(&str, &[&str]); 17] = [
     ("argon2", &["api"]),
     ("axum", &["api", "bench", "jepsen", "node", "ratchet"]),
     ("chitchat", &["gossip"]),
@@ -129,6 +137,7 @@ pub(crate) const LIBRARY_USERS: [(&str, &[&str]); 16] = [
     ("rcgen", &["api", "bench", "node", "tests", "transport"]),
     ("redis", &["bench"]),
     ("rocksdb", &["storage"]),
+    ("rsa", &["activitypub"]),
     ("s3s", &["dev-s3"]),
     ("s3s-fs", &["dev-s3"]),
     ("tokio-rustls", &["api"]),
