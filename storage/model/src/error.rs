@@ -175,6 +175,11 @@ pub enum Rejection {
 
     #[error("only a private video can be scheduled")]
     AlreadyPublished,
+
+    #[error("federation is turned off on this site")]
+    FederationOff,
+    #[error("this account already has another handle, which cannot be changed")]
+    HandlePermanent,
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

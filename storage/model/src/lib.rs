@@ -10,6 +10,7 @@ pub mod account;
 pub mod cluster;
 pub mod engine;
 pub mod error;
+pub mod federation;
 pub mod id;
 pub mod moderation;
 pub mod page;

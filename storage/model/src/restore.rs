@@ -6,6 +6,7 @@
 //! run before the first node of the new cluster starts.
 mod content;
 mod credentials;
+mod federation;
 
 use std::collections::BTreeMap;
 
@@ -78,6 +79,12 @@ fn rules<V: View>() -> Vec<Rule<V>> {
         SavedOf => content::repost, "withdrawn reposts";
         BarOf => restored::bar, "bars of files";
         InForce => restored::action_in_force, "reasons and end times of moderation decisions";
+        FederationSite => federation::site, "federation keys";
+        MemberOf => federation::member, "handles and opt-outs of federation";
+        PublicationOf => federation::publication, "posts at other servers";
+        WithdrawnVideo => federation::withdrawal, "withdrawals from other servers";
+        KnownHost => federation::host, "known servers";
+        FollowActivity => update_existing, "remote follows";
     }
 }
 
@@ -115,6 +122,7 @@ impl Comparison {
             Some(last) => self.from = [last.as_slice(), &[0]].concat(),
             None => (self.rule, self.from) = (self.rule + 1, Vec::new()),
         }
+        crate::federation::review::enqueue_site(&mut tx)?;
         Ok(Some(tx.commit(&mut Vec::new()).into_changes()))
     }
 }
@@ -204,7 +212,8 @@ mod tests {
          Feed UsedBlob ReplacedBlob FormerFile FeedRevision ReplyTo Following Follower Friend FollowEnded FollowRequest
          MessageIn QueuedPurge CommentBy BarredName Journal LegalHold SuspensionEnd Waiting BarredFile SizeOf StoredBy
          Staff BeforeAction FingerprintOf CaptionsOf RepostBy DeletedMessage DeletedAge ConfiguredAt ProviderLogin
-         FormerIdentity UserByFormerIdentity ImportOf DatedCount DatedBy Scheduled ReleasedBy",
+         FormerIdentity UserByFormerIdentity ImportOf DatedCount DatedBy Scheduled ReleasedBy UserByHandle
+         PublicationBy ReachEnded",
         // The new cluster replaces or discards these.
         "ClusterIdentity Member Joining BucketKnown Renewed CurrentTimeline Backups Erasure UploadOf UploadExpiry Acme
          KeysOfNode",
@@ -216,7 +225,7 @@ mod tests {
         // Bookkeeping, which gives nobody access.
         "Watermarks Request OwnBackup BlobHolds Transcoding UsedKey RetiredBlob QueuedJob FeedTraffic Imported Moderated
          NameForm NamesIndexed VideosCounted UsedToday Outbox ViewProgress ViewBatch PushQueue QueuedPush Warned
-         FailedJob Transcribing PlayBatch StatisticsOf",
+         FailedJob Transcribing PlayBatch StatisticsOf QueuedReview ChangeQueue QueuedChange DeliveryProgress",
     ];
 
     #[test]

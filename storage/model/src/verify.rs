@@ -8,6 +8,7 @@ mod conversations;
 mod cursor;
 mod dates;
 mod deletion;
+mod federation;
 mod imports;
 mod media;
 mod moderation;
@@ -93,6 +94,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     notifications::recount(&mut audit)?;
     deletion::recount(&mut audit)?;
     imports::recount(&mut audit)?;
+    federation::recount(&mut audit)?;
     totals::recount(&mut audit)?;
     traffic::recount(&mut audit)?;
     site::recount(&mut audit)?;

@@ -217,7 +217,10 @@ impl Register {
     ) -> Result<UserId, Error> {
         let invitation = check_admission(&tx.db, self.invitation, identity, tx.now)?;
         // A name that is taken gets the more specific rejection.
-        if user::named(&tx.db, &self.name)?.is_none() {
+        let handle = user::canonical_name(&self.name);
+        if user::named(&tx.db, &self.name)?.is_none()
+            && !tx.db.has(&key::UserByHandle { handle })?
+        {
             check_name(&tx.db, &self.forms)?;
         }
         let is_index_complete = indexed(&tx.db)? == tx.totals.users;

@@ -293,6 +293,18 @@ pub fn mentioned_name<'a>(view: &impl View, mention: &'a str) -> Result<&'a str,
     Ok(mention)
 }
 
+/// Checks that no account has or had `name` as its name or its federation handle.
+pub(crate) fn check_free(view: &impl View, name: &str) -> Result<(), Error> {
+    let handle = canonical_name(name);
+    if named(view, name)?.is_some()
+        || view.has(&deletion::barred_name(name))?
+        || view.has(&key::UserByHandle { handle })?
+    {
+        return Err(Rejection::NameTaken.into());
+    }
+    Ok(())
+}
+
 /// Adds an account without a session.
 pub(crate) fn create(
     tx: &mut Transaction<'_, impl View>,
@@ -300,9 +312,7 @@ pub(crate) fn create(
     password_hash: String,
     registered: Timestamp,
 ) -> Result<UserId, Error> {
-    if named(&tx.db, &name)?.is_some() || tx.db.has(&deletion::barred_name(&name))? {
-        return Err(Rejection::NameTaken.into());
-    }
+    check_free(&tx.db, &name)?;
 
     let folded = canonical_name(&name);
     let slot = slot::of_name(&folded);

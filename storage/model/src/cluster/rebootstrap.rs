@@ -4,13 +4,15 @@
 //! other nodes then copy the result.
 use crate::cluster::backup::BackupStatus;
 use crate::cluster::bucket::Bucket;
-use crate::cluster::timeline::StartTimeline;
-use crate::cluster::{self, Identity, Node, NodeInfo};
+use crate::cluster::timeline::{Cause, StartTimeline};
+use crate::cluster::{self, Identity, Node, NodeInfo, setting};
 use crate::engine::key;
 use crate::engine::overlay::{Changes, Overlay};
 use crate::engine::read::Read;
+use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::error::Fault;
+use crate::federation::policy;
 use crate::id::NodeId;
 use crate::privacy::erasure::ErasureProgress;
 
@@ -32,8 +34,14 @@ pub fn rebootstrap(
     timeline: StartTimeline,
     is_continued: bool,
 ) -> Result<Changes, Fault> {
-    let mut db = Overlay::new(view);
-    let mut totals = view.read(&key::Watermarks {})?.unwrap_or_default();
+    let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
+    let stamp = totals.stamped;
+    let mut tx = Transaction::new(Overlay::new(view), totals, stamp, None);
+    // The original may still be running, and a test copy must not send activities in its name.
+    if timeline.cause == Cause::Restore && policy::is_on(view)? {
+        setting::restrict(&mut tx, policy::MODE.name, "off")?;
+    }
+    let (mut db, mut totals) = (tx.db, tx.totals);
     // First, so that the parent timeline names the old cluster.
     timeline.start(&mut db, &mut totals)?;
     db.put(&key::Backups {}, &BackupStatus::default());

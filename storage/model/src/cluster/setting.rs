@@ -275,6 +275,28 @@ pub(crate) fn applied<T: FromStr>(view: &impl View, spec: &SettingSpec) -> Resul
     value.parse().map_err(fault)
 }
 
+/// Changes a setting on behalf of `yin restore`, without validating it.
+pub(crate) fn restrict(
+    tx: &mut Transaction<'_, impl View>,
+    name: &str,
+    new: &str,
+) -> Result<(), Fault> {
+    let stored = tx.db.read(&key::Configured { name: name.into() })?;
+    let old = stored.map(|it| it.value).filter(|it| !it.is_empty());
+    if old.as_deref().unwrap_or_default() != new {
+        let change = record::SettingChange {
+            name: name.to_owned(),
+            old,
+            new: new.to_owned(),
+            changed: tx.stamp,
+            author: "yin restore".to_owned(),
+            reason: String::new(),
+        };
+        store(tx, change);
+    }
+    Ok(())
+}
+
 /// Stores a changed value. The record is kept even after a reset to the default, to preserve its
 /// revision.
 fn store(tx: &mut Transaction<'_, impl View>, change: record::SettingChange) {
@@ -317,6 +339,9 @@ impl ChangeSettings {
         let before = tx.totals.revision;
         for SettingEdit { name, value, seen } in self.edits {
             let new = check(&name, &value)?;
+            if tx.has_v0_11() {
+                crate::federation::policy::check_setting(&name, &new)?;
+            }
             let stored = tx.db.read(&key::Configured { name: name.clone() })?;
             let latest = stored.as_ref().map_or(0, |setting| setting.revision);
             if latest != seen {

@@ -7,6 +7,7 @@ use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::view::View;
 use crate::error::Fault;
+use crate::federation::policy;
 
 pub const REGISTRATION: SettingSpec = SettingSpec {
     name: "registration",
@@ -137,7 +138,7 @@ pub const PRIVACY: SettingSpec = text(
     "The privacy policy of the site, as plain text of several lines.",
 );
 
-pub static SETTINGS: [SettingSpec; 22] = [
+pub static SETTINGS: [SettingSpec; 25] = [
     REGISTRATION,
     STAFF_SECOND_FACTOR,
     PROVIDER_ONLY,
@@ -160,6 +161,9 @@ pub static SETTINGS: [SettingSpec; 22] = [
     CONTACT,
     RULES,
     PRIVACY,
+    policy::MODE,
+    policy::ALLOWED_DOMAINS,
+    policy::BLOCKED_DOMAINS,
 ];
 
 /// Returns the value of one of [`SETTINGS`]; `None` if it is unset and has no default.

@@ -134,6 +134,9 @@ fn run(tx: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operat
     }
     crate::privacy::journal::record(tx)?;
     quota::follow_events(tx)?;
+    if tx.has_v0_11() {
+        crate::federation::follow_writes(tx)?;
+    }
     // An import would overflow the queues.
     if !matches!(reply, Reply::Imported { .. }) {
         outbox::follow_events(tx)?;

@@ -285,6 +285,12 @@ commands! {
     139 SetLanguage in account::profile [since V0_11],
     143 PublishDue in video::schedule [since V0_11],
 
+    // Federation.
+    153 Federate in federation::member [since V0_11],
+    154 SetFederationKey in federation::site [since V0_11],
+    155 ReviewPosts in federation::review [since V0_11],
+    156 SettleDeliveries in federation::delivery [since V0_11],
+
     forms:
     82 SendVideo of SendMessage,
     89 PublishUpload of Publish,
@@ -349,6 +355,8 @@ impl Operation {
             | O::MarkRead(_) | O::ReadNotifications(_)
             // Without these, webhooks and push messages would be sent again and again.
             | O::AckEvents(_) | O::SettlePushes(_) | O::AckMail(_)
+            // Withdrawals from other servers, and the replacement of a stolen key.
+            | O::ReviewPosts(_) | O::SettleDeliveries(_) | O::SetFederationKey(_)
             // Settings, certificates, clocks, membership and backups.
             | O::ChangeSettings(_) | O::UpdateAcme(_) | O::RenewNode(_) | O::AdvanceClock(_) | O::PublishDue(_)
             | O::RequestRotation(_) | O::RotateKeys(_) | O::MarkExposedTotp(_) | O::RecordNodeKey(_)
@@ -357,6 +365,7 @@ impl Operation {
             O::CreateInvitation(it) => it.is_operator,
             O::Administer(it) => !matches!(it, Administer::Icon(Some(_)) | Administer::RetryJobs(_)),
             O::SetAvatar(it) => it.image.is_none(),
+            O::Federate(it) => it.handle.is_none(),
             O::SetSaved(it) => !it.is_on,
             O::LikeComment(it) => !it.is_on,
             O::PinComment(it) => !it.is_on,

@@ -39,6 +39,7 @@ use crate::engine::record::{
     SettingChange, Token, Totals, Unread, User, UserCounts, Video, VideoCounts,
 };
 use crate::error::Fault;
+use crate::federation::{change, delivery, member, post, review, site};
 use crate::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use crate::moderation::action::{Action, Appeal};
 use crate::moderation::bar::Bar;
@@ -456,4 +457,31 @@ keys! {
     0xfe53 Scheduled { at: Timestamp, video: VideoId } => () [Custom, Derived];
     /// The videos that their schedules have published, by their positions in the following feed.
     0xfe54 ReleasedBy { author: UserId, position: Newest<u64> } => VideoId [User, Derived, List];
+
+    /// The origin and the signing key of federation.
+    0xfe70 FederationSite {} => site::Site [Global, Secret];
+    /// A user who has ever opted in to federation.
+    0xfe71 MemberOf { user: UserId } => member::Member [Custom, File("account.json")];
+    /// Whose handle this is.
+    0xfe72 UserByHandle { handle: String } => UserId [Global, Derived];
+    /// A post that other servers may have; `comment` is 0 for the video itself.
+    0xfe73 PublicationOf { video: VideoId, comment: CommentId } => post::Publication [Custom, Derived];
+    /// The same publication under its author.
+    0xfe74 PublicationBy { author: UserId, video: VideoId, comment: CommentId } => () [Custom, Derived];
+    /// The sequence number at which `site.reach` last ended all publications.
+    0xfe75 ReachEnded {} => u64 [Global, Impersonal];
+    /// A video that a restore knows only as withdrawn, at this sequence number. It leaves once it is made public again.
+    0xfe76 WithdrawnVideo { video: VideoId } => u64 [Custom, Deleted];
+    /// An unfinished review of the publications of a user, under a video, or (both 0) of the site.
+    0xfe77 QueuedReview { user: UserId, video: VideoId } => review::Review [Custom, Temporary];
+    /// The bounds of the queue of changes for other servers.
+    0xfe78 ChangeQueue {} => change::Bounds [Global, Temporary];
+    /// A change that some server may still need, oldest first.
+    0xfe79 QueuedChange { number: u64 } => change::Change [Global, Temporary];
+    /// How far the changes have been delivered.
+    0xfe7a DeliveryProgress {} => delivery::Progress [Global, Temporary];
+    /// A server that receives deletions.
+    0xfe7b KnownHost { host: String } => delivery::Host [Global, Impersonal];
+    /// The id of the activity with which a remote account follows.
+    0xfe7c FollowActivity { follower: UserId, followee: UserId } => String [Custom, Derived];
 }

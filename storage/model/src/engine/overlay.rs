@@ -50,6 +50,11 @@ impl<'a, V: View> Overlay<'a, V> {
         self.change(key.bytes(), None);
     }
 
+    /// Returns the keys that were put or deleted since the savepoint, with repeats.
+    pub(crate) fn written(&self) -> impl Iterator<Item = &[u8]> {
+        self.undo.iter().map(|(key, _)| key.as_slice())
+    }
+
     /// Marks the state to which [`Overlay::roll_back`] returns.
     pub(crate) fn set_savepoint(&mut self) {
         self.undo.clear();

@@ -27,6 +27,7 @@ use crate::engine::command::Reply;
 use crate::engine::compat;
 use crate::engine::idempotency::KeyedReply;
 use crate::error::Fault;
+use crate::federation::{change, delivery, member, post, review, site};
 use crate::id::{CommentId, MessageId, UserId, VideoId};
 use crate::moderation::Progress;
 use crate::moderation::action::{Action, Appeal};
@@ -125,6 +126,10 @@ records! {
 
     // Membership through an OpenID provider.
     crate::account::provider::Admission, crate::account::ticket::Ticket,
+
+    // Federation.
+    change::Bounds, change::Change, delivery::Host, delivery::Progress, member::Member, post::Publication,
+    review::Review, site::Site,
 
     // Automatic HTTPS.
     crate::cluster::acme::AcmeState,

@@ -11,7 +11,7 @@ use crate::engine::record::{self, Totals, UserCounts, VideoCounts};
 use crate::engine::slot;
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
-use crate::id::{UserId, VideoId};
+use crate::id::{CommentId, UserId, VideoId};
 use crate::privacy::visibility::{self, Context, Standing, UserState, VideoRef, Viewpoint};
 use crate::time::{Timestamp, next_request_time};
 
@@ -29,6 +29,8 @@ pub(crate) struct Transaction<'a, V> {
     /// The time by which remembered requests expire.
     pub(crate) request_time: Timestamp,
     pub(crate) events: Vec<Event>,
+    /// The comment that a new reply answers. Its record names only the first one of the thread.
+    pub(crate) answered: Option<CommentId>,
     /// The secret of the link by which the actor came; see [`crate::privacy::WithLink`].
     pub(crate) link: Option<u64>,
     actor: Option<TokenHash>,
@@ -58,6 +60,7 @@ impl<'a, V: View> Transaction<'a, V> {
             now,
             request_time,
             events: Vec::new(),
+            answered: None,
             link: None,
             actor,
             acting: None,

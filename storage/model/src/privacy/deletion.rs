@@ -101,6 +101,7 @@ pub(crate) fn delete_account(
     let folded = user::canonical_name(&record.name);
     tx.db.delete(&key::UserByName { folded });
     tx.db.put(&barred_name(&record.name), &());
+    crate::federation::member::erase(tx, user)?;
     let standing = Standing {
         state: UserState::Deleted,
         ..record.standing

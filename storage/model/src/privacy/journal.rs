@@ -1,7 +1,8 @@
-//! The journal of deletions, takedowns, suspensions and legal holds, of their reversals, and of cleared histories.
+//! The journal of deletions, takedowns, suspensions and legal holds, of their reversals, of cleared histories, and of
+//! withdrawals from other servers.
 //!
 //! It is copied to the backup location, and a restore repeats the entries after its target. It contains ids
-//! only, and is kept permanently. Commands need not call this module: entries derive from their events.
+//! only, and is kept permanently. Most entries derive from the events of commands.
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
@@ -19,7 +20,7 @@ use crate::privacy::deletion;
 use crate::privacy::visibility::{Access, Standing, UserState, VideoState};
 use crate::social::{comment, message};
 use crate::time::Timestamp;
-use crate::{moderation, video};
+use crate::{federation, moderation, video};
 
 /// One entry. Its JSON form is the format of the journal's files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +63,15 @@ pub enum Change {
         video: VideoId,
         is_barred: bool,
     },
+    /// The user has left federation.
+    OptedOut {
+        user: UserId,
+    },
+    /// Other servers were asked to delete the video, at this sequence number, for a cause without an entry of its own.
+    Withdrawn {
+        video: VideoId,
+        sequence: u64,
+    },
 }
 
 /// Returns the number of entries.
@@ -91,6 +101,7 @@ pub fn repeat(view: &impl View, entries: &[JournalEntry]) -> Result<Changes, Fau
     let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
     let stamp = totals.stamped;
     let mut tx = Transaction::new(Overlay::new(view), totals, stamp, None);
+    federation::review::enqueue_site(&mut tx)?;
     let repeated = entries.iter().try_for_each(|entry| {
         entry.change.apply(&mut tx)?;
         record(&mut tx)?;
@@ -116,6 +127,13 @@ pub(crate) fn record(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
     if changes.is_empty() {
         return Ok(());
     }
+    append(tx, changes)
+}
+
+pub(crate) fn append(
+    tx: &mut Transaction<'_, impl View>,
+    changes: Vec<Change>,
+) -> Result<(), Fault> {
     for (change, number) in changes.into_iter().zip(length(&tx.db)? + 1..) {
         let entry = JournalEntry {
             number,
@@ -140,7 +158,11 @@ impl Change {
             Self::Video { state, .. } => state == VideoState::Deleted,
             Self::User { state, .. } => state == UserState::Deleted,
             Self::CommentDeleted { .. } | Self::MessageDeleted { .. } => true,
-            Self::LegalHold { .. } | Self::HistoryCleared { .. } | Self::Bar { .. } => false,
+            Self::LegalHold { .. }
+            | Self::HistoryCleared { .. }
+            | Self::Bar { .. }
+            | Self::OptedOut { .. }
+            | Self::Withdrawn { .. } => false,
         }
     }
 
@@ -203,6 +225,13 @@ impl Change {
                 }
                 _ => {}
             },
+            Self::OptedOut { user } => federation::member::opt_out(tx, user)?,
+            Self::Withdrawn { video, sequence } => {
+                if tx.db.has(&key::VideoById { video })? {
+                    tx.db.put(&key::WithdrawnVideo { video }, &sequence);
+                    append(tx, vec![self])?;
+                }
+            }
             Self::Bar { video, is_barred } => moderation::bar::repeat(tx, video, is_barred)?,
             Self::CommentDeleted { video, comment } => {
                 comment::delete(tx, video, comment)?;

@@ -2,13 +2,14 @@
 //! locked out. Sessions, tokens and subscriptions only end.
 use super::has_user;
 use crate::account::{self, methods, token};
-use crate::cluster::setting::{self, ChangeSettings, SettingSpec};
+use crate::cluster::setting::{self, SettingSpec};
 use crate::cluster::site;
 use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::error::Error;
+use crate::federation::policy;
 use crate::moderation;
 use crate::social::push;
 
@@ -24,6 +25,9 @@ const RESTRICTIONS: &[(SettingSpec, &[&str])] = &[
     (site::REACH, &["true", "false"]),
     (setting::CHAT_FRIENDS_ONLY, &["false", "true"]),
     (moderation::REVIEW, &["off", "new_accounts", "all"]),
+    (policy::MODE, &["open", "allowlist", "off"]),
+    (policy::ALLOWED_DOMAINS, &[]),
+    (policy::BLOCKED_DOMAINS, &[""]),
 ];
 
 pub(super) fn session<V: View>(
@@ -112,10 +116,7 @@ pub(super) fn setting<V: View>(
     // A value that is not listed counts as the strictest.
     let rank = |value: &str| order.iter().take_while(|it| **it != value).count();
     if rank(&new) > rank(&old) || rank(&new) == order.len() {
-        let seen = tx.db.read(&key)?.map_or(0, |it| it.revision);
-        let mut change = ChangeSettings::one(spec.name, &new, seen);
-        change.author = "yin restore".to_owned();
-        change.apply(tx)?;
+        setting::restrict(tx, spec.name, &new)?;
     }
     Ok(())
 }

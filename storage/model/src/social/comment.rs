@@ -433,6 +433,7 @@ impl AddReply {
             return Err(Rejection::ThreadFull.into());
         }
 
+        tx.answered = Some(self.reply_to);
         let parent_authors = [target_author, parent.author];
         let comment = post(
             tx,

@@ -49,14 +49,8 @@ fn world() -> World {
             world.run(name, Operation::Follow(Follow { user: *user }));
             for text in ["one", "two"] {
                 let (to, text) = (*user, text.to_owned());
-                world.run(
-                    name,
-                    Operation::SendMessage(SendMessage {
-                        to,
-                        text,
-                        video: None,
-                    }),
-                );
+                let video = None;
+                world.run(name, SendMessage { to, text, video }.into());
             }
         }
         for video in &videos {
@@ -102,6 +96,7 @@ fn world() -> World {
     crate::provider::add_data(&mut world, users[0]);
     crate::secrets::add_data(&mut world);
     crate::abuse::add_data(&mut world, users[1], videos[3]);
+    crate::federation::add_data(&mut world);
 
     world
 }
@@ -276,6 +271,12 @@ const ALONE: &[&str] = &[
     "UsedKey",
     "Warned",
     "VideosCounted",
+    "FederationSite",
+    "KnownHost",
+    "QueuedChange",
+    "QueuedReview",
+    "ReachEnded",
+    "WithdrawnVideo",
 ];
 
 /// Kinds that may be absent, and whose first number is stored only once.
@@ -289,6 +290,8 @@ const OPTIONAL: &[&str] = &[
     "KeysOfNode",
     "FeedOf",
     "FolderOf",
+    "DeliveryProgress",
+    "FollowActivity",
     "MutedWordsOf",
     "PinnedComment",
     "PlayBatch",

@@ -169,6 +169,7 @@ fn records_are_encoded_as_before() {
     interaction_records(&mut out);
     crate::secrets::records(&mut out);
     crate::provider::records(&mut out);
+    crate::federation::records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()

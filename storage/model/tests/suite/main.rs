@@ -16,6 +16,7 @@ mod dates;
 mod deletion;
 mod details;
 mod erasure;
+mod federation;
 mod formats;
 mod keys;
 mod ladder;

@@ -219,6 +219,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.push(crate::admin::set_language("de"));
     operations.push(crate::viewing::record_impressions(VideoId(2)));
     operations.extend(crate::dates::operations());
+    operations.extend(crate::federation::operations(Some("m"), 300));
     operations
 }
 
@@ -585,6 +586,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     all.extend([Rejection::CannotRepost, Rejection::CannotPinReply]);
     all.extend([Rejection::ProviderRequired, Rejection::IdentityHeld]);
     all.push(Rejection::AlreadyPublished);
+    all.extend([Rejection::FederationOff, Rejection::HandlePermanent]);
     all
 }
 

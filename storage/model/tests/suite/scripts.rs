@@ -26,7 +26,7 @@ mod deletion;
 pub(crate) mod line;
 pub(crate) mod media;
 mod moderation;
-mod player;
+pub(crate) mod player;
 
 use line::Line;
 use player::Player;

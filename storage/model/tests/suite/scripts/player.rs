@@ -42,7 +42,7 @@ use crate::world::{World, idempotency_key, token as token_of};
 
 #[derive(Default)]
 pub(crate) struct Player {
-    world: World,
+    pub(crate) world: World,
     shows_all: bool,
     last: Option<Command>,
     users: BTreeMap<String, UserId>,
@@ -186,7 +186,7 @@ impl Player {
         self.names.push((bytes, name));
     }
 
-    fn named(&self, mut out: String) -> String {
+    pub(crate) fn named(&self, mut out: String) -> String {
         for (bytes, name) in &self.names {
             out = out.replace(bytes, name);
         }
@@ -197,11 +197,11 @@ impl Player {
         self.users.get(name).copied().unwrap_or(UserId(999))
     }
 
-    fn video(&self, name: &str) -> VideoId {
+    pub(crate) fn video(&self, name: &str) -> VideoId {
         nth(&self.videos, name).unwrap_or(VideoId(999))
     }
 
-    fn comment(&self, name: &str) -> CommentId {
+    pub(crate) fn comment(&self, name: &str) -> CommentId {
         nth(&self.comments, name).unwrap_or(CommentId(999))
     }
 
@@ -347,6 +347,7 @@ impl Player {
             }
             .into(),
             _ => crate::login::operation(word, args, user)
+                .or_else(|| crate::federation::operation(word, args))
                 .or_else(|| crate::secrets::operation(word, args.number("n").unwrap_or(0)))
                 .unwrap_or_else(|| self.social_operation(word, args)),
         }

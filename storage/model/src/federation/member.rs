@@ -1,0 +1,212 @@
+//! The local users who have opted in, and their handles.
+//!
+//! A handle is permanent, because peers reject a known handle with another id. No user has another one's handle as a name.
+use serde::{Deserialize, Serialize};
+
+use super::change::{self, Kind};
+use super::{Input, policy, post};
+use crate::account::registration::{self, NameForms};
+use crate::account::user;
+use crate::engine::command::Reply;
+use crate::engine::key::{self, Key as _};
+use crate::engine::read::Read;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
+use crate::error::{Error, Fault, Rejection};
+use crate::id::UserId;
+use crate::privacy::visibility::{self, UserState};
+use crate::privacy::{deletion, journal, reach};
+use crate::time::Timestamp;
+
+/// A user who has ever opted in. After the account's deletion it is a stub with numbers only.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Member {
+    /// Empty after the account's deletion.
+    pub handle: String,
+    pub is_on: bool,
+    /// The time of the first opt-in.
+    pub since: Timestamp,
+    pub presence: Presence,
+    /// The sequence number at which the member was last hidden, or 0. Earlier publications have ended.
+    pub hidden_at: u64,
+    /// A hash of the profile that peers know; 0 while hidden.
+    pub profile: u64,
+    /// A UTC day, and the number of the member's videos that were withdrawn on it.
+    pub withdrawals: (u64, u64),
+}
+
+/// A member's state as of its last evaluation. The order of variants is a stored format: append only.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Presence {
+    #[default]
+    Hidden,
+    Visible,
+    /// [`Kind::AccountDeleted`] has been queued.
+    Deleted,
+}
+
+/// The actor opts in with a handle that passes [`is_handle`], or opts out. Remote followers stay.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Federate {
+    pub handle: Option<String>,
+    /// Those of the handle. `conflicting` omits the forms of the actor's own name.
+    pub forms: NameForms,
+}
+
+/// Returns whether `text` matches `[a-z0-9_]{1,30}`.
+#[must_use]
+pub fn is_handle(text: &str) -> bool {
+    (1..=30).contains(&text.len())
+        && text
+            .bytes()
+            .all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'_'))
+}
+
+/// Returns the record of a user who has ever opted in.
+pub fn of(view: &impl View, user: UserId) -> Result<Option<Member>, Fault> {
+    view.read(&key::MemberOf { user })
+}
+
+/// Returns the owner of a handle in any case, also after an opt-out.
+pub fn by_handle(view: &impl View, handle: &str) -> Result<Option<UserId>, Fault> {
+    let handle = handle.to_ascii_lowercase();
+    view.read(&key::UserByHandle { handle })
+}
+
+/// Returns whether other servers may see and follow `user` while the mode is not off.
+pub fn is_federated(view: &impl View, user: UserId) -> Result<bool, Fault> {
+    if of(view, user)?.is_none_or(|it| !it.is_on) {
+        return Ok(false);
+    }
+    let standing = visibility::standing(view, user)?;
+    Ok(standing.state == UserState::Active
+        && !standing.privacy.is_private
+        && reach::of_user(view, user)?)
+}
+
+/// Returns all records with an id above `after`, by id.
+pub fn list(
+    view: &impl View,
+    after: UserId,
+) -> impl Iterator<Item = Result<(UserId, Member), Fault>> {
+    let from = key::MemberOf::prefix(after.0.saturating_add(1));
+    let listed = view.list_from::<key::MemberOf>((), from);
+    listed.map(|entry| entry.map(|(key, member)| (key.user, member)))
+}
+
+/// Stores a member together with the index entry of its handle.
+pub(crate) fn store(tx: &mut Transaction<'_, impl View>, user: UserId, member: &Member) {
+    let handle = member.handle.clone();
+    tx.db.put(&key::UserByHandle { handle }, &user);
+    tx.db.put(&key::MemberOf { user }, member);
+}
+
+pub(crate) fn opt_out(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+    if let Some(mut member) = of(&tx.db, user)?.filter(|it| it.is_on) {
+        member.is_on = false;
+        tx.db.put(&key::MemberOf { user }, &member);
+        journal::append(tx, vec![journal::Change::OptedOut { user }])?;
+    }
+    Ok(())
+}
+
+/// Erases the handle of an account that is being deleted, and bars it like a name.
+pub(crate) fn erase(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+    if let Some(mut member) = of(&tx.db, user)? {
+        let handle = std::mem::take(&mut member.handle);
+        (member.is_on, member.profile) = (false, 0);
+        tx.db.put(&deletion::barred_name(&handle), &());
+        tx.db.delete(&key::UserByHandle { handle });
+        tx.db.put(&key::MemberOf { user }, &member);
+    }
+    Ok(())
+}
+
+/// Evaluates a user again, and announces a changed profile. Returns whether the user's posts need a review.
+pub(super) fn reconcile(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<bool, Fault> {
+    let Some(old) = of(&tx.db, user)?.filter(|it| it.presence != Presence::Deleted) else {
+        return Ok(false);
+    };
+    let mut new = old.clone();
+    if is_federated(&tx.db, user)? {
+        (new.presence, new.profile) = (Presence::Visible, profile_hash(&tx.db, user)?);
+        if new.profile != old.profile {
+            change::push(tx, Kind::Profile { user })?;
+        }
+    } else if old.presence == Presence::Visible {
+        (new.presence, new.profile) = (Presence::Hidden, 0);
+        new.hidden_at = tx.next_sequence();
+    }
+    if new != old {
+        tx.db.put(&key::MemberOf { user }, &new);
+    }
+    Ok(new.presence != old.presence || new.handle.is_empty())
+}
+
+/// Queues the deletion of the actor once, if its account is deleted. It must have no publications.
+pub(super) fn announce_deletion(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+) -> Result<(), Fault> {
+    if let Some(mut member) = of(&tx.db, user)?
+        && member.handle.is_empty()
+        && member.presence != Presence::Deleted
+    {
+        member.presence = Presence::Deleted;
+        tx.db.put(&key::MemberOf { user }, &member);
+        change::push(tx, Kind::AccountDeleted { user })?;
+    }
+    Ok(())
+}
+
+impl Federate {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = tx.actor()?;
+        match self.handle {
+            Some(handle) => opt_in(tx, handle, &self.forms)?,
+            None => opt_out(tx, user)?,
+        }
+        super::reconcile(tx, [Input::User(user)].into())?;
+        Ok(Reply::Done)
+    }
+}
+
+fn opt_in(
+    tx: &mut Transaction<'_, impl View>,
+    handle: String,
+    forms: &NameForms,
+) -> Result<(), Error> {
+    let user = tx.active_actor()?;
+    if !policy::is_on(&tx.db)? {
+        return Err(Rejection::FederationOff.into());
+    }
+    let mut member = match of(&tx.db, user)? {
+        Some(member) if member.handle == handle => member,
+        Some(_) => return Err(Rejection::HandlePermanent.into()),
+        None => {
+            if user::named(&tx.db, &handle)? != Some(user) {
+                user::check_free(&tx.db, &handle)?;
+                registration::check_name(&tx.db, forms)?;
+            }
+            for &form in &forms.own {
+                tx.db.put(&key::NameForm { form }, &());
+            }
+            Member {
+                handle,
+                since: tx.stamp,
+                profile: profile_hash(&tx.db, user)?,
+                ..Member::default()
+            }
+        }
+    };
+    member.is_on = true;
+    store(tx, user, &member);
+    Ok(())
+}
+
+fn profile_hash(view: &impl View, user: UserId) -> Result<u64, Fault> {
+    let record = view.read(&key::UserById { user })?;
+    Ok(post::hash(
+        &record.map(|it| (it.display_name, it.bio, it.avatar)),
+    ))
+}
