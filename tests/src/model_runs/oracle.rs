@@ -10,6 +10,7 @@ mod dates;
 mod decisions;
 mod deletion;
 mod details;
+mod federation;
 mod import;
 mod login;
 mod media;
@@ -125,6 +126,7 @@ pub(super) struct Oracle {
     remembered: BTreeMap<(Timestamp, RequestId), Reply>,
     keyed: BTreeMap<(UserId, IdempotencyKey), KeyedWrite>,
     users: Vec<User>,
+    handles: BTreeMap<String, UserId>,
     /// By token: its user, and when it expires.
     sessions: BTreeMap<TokenHash, (UserId, u64)>,
     /// The user agent of each session that has one.
@@ -313,6 +315,7 @@ impl Oracle {
                 .or_else(|| self.act_on_login(command, now, request_time))
                 .or_else(|| self.act_on_site(command, now))
                 .or_else(|| self.act_on_secrets(command, now))
+                .or_else(|| self.act_on_federation(other, &actor))
                 .or_else(|| self.act_on_deletion(other, &actor, now))
                 .unwrap_or_else(|| self.act_on_account(other, command.actor, actor, now)),
         }
@@ -375,7 +378,7 @@ impl Oracle {
     ) -> Result<UserId, Rejection> {
         let folded = fold_name(name);
         let is_taken = |user: &User| fold_name(&user.name) == folded;
-        if self.users.iter().any(is_taken) {
+        if self.users.iter().any(is_taken) || self.handles.contains_key(&folded) {
             return Err(Rejection::NameTaken);
         }
         token.map_or(Ok(()), |token| self.is_token_free(token))?;

@@ -8,6 +8,8 @@ use model::engine::key::{self, Key};
 use model::engine::memory::Memory;
 use model::engine::read::Read as _;
 use model::error::Error;
+use model::federation::member;
+use model::federation::post::{self, Post};
 use model::id::UserId;
 use model::moderation::action;
 use model::privacy::visibility::{self, Context, Role, UserState, VideoRef};
@@ -87,6 +89,7 @@ fn grants(state: &Memory, earlier: &Memory, users: &[UserId]) -> Result<BTreeSet
         let is_personalized = !viewing::preferences(state, user)?.is_unpersonalized;
         let switches = [standing.state == UserState::Active, !privacy.is_private, !privacy.hides_likes, reach::of_user(state, user)?, is_personalized];
         switches.into_iter().zip(0..).for_each(|(is_on, at)| grant(is_on, format!("{user} has switch {at}")));
+        grant(member::is_federated(state, user)?, format!("a peer sees {user}"));
         grant(it.avatar.is_some(), format!("{user} has avatar {:?}", it.avatar));
         texts.extend([(format!("bio of {user}"), it.bio), (format!("name of {user}"), it.display_name)]);
         if let Some(id) = state.read(&key::InForce { object: user.0, kind: 0 })? {
@@ -104,6 +107,8 @@ fn grants(state: &Memory, earlier: &Memory, users: &[UserId]) -> Result<BTreeSet
             let video = VideoRef { id, link: Some(old.access.link) };
             grant(!is_staff && visibility::video(state, viewer, video, Context::Media)?.is_some(), format!("{viewer:?} sees {id}"));
         }
+        let published = post::current(state, Post::video(id))?.map(|it| it.id);
+        grant(published.is_some(), format!("a peer sees {id} as {published:?}"));
         let Some(it) = visibility::video(state, Some(old.author), id, Context::Direct)? else { continue };
         let details = details::get(state, id)?;
         grant(true, format!("{id} has cover {}", it.cover.key));

@@ -2,6 +2,7 @@
 //! request again. Clocks jump and disagree.
 mod dates;
 mod deletion;
+mod federation;
 mod login;
 mod media;
 mod moderation;
@@ -96,6 +97,8 @@ impl Steps {
             self.cluster_operation(rng, oracle)
         } else if oracle.has_v0_11() && rng.in_thousand(70) {
             self.dated_operation(rng, oracle, me)
+        } else if oracle.has_v0_11() && rng.in_thousand(60) {
+            federation::operation(rng, oracle)
         } else if rng.in_thousand(40) {
             let video = video(rng, oracle);
             oracle.views_operation(rng, video)
@@ -134,14 +137,11 @@ impl Steps {
             operation = deletion::operation(rng, oracle, me);
         } else if rng.in_thousand(200) {
             let key = rng.below(60);
+            // Either form may repeat the other.
+            let has_fingerprint = self.sent.len().is_multiple_of(4);
             operation = Operation::Idempotent(Idempotent {
                 key: IdempotencyKey(u128::from(key).to_be_bytes()),
-                // Either form may repeat the other.
-                fingerprint: self
-                    .sent
-                    .len()
-                    .is_multiple_of(4)
-                    .then(|| fingerprint(&operation)),
+                fingerprint: has_fingerprint.then(|| fingerprint(&operation)),
                 operation: Box::new(operation),
             });
         }

@@ -152,7 +152,9 @@ impl Oracle {
             .users
             .iter()
             .any(|user| fold_name(&user.name) == name && user.standing.state != UserState::Deleted);
+        let holder = self.handles.get(&name).map(|it| self.standing(*it).state);
         if !is_taken
+            && holder.is_none_or(|it| it == UserState::Deleted)
             && it
                 .forms
                 .conflicting

@@ -1,0 +1,51 @@
+//! The oracle's rules for handles. Publications affect no reply; the recount checks them.
+use model::account::user::fold_name;
+use model::engine::command::{Operation, Reply};
+use model::error::Rejection;
+use model::id::UserId;
+
+use super::{Expected, Oracle};
+
+impl Oracle {
+    pub(in super::super) fn federates(&self) -> bool {
+        self.settings.contains_key("federation.mode")
+    }
+
+    pub(super) fn act_on_federation(
+        &mut self,
+        operation: &Operation,
+        actor: &Result<UserId, Rejection>,
+    ) -> Option<Expected> {
+        Some(match operation {
+            Operation::Federate(it) => actor.clone().and_then(|user| match &it.handle {
+                Some(handle) => self.opt_in(user, handle),
+                None => Ok(Reply::Done),
+            }),
+            Operation::SetFederationKey(_)
+            | Operation::ReviewPosts(_)
+            | Operation::SettleDeliveries(_) => Ok(Reply::Done),
+            _ => return None,
+        })
+    }
+
+    fn opt_in(&mut self, user: UserId, handle: &str) -> Expected {
+        self.active(user)?;
+        if !self.federates() {
+            return Err(Rejection::FederationOff);
+        }
+        if self
+            .handles
+            .iter()
+            .any(|it| *it.1 == user && it.0 != handle)
+        {
+            return Err(Rejection::HandlePermanent);
+        }
+        let mut others = self.users.iter().filter(|it| it.id != user);
+        if others.any(|it| fold_name(&it.name) == handle)
+            || *self.handles.entry(handle.to_owned()).or_insert(user) != user
+        {
+            return Err(Rejection::NameTaken);
+        }
+        Ok(Reply::Done)
+    }
+}
