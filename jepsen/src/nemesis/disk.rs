@@ -25,6 +25,8 @@ struct Full;
 
 struct Filled {
     node: Arc<Node>,
+    /// When the disk was full, in milliseconds since the run began.
+    filled_ms: u64,
     _claim: Claim,
 }
 
@@ -60,6 +62,7 @@ impl Nemesis for Full {
         filled.await.context("filling the disk")??;
         Ok(Box::new(Filled {
             node,
+            filled_ms: cx.world.begun.elapsed_ms(),
             _claim: claim,
         }))
     }
@@ -79,6 +82,12 @@ impl Fault for Filled {
 
     fn detail(&self) -> String {
         "disk filled".into()
+    }
+
+    /// Filling a disk can take seconds, during which the node must still serve.
+    fn disruptions(&self, mut whole: Disruption) -> Vec<Disruption> {
+        whole.span.from_ms = self.filled_ms;
+        vec![whole]
     }
 
     async fn effect(&mut self, _: &FaultContext) -> Option<String> {
