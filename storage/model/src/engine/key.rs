@@ -12,6 +12,7 @@ pub mod tag;
 
 use smallvec::SmallVec;
 
+pub use self::part::{KeyPart, Newest};
 use self::row::keys;
 pub use self::row::{Export, Owner, Paging, Row, describe};
 use crate::account::CodeHash;
@@ -120,16 +121,6 @@ pub trait Key: Sized {
         out.to_vec()
     }
 }
-
-/// A part of a key. All parts have a fixed width except text, which must be the last part.
-pub trait KeyPart: Sized {
-    fn write(&self, out: &mut KeyBytes);
-    fn read(rest: &mut &[u8]) -> Option<Self>;
-}
-
-/// Inverts the order of a part, so that the newest comes first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Newest<T>(pub T);
 
 // The brackets hold the key's `Owner`, its `Export`, and any roles in `Paging`.
 keys! {

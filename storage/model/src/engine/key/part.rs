@@ -1,5 +1,5 @@
 //! The stored forms of the parts of keys.
-use super::{KeyBytes, KeyPart, Newest};
+use super::KeyBytes;
 use crate::account::token::TokenHash;
 use crate::engine::command::RequestId;
 use crate::engine::idempotency::IdempotencyKey;
@@ -8,6 +8,16 @@ use crate::moderation::FileHash;
 use crate::privacy::purge::Part;
 use crate::time::Timestamp;
 use crate::video::job::Task;
+
+/// A part of a key. All parts have a fixed width except text, which must be the last part.
+pub trait KeyPart: Sized {
+    fn write(&self, out: &mut KeyBytes);
+    fn read(rest: &mut &[u8]) -> Option<Self>;
+}
+
+/// Inverts the order of a part, so that the newest comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Newest<T>(pub T);
 
 /// Returns the stored form of a part of this type.
 pub(super) fn part_from_text(kind: &str, text: &str) -> Option<Vec<u8>> {
