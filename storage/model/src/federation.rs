@@ -3,15 +3,20 @@
 //! A [`member`] opts in. While a video or comment may leave the site, it has a publication ([`post`]). Each start, edit
 //! and end of one appends a [`change`], which the leader sends to other servers ([`delivery`]).
 //!
-//! Other rules do not call this module. After each command, the keys that it wrote show which posts to evaluate again,
-//! and a [`review`] does so in steps if they are many. While the mode is off, nothing is evaluated; turning it on starts
-//! a review of the whole site.
+//! The activities of [`remote`] accounts arrive through [`receive`], and their comments are [notes](note).
+//!
+//! Other rules do not maintain publications. After each command, the keys that it wrote show which posts to evaluate
+//! again, and a [`review`] does so in steps if they are many. While the mode is off, nothing is evaluated; turning it on
+//! starts a review of the whole site.
 pub mod change;
 pub mod delivery;
 pub mod follow;
 pub mod member;
+pub mod note;
 pub mod policy;
 pub mod post;
+pub mod receive;
+pub mod remote;
 pub mod review;
 pub mod site;
 

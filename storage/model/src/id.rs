@@ -36,3 +36,14 @@ ids! {
     /// A node of the cluster; never used twice. No slot.
     NodeId;
 }
+
+impl UserId {
+    /// The lowest id of a [remote account](crate::federation::remote). They have the upper half of all ids.
+    pub const FIRST_REMOTE: Self = Self(1 << 52);
+
+    /// Returns whether the id is in the range of accounts on other servers.
+    #[must_use]
+    pub const fn is_remote(self) -> bool {
+        self.0 >= Self::FIRST_REMOTE.0 && self.0 <= ID_MAX
+    }
+}

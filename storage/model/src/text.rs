@@ -57,7 +57,7 @@ const NAME_ENDS: [(char, char); 19] = [
     ('\u{ff5b}', '\u{ff64}'),
     ('\u{1f000}', '\u{1faff}'),
 ];
-const MENTIONS_MAX: usize = 10;
+pub(crate) const MENTIONS_MAX: usize = 10;
 /// The length limit of user names.
 const MENTION_CHARACTERS_MAX: usize = 32;
 

@@ -15,6 +15,7 @@ mod moderation;
 mod notifications;
 mod privacy;
 mod push;
+mod remote;
 mod sessions;
 mod site;
 mod threads;
@@ -87,6 +88,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     sessions::recount(&mut audit)?;
     accounts::recount(&mut audit)?;
     push::recount(&mut audit)?;
+    remote::recount(&mut audit)?;
     media::recount(&mut audit)?;
     uploads::recount(&mut audit)?;
     privacy::recount(&mut audit)?;

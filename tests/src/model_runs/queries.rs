@@ -126,6 +126,7 @@ impl Query<'_> {
             work_count: count(videos, |it| it.author == id && it.access.is_published()),
             favorite_count: count(likes, |it| it.0 == id),
             standing: user.standing,
+            remote_url: None,
             barrier: Barrier {
                 blocks: has(&relations.blocks, self.viewer, Some(id)),
                 mutes: has(&relations.mutes, self.viewer, Some(id)),

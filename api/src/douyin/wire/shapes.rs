@@ -131,6 +131,7 @@ fn any_profile() -> impl Strategy<Value = Profile> {
             total_favorited: counts.2,
             work_count: counts.3,
             favorite_count: counts.4,
+            remote_url: None,
             standing: Default::default(),
             barrier: Default::default(),
             is_requested: false,

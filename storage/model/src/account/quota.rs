@@ -170,7 +170,11 @@ pub(crate) fn spend_as_new(
         && tx.now.0 < record.registered.0.saturating_add(NEW_ACCOUNT_MS)
     {
         let mut used = today(&tx.db, user, tx.now)?;
-        used.new_account_actions += 1 + text::mentions(text).len() as u64;
+        let mentions = match user.is_remote() {
+            true => tx.tagged.len(),
+            false => text::mentions(text).len(),
+        };
+        used.new_account_actions += 1 + mentions as u64;
         if used.new_account_actions > limit {
             let retry_ms = until_tomorrow(tx.now);
             return Err(Rejection::NewAccountLimit { limit, retry_ms }.into());

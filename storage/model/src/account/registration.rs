@@ -172,7 +172,9 @@ pub fn unindexed_names(view: &impl View, limit: usize) -> Result<Vec<(UserId, St
     let from = key::UserById::prefix((indexed(view)? + 1) << SLOT_BITS);
     let listed = view.list_from::<key::UserById>((), from).take(limit);
     let names = listed.map(|entry| entry.map(|(key, user)| (key.user, user.name)));
-    names.collect()
+    names
+        .take_while(|it| !it.as_ref().is_ok_and(|(user, _)| user.is_remote()))
+        .collect()
 }
 
 impl Register {

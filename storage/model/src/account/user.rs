@@ -16,6 +16,7 @@ use crate::engine::slot;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
+use crate::federation::remote::{self, Exclusions};
 use crate::id::UserId;
 use crate::page::Page;
 use crate::privacy::block::Barrier;
@@ -75,6 +76,8 @@ pub struct Profile {
     pub is_requested: bool,
     /// Read only if a follow or a block makes it relevant.
     pub viewer: ViewerStanding,
+    /// The page of an account on another server.
+    pub remote_url: Option<String>,
 }
 
 impl Profile {
@@ -161,7 +164,13 @@ pub fn profiles(
         .map(|it| ViewerStanding::read(view, it));
     let own = own.transpose()?.unwrap_or_default();
     let mut profiles = Vec::with_capacity(users.len());
-    for (index, ((&id, record), counts)) in users.iter().zip(records).zip(counts).enumerate() {
+    let mut exclusions = Exclusions::default();
+    for (index, ((&id, mut record), counts)) in users.iter().zip(records).zip(counts).enumerate() {
+        let mut remote_url = None;
+        if let Some(record) = record.as_mut().filter(|_| id.is_remote()) {
+            record.standing = exclusions.standing(view, id, record)?;
+            remote_url = remote::account(view, id)?.map(|it| it.endpoints.url);
+        }
         let counts = counts.unwrap_or_default();
         let is_private = record
             .as_ref()
@@ -190,6 +199,7 @@ pub fn profiles(
             standing: record.standing,
             barrier,
             is_requested,
+            remote_url,
             viewer: if is_follow || barrier.is_blocked {
                 own
             } else {

@@ -290,6 +290,8 @@ commands! {
     154 SetFederationKey in federation::site [since V0_11],
     155 ReviewPosts in federation::review [since V0_11],
     156 SettleDeliveries in federation::delivery [since V0_11],
+    160 Receive in federation::receive [since V0_11],
+    161 CheckNotes in federation::note [since V0_11],
 
     forms:
     82 SendVideo of SendMessage,
@@ -356,7 +358,7 @@ impl Operation {
             // Without these, webhooks and push messages would be sent again and again.
             | O::AckEvents(_) | O::SettlePushes(_) | O::AckMail(_)
             // Withdrawals from other servers, and the replacement of a stolen key.
-            | O::ReviewPosts(_) | O::SettleDeliveries(_) | O::SetFederationKey(_)
+            | O::ReviewPosts(_) | O::SettleDeliveries(_) | O::SetFederationKey(_) | O::CheckNotes(_)
             // Settings, certificates, clocks, membership and backups.
             | O::ChangeSettings(_) | O::UpdateAcme(_) | O::RenewNode(_) | O::AdvanceClock(_) | O::PublishDue(_)
             | O::RequestRotation(_) | O::RotateKeys(_) | O::MarkExposedTotp(_) | O::RecordNodeKey(_)
@@ -366,6 +368,7 @@ impl Operation {
             O::Administer(it) => !matches!(it, Administer::Icon(Some(_)) | Administer::RetryJobs(_)),
             O::SetAvatar(it) => it.image.is_none(),
             O::Federate(it) => it.handle.is_none(),
+            O::Receive(it) => it.activity.is_withdrawal(),
             O::SetSaved(it) => !it.is_on,
             O::LikeComment(it) => !it.is_on,
             O::PinComment(it) => !it.is_on,

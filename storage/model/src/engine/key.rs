@@ -40,7 +40,9 @@ use crate::engine::record::{
     SettingChange, Token, Totals, Unread, User, UserCounts, Video, VideoCounts,
 };
 use crate::error::Fault;
-use crate::federation::{change, delivery, member, post, review, site};
+use crate::federation::{
+    change, delivery, member, note, post, receive::edge, remote, review, site,
+};
 use crate::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use crate::moderation::action::{Action, Appeal};
 use crate::moderation::bar::Bar;
@@ -133,7 +135,7 @@ keys! {
     /// A right to join, by the hash of its secret.
     0x04 Joining { token: TokenHash } => JoinToken [Global, Impersonal];
     /// A replicated setting that was ever changed.
-    0x05 Configured { name: String } => Setting [Global, Impersonal];
+    0x05 Configured { name: String } => Setting [Global, Impersonal, Hides];
     /// History of settings, latest first.
     0x06 ConfiguredAt { revision: Newest<u64> } => SettingChange [Global, Impersonal];
     /// What is known of the bucket that holds the videos.
@@ -475,4 +477,23 @@ keys! {
     0xfe7b KnownHost { host: String } => delivery::Host [Global, Impersonal];
     /// The id of the activity with which a remote account follows.
     0xfe7c FollowActivity { follower: UserId, followee: UserId } => String [Custom, Derived];
+
+    /// The actor id, inboxes and key of a remote account.
+    0xfe80 RemoteOf { user: UserId } => remote::RemoteAccount [User, Remote];
+    /// A remote account, also after its deletion, by the SHA-256 of its actor id.
+    0xfe81 RemoteByUrl { hash: FileHash } => UserId [Global, Remote];
+    /// A user's remote followers, by a hash of their host.
+    0xfe82 RemoteFollower { user: UserId, host: u64, follower: UserId } => () [User, Derived];
+    /// The latest activity for a remote follow (`kind` 0), block (1), like (2) or like of a comment (3).
+    0xfe83 ReceiptOf { user: UserId, kind: u64, object: u64 } => edge::Receipt [User, Remote];
+    /// What that activity added, by a hash of its id.
+    0xfe84 EdgeById { user: UserId, hash: u64 } => edge::Edge [User, Remote];
+    /// A hash of a report by a remote account.
+    0xfe85 FlagBy { user: UserId, hash: u64 } => () [User, Remote];
+    /// The origin of a remote comment.
+    0xfe86 NoteOf { comment: CommentId } => note::RemoteNote [Global, Remote];
+    /// A remote comment, also after its deletion, by the SHA-256 of its note's id.
+    0xfe87 NoteByUrl { hash: FileHash } => CommentId [Global, Remote];
+    /// Remote comments by the time of their latest check.
+    0xfe88 NoteAge { checked: Timestamp, comment: CommentId } => () [Global, Remote];
 }

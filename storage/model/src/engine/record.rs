@@ -27,7 +27,9 @@ use crate::engine::command::Reply;
 use crate::engine::compat;
 use crate::engine::idempotency::KeyedReply;
 use crate::error::Fault;
-use crate::federation::{change, delivery, member, post, review, site};
+use crate::federation::{
+    change, delivery, member, note, post, receive::edge, remote, review, site,
+};
 use crate::id::{CommentId, MessageId, UserId, VideoId};
 use crate::moderation::Progress;
 use crate::moderation::action::{Action, Appeal};
@@ -129,7 +131,7 @@ records! {
 
     // Federation.
     change::Bounds, change::Change, delivery::Host, delivery::Progress, member::Member, post::Publication,
-    review::Review, site::Site,
+    review::Review, site::Site, edge::Edge, edge::Receipt, note::RemoteNote, remote::RemoteAccount,
 
     // Automatic HTTPS.
     crate::cluster::acme::AcmeState,

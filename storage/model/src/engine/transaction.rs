@@ -11,6 +11,7 @@ use crate::engine::record::{self, Totals, UserCounts, VideoCounts};
 use crate::engine::slot;
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
+use crate::federation::remote::Exclusions;
 use crate::id::{CommentId, UserId, VideoId};
 use crate::privacy::visibility::{self, Context, Standing, UserState, VideoRef, Viewpoint};
 use crate::time::{Timestamp, next_request_time};
@@ -33,8 +34,10 @@ pub(crate) struct Transaction<'a, V> {
     pub(crate) answered: Option<CommentId>,
     /// The secret of the link by which the actor came; see [`crate::privacy::WithLink`].
     pub(crate) link: Option<u64>,
+    /// The members whom the comment of a remote actor mentions.
+    pub(crate) tagged: Vec<UserId>,
     actor: Option<TokenHash>,
-    /// Set while an import acts for a user, without a token.
+    /// Set while an import or an incoming activity acts for a user, without a token.
     acting: Option<UserId>,
 }
 
@@ -62,6 +65,7 @@ impl<'a, V: View> Transaction<'a, V> {
             events: Vec::new(),
             answered: None,
             link: None,
+            tagged: Vec::new(),
             actor,
             acting: None,
         }
@@ -129,7 +133,8 @@ impl<'a, V: View> Transaction<'a, V> {
         user: UserId,
     ) -> Result<(Standing, Viewpoint), Error> {
         let record = self.db.read(&key::UserById { user })?;
-        let standing = record.ok_or(Rejection::UserNotFound)?.standing;
+        let record = record.ok_or(Rejection::UserNotFound)?;
+        let standing = Exclusions::default().standing(&self.db, user, &record)?;
         let from = Viewpoint::read(&self.db, Some(actor), user)?;
         if !from.sees_user(&standing) {
             return Err(Rejection::UserNotFound.into());
@@ -158,7 +163,7 @@ impl<'a, V: View> Transaction<'a, V> {
 
     /// Returns whether the running rule applies an imported record.
     pub(crate) fn is_import(&self) -> bool {
-        self.acting.is_some()
+        self.acting.is_some_and(|user| !user.is_remote())
     }
 
     /// Allocates the next id of one kind of object.

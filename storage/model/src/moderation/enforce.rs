@@ -75,7 +75,9 @@ pub(super) fn enforce(
             case::close_comments(tx, user)?;
         }
         (M::ResetAvatar | M::ResetBio | M::ResetDisplayName, _) => reset(tx, user, measure)?,
-        (M::SetRole(role), _) => user::set_standing(tx, user, Standing { role, ..standing })?,
+        (M::SetRole(role), _) if !user.is_remote() => {
+            user::set_standing(tx, user, Standing { role, ..standing })?;
+        }
         _ => return Err(Rejection::ActionNotApplicable.into()),
     }
     Ok(())

@@ -252,11 +252,13 @@ impl QueueItem {
     }
 }
 
-/// Counts users, videos and bytes. Reads every user and video, so it must not run on a request's thread.
+/// Counts members, videos and bytes. Reads every user and video, so it must not run on a request's thread.
 pub fn site_counts(view: &impl View) -> Result<SiteCounts, Fault> {
     let mut site_counts = SiteCounts::default();
     for entry in view.list::<key::UserById>((), None) {
-        site_counts.users += u64::from(entry?.1.standing.state != UserState::Deleted);
+        let (key, record) = entry?;
+        site_counts.users +=
+            u64::from(!key.user.is_remote() && record.standing.state != UserState::Deleted);
     }
     for entry in view.list::<key::VideoById>((), None) {
         let (_, video) = entry?;

@@ -8,6 +8,8 @@ use crate::engine::level;
 use crate::engine::read::{Read as _, decode};
 use crate::engine::view::{Pair, View};
 use crate::error::Fault;
+use crate::federation::policy;
+use crate::federation::remote::Exclusions;
 use crate::id::{UserId, VideoId};
 use crate::privacy::block::Barrier;
 use crate::privacy::visibility::{Access, Context, Standing, ViewerStanding, Viewpoint};
@@ -64,10 +66,11 @@ struct Scan<'a, V> {
     budget: Option<usize>,
     /// The current run of hidden entries, and its length.
     run: Option<(Gap, usize)>,
+    exclusions: Exclusions,
 }
 
 /// Reads records, and remembers their keys.
-struct Recorder<'a, V>(&'a V, Vec<KeyBytes>);
+struct Recorder<'a, V>(&'a V, Vec<KeyBytes>, &'a mut Exclusions);
 
 impl Rule {
     fn code(self) -> u8 {
@@ -141,6 +144,7 @@ impl Filter {
             pairs,
             budget: None,
             run: None,
+            exclusions: Exclusions::default(),
         };
         std::iter::from_fn(move || scan.next(&subject).transpose())
     }
@@ -252,10 +256,11 @@ impl<V: View> Scan<'_, V> {
         if budget == 0 {
             return Ok(false);
         }
-        let mut state = Recorder(self.view, Vec::new());
+        let mut state = Recorder(self.view, Vec::new(), &mut self.exclusions);
         let Some(scope) = self.filter.hides(&mut state, subject)? else {
             return Ok(false);
         };
+        let mut read = state.1;
         if let Some(end) = self.end_of_gaps(key) {
             self.end_run(Some(key));
             self.pairs = self.view.scan(&self.prefix, &end);
@@ -282,7 +287,7 @@ impl<V: View> Scan<'_, V> {
             )
         });
         (gap.scope, gap.end, *length) = (gap.scope.max(scope), successor(key), *length + 1);
-        gap.dependencies.append(&mut state.1);
+        gap.dependencies.append(&mut read);
         Ok(true)
     }
 
@@ -317,10 +322,21 @@ impl<V: View> Recorder<'_, V> {
     }
 
     fn standing(&mut self, user: UserId) -> Result<Standing, Fault> {
-        Ok(self
-            .read(&key::UserById { user })?
-            .map(|it| it.standing)
-            .unwrap_or_default())
+        let Some(record) = self.read(&key::UserById { user })? else {
+            return Ok(Standing::default());
+        };
+        let standing = self.2.standing(self.0, user, &record)?;
+        if standing != record.standing {
+            for setting in [
+                policy::MODE,
+                policy::ALLOWED_DOMAINS,
+                policy::BLOCKED_DOMAINS,
+            ] {
+                let name = setting.name.to_owned();
+                self.1.push(key::Configured { name }.bytes());
+            }
+        }
+        Ok(standing)
     }
 }
 

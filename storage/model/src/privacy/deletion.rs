@@ -12,6 +12,7 @@ use crate::account::{self, Recovery};
 use crate::engine::command::Reply;
 use crate::engine::key;
 use crate::engine::read::Read;
+use crate::engine::record::User;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
@@ -83,6 +84,27 @@ pub(crate) fn delete_account(
     let Some(record) = record.filter(|it| it.standing.state != UserState::Deleted) else {
         return Ok(None);
     };
+    // A member may have the same name as a remote account.
+    let sessions = match user.is_remote() {
+        true => Vec::new(),
+        false => end_membership(tx, user, &record)?,
+    };
+    let standing = Standing {
+        state: UserState::Deleted,
+        ..record.standing
+    };
+    user::set_standing(tx, user, standing)?;
+    purge::enqueue(tx, PurgeId::of_user(Part::Account, user))?;
+    remove_comments_of(tx, user)?;
+    Ok(Some(sessions))
+}
+
+/// Removes a member's credentials and bars the name. Returns the sessions, which have ended.
+fn end_membership(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    record: &User,
+) -> Result<Vec<SessionId>, Error> {
     let sessions = token::end_sessions(tx, user, |_| true)?;
     tx.db.delete(&key::AccountOf { user });
     account::methods::remove_all(tx, user)?;
@@ -102,14 +124,7 @@ pub(crate) fn delete_account(
     tx.db.delete(&key::UserByName { folded });
     tx.db.put(&barred_name(&record.name), &());
     crate::federation::member::erase(tx, user)?;
-    let standing = Standing {
-        state: UserState::Deleted,
-        ..record.standing
-    };
-    user::set_standing(tx, user, standing)?;
-    purge::enqueue(tx, PurgeId::of_user(Part::Account, user))?;
-    remove_comments_of(tx, user)?;
-    Ok(Some(sessions))
+    Ok(sessions)
 }
 
 /// Queues the removal of all comments that `user` has written so far, with their replies.

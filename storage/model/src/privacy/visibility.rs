@@ -12,6 +12,7 @@ use crate::engine::read::Read;
 use crate::engine::record;
 use crate::engine::view::View;
 use crate::error::Fault;
+use crate::federation::remote::Exclusions;
 use crate::id::{UserId, VideoId};
 use crate::moderation::queue::Queue;
 use crate::moderation::{Subject, role};
@@ -305,9 +306,18 @@ impl Viewpoint {
 /// # Errors
 /// [`Fault`] if the state cannot be read, or the user is not stored.
 pub fn standing(view: &impl View, user: UserId) -> Result<Standing, Fault> {
+    Ok(referenced(view, user)?.standing)
+}
+
+/// Like [`standing`], for showing a user who may be remote: see [`Exclusions::standing`].
+pub(crate) fn shown_standing(view: &impl View, user: UserId) -> Result<Standing, Fault> {
+    Exclusions::default().standing(view, user, &referenced(view, user)?)
+}
+
+/// Returns the record of a user that a session or another record refers to, even if it is hidden.
+pub(crate) fn referenced(view: &impl View, user: UserId) -> Result<record::User, Fault> {
     let record = view.read(&key::UserById { user })?;
-    let missing = || Fault(format!("user {user} is referenced but not stored"));
-    Ok(record.ok_or_else(missing)?.standing)
+    record.ok_or_else(|| Fault(format!("user {user} is referenced but not stored")))
 }
 
 /// Returns the record of `user` if `viewer` may see it.
@@ -325,9 +335,10 @@ pub(crate) fn user_and_viewpoint(
     viewer: Option<UserId>,
     user: UserId,
 ) -> Result<Option<(record::User, Viewpoint)>, Fault> {
-    let Some(record) = view.read(&key::UserById { user })? else {
+    let Some(mut record) = view.read(&key::UserById { user })? else {
         return Ok(None);
     };
+    record.standing = Exclusions::default().standing(view, user, &record)?;
     let mut from = Viewpoint::read(view, viewer, user)?;
     from.reviews = !from.sees_user(&record.standing) && is_moderator(view, viewer)?;
     Ok(from.sees_user(&record.standing).then_some((record, from)))

@@ -185,6 +185,20 @@ pub(super) fn comment<V: View>(
     Ok(())
 }
 
+/// Keeps the id of a note that arrived and was deleted after the restored moment, so that it cannot be sent again.
+pub(super) fn deleted_note<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::NoteByUrl,
+) -> Result<(), Error> {
+    if let Some(comment) = latest.read(&key)?
+        && !latest.has(&key::NoteOf { comment })?
+    {
+        tx.db.put(&key, &comment);
+    }
+    Ok(())
+}
+
 pub(super) fn pin<V: View>(
     tx: &mut Transaction<'_, V>,
     latest: &V,

@@ -19,6 +19,7 @@ use crate::engine::slot;
 use crate::engine::transaction::{RuleResult, Transaction, down, up};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
+use crate::federation::note;
 use crate::id::{CommentId, UserId, VideoId};
 use crate::page::Page;
 use crate::page::filter::{Filter, Rule, Subject};
@@ -194,8 +195,8 @@ pub(crate) fn visible(
         return Ok(None);
     };
     let from = Viewpoint::read(view, viewer, comment.author)?;
-    let is_listed =
-        !from.barrier.separates() && from.lists_user(&visibility::standing(view, comment.author)?);
+    let is_listed = !from.barrier.separates()
+        && from.lists_user(&visibility::shown_standing(view, comment.author)?);
     Ok(is_listed.then_some(comment))
 }
 
@@ -403,6 +404,9 @@ fn remove(
     change::unpin(tx, video, comment)?;
     let author = record.author;
     tx.db.delete(&key::CommentBy { author, comment });
+    if author.is_remote() {
+        note::remove(tx, comment)?;
+    }
     tx.emit(Event::CommentDeleted { video, comment });
     tx.count_video(video, |counts| down(&mut counts.comment_count))
 }

@@ -127,7 +127,9 @@ pub fn read_by(view: &impl View, user: UserId, peer: UserId) -> Result<Option<Me
     let Some(head) = view.read(&pair.head())? else {
         return Ok(None);
     };
-    if !Viewpoint::read(view, Some(user), peer)?.lists_user(&visibility::standing(view, peer)?) {
+    if !Viewpoint::read(view, Some(user), peer)?
+        .lists_user(&visibility::shown_standing(view, peer)?)
+    {
         return Ok(None);
     }
     let (user, peer) = (peer, user);

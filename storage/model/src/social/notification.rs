@@ -212,7 +212,10 @@ pub(crate) fn commented(
     let parent = comment.reply_to.map_or(0, |it| it.0);
     let about = |kind: Kind, detail| kind.about(Some(video), detail);
     let mut all = Vec::from_iter(parents.iter().map(|&it| (it, about(Kind::Reply, parent))));
-    let named = mentioned(&tx.db, video, &comment.text)?;
+    let named = match comment.author.is_remote() {
+        true => viewers(&tx.db, video, &tx.tagged)?,
+        false => mentioned(&tx.db, video, &comment.text)?,
+    };
     all.extend(named.into_iter().map(|it| (it, about(Kind::Mention, 1))));
     let record = crate::video::record(&tx.db, video)?;
     all.extend(record.map(|it| (it.author, about(Kind::Comment, 0))));
@@ -252,7 +255,10 @@ pub(crate) fn add(
     topic: Topic,
     actor: Option<(UserId, Option<CommentId>)>,
 ) -> Result<(), Fault> {
-    if tx.is_import() || visibility::standing(&tx.db, user)?.state == UserState::Deleted {
+    if tx.is_import()
+        || user.is_remote()
+        || visibility::standing(&tx.db, user)?.state == UserState::Deleted
+    {
         return Ok(());
     }
     let group = tx.db.read(&topic.key(user))?;
@@ -345,9 +351,16 @@ fn text_of(view: &impl View, video: VideoId, record: &record::Video) -> Result<S
 fn mentioned(view: &impl View, video: VideoId, text: &str) -> Result<Vec<UserId>, Fault> {
     let mut users = Vec::new();
     for name in text::mentions(text) {
-        if let Some(user) = user::named(view, user::mentioned_name(view, name)?)?
-            && visibility::video(view, Some(user), video, Context::List)?.is_some()
-        {
+        users.extend(user::named(view, user::mentioned_name(view, name)?)?);
+    }
+    viewers(view, video, &users)
+}
+
+/// Returns those of `named` who may see `video`.
+fn viewers(view: &impl View, video: VideoId, named: &[UserId]) -> Result<Vec<UserId>, Fault> {
+    let mut users = Vec::new();
+    for &user in named {
+        if visibility::video(view, Some(user), video, Context::List)?.is_some() {
             users.push(user);
         }
     }

@@ -14,6 +14,7 @@ use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction, down, up};
 use crate::engine::view::View;
 use crate::error::{Fault, Rejection};
+use crate::federation::remote;
 use crate::id::UserId;
 use crate::page::Page;
 use crate::page::filter::{Filter, Rule, Subject};
@@ -121,6 +122,9 @@ impl Follow {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let followee = self.user;
         let follower = tx.active_actor()?;
+        if followee.is_remote() {
+            return Err(Rejection::UserNotFound.into());
+        }
         if follower == followee {
             return Err(Rejection::CannotFollowSelf.into());
         }
@@ -216,6 +220,9 @@ fn add_follow(
             tx.db.put(&key::Friend { user, sequence }, &friend);
         }
     }
+    if let Some(key) = remote::follower_key(&tx.db, follower, followee)? {
+        tx.db.put(&key, &());
+    }
     tx.count_user(follower, |counts| up(&mut counts.follow_count))?;
     tx.count_user(followee, |counts| up(&mut counts.follower_count))?;
     tx.emit(Event::Followed { follower, followee });
@@ -247,6 +254,9 @@ pub(crate) fn end_follow(
         for user in [follower, followee] {
             tx.db.delete(&key::Friend { user, sequence });
         }
+    }
+    if let Some(key) = remote::follower_key(&tx.db, follower, followee)? {
+        tx.db.delete(&key);
     }
     tx.count_user(follower, |counts| down(&mut counts.follow_count))?;
     tx.count_user(followee, |counts| down(&mut counts.follower_count))?;

@@ -65,7 +65,7 @@ pub(super) fn user<V: View>(
     if is_queued(Part::Account)? {
         let barred = crate::privacy::deletion::barred_name(&record.name);
         // The purge blanks the name first.
-        if !record.name.is_empty() {
+        if !record.name.is_empty() && !user.is_remote() {
             audit.expect(&key::UserById { user }, &barred, ())?;
         }
         return Ok(());

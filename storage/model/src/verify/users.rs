@@ -18,12 +18,13 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
     let mut lists = Lists::new(audit.view);
     for entry in audit.view.list((), None) {
         let (key, record): (key::UserById, User) = entry?;
-        audit.report.users += 1;
-        audit.seen.users += 1;
+        let is_member = !key.user.is_remote();
+        audit.report.users += u64::from(is_member);
+        audit.seen.users += u64::from(is_member);
         let is_deleted = record.standing.state == UserState::Deleted;
         if is_deleted {
             super::deletion::user(audit, key.user, &record)?;
-        } else {
+        } else if is_member {
             let folded = canonical_name(&record.name);
             audit.expect(&key, &key::UserByName { folded }, key.user)?;
         }
@@ -34,7 +35,7 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
             };
             audit.expect_that(&key, &avatar, "the current avatar", |_| true)?;
         }
-        lists.account(audit, key.user, is_deleted)?;
+        lists.account(audit, key.user, is_member && !is_deleted)?;
         lists.counts(audit, key.user)?;
         lists.friends(audit, key.user)?;
         lists.inbox(audit, key.user)?;
@@ -79,7 +80,7 @@ impl<'v> Lists<'v> {
         &mut self,
         audit: &mut Audit<'v, V>,
         user: UserId,
-        is_deleted: bool,
+        has_account: bool,
     ) -> Result<(), Fault> {
         let mut account: Option<Account> = None;
         self.accounts.of(&user, audit, |_, _, value| {
@@ -101,7 +102,7 @@ impl<'v> Lists<'v> {
         audit.compare(
             || format!("user {user} account tokens"),
             &stored,
-            &(!is_deleted).then_some(sessions),
+            &has_account.then_some(sessions),
         );
         Ok(())
     }

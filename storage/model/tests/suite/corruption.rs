@@ -97,6 +97,7 @@ fn world() -> World {
     crate::secrets::add_data(&mut world);
     crate::abuse::add_data(&mut world, users[1], videos[3]);
     crate::federation::add_data(&mut world);
+    crate::remote::add_data(&mut world, users[2], videos[5]);
 
     world
 }
@@ -277,6 +278,8 @@ const ALONE: &[&str] = &[
     "QueuedReview",
     "ReachEnded",
     "WithdrawnVideo",
+    "FlagBy",
+    "ReceiptOf",
 ];
 
 /// Kinds that may be absent, and whose first number is stored only once.
@@ -292,6 +295,7 @@ const OPTIONAL: &[&str] = &[
     "FolderOf",
     "DeliveryProgress",
     "FollowActivity",
+    "EdgeById",
     "MutedWordsOf",
     "PinnedComment",
     "PlayBatch",
@@ -330,8 +334,8 @@ fn a_sound_state_has_no_differences_and_every_kind_of_key() {
     let expected = Report {
         users: 8,
         videos: 10,
-        comments: 21,
-        follows: 6,
+        comments: 22,
+        follows: 7,
         favorites: 18,
         messages: 13,
         differences: Vec::new(),

@@ -33,6 +33,7 @@ mod privacy;
 mod provider;
 mod push;
 mod rebootstrap;
+mod remote;
 mod samples;
 mod saved;
 mod scripts;

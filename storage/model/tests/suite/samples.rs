@@ -220,6 +220,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.push(crate::viewing::record_impressions(VideoId(2)));
     operations.extend(crate::dates::operations());
     operations.extend(crate::federation::operations(Some("m"), 300));
+    operations.extend(crate::remote::operations());
     operations
 }
 

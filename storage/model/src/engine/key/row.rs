@@ -106,6 +106,8 @@ pub enum Export {
     Confidential,
     /// A record of a deletion or of an exported decision, or a deleted message that is kept briefly for a report.
     Deleted,
+    /// Data of an account on another server.
+    Remote,
 }
 
 /// The role of a key in lists that requests scan, and whose entries can be hidden or deleted: see [`crate::page::gap`].

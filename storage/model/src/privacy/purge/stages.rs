@@ -65,6 +65,10 @@ stages! {
         Bookmarks = 20,
         MutedWords = 21,
         DeletedMessages = 22,
+        EdgeIds = 23,
+        Receipts = 24,
+        Flags = 25,
+        Actor = 26,
     }
     Comments: CommentsStage {
         Comments = 0,
@@ -93,6 +97,7 @@ impl Stage {
     pub(super) fn level(self) -> u32 {
         match self {
             Self::Video(stage) if stage >= VideoStage::Details => level::V0_10,
+            Self::Account(stage) if stage >= AccountStage::EdgeIds => level::V0_11,
             Self::Account(stage) if stage >= AccountStage::Evidence => level::V0_10,
             _ => level::UNSET,
         }

@@ -223,6 +223,10 @@ impl<V: View> Step<'_, '_, V> {
                 message::deletion::discard(step.tx, &copy);
                 Ok(())
             }),
+            S::EdgeIds => self.delete_all::<key::EdgeById>(user),
+            S::Receipts => self.delete_all::<key::ReceiptOf>(user),
+            S::Flags => self.delete_all::<key::FlagBy>(user),
+            S::Actor => self.delete_all::<key::RemoteOf>(user),
         }
     }
 

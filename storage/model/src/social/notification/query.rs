@@ -9,6 +9,7 @@ use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::view::View;
 use crate::error::Fault;
+use crate::federation::note;
 use crate::id::{UserId, VideoId};
 use crate::moderation::action::Measure;
 use crate::moderation::role;
@@ -183,7 +184,9 @@ fn is_visible(view: &impl View, user: UserId, topic: Topic, actor: Actor) -> Res
         _ => true,
     };
     let from = Viewpoint::read(view, Some(user), actor.user)?;
-    Ok(stands && !from.barrier.mutes && from.lists_user(&visibility::standing(view, actor.user)?))
+    Ok(stands
+        && !from.barrier.mutes
+        && from.lists_user(&visibility::shown_standing(view, actor.user)?))
 }
 
 /// Returns whether the current text of the actor's comment, or else of the video, mentions `user`.
@@ -194,6 +197,9 @@ fn still_mentions(
     actor: Actor,
 ) -> Result<bool, Fault> {
     let current = match actor.comment.map(Newest) {
+        Some(Newest(id)) if actor.user.is_remote() => {
+            return Ok(note::get(view, id)?.is_some_and(|it| it.mentions.contains(&user)));
+        }
         Some(comment) => match view.read(&key::CommentOn { video, comment })? {
             Some(it) if it.edited.is_some() => it.text,
             unedited => return Ok(unedited.is_some()),

@@ -376,10 +376,11 @@ impl Player {
             _ => {
                 let record = video::record(&self.world.memory, video).unwrap();
                 let author = record.map_or(UserId(999), |it| it.author);
-                let (_, comment, _, message) = self.subject(args);
+                let (post, comment, user, message) = self.subject(args);
                 super::media::operation(word, args, video, author)
                     .or_else(|| crate::push::operation(word, args, self.user(name)))
                     .or_else(|| crate::upload::operation(word, args))
+                    .or_else(|| crate::remote::operation(word, args, post, user))
                     .or_else(|| crate::saved::operation(word, args, video))
                     .or_else(|| crate::comments::operation(word, args, video, comment))
                     .or_else(|| crate::messages::operation(word, args, self.user(name), message))

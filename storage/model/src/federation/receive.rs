@@ -1,0 +1,299 @@
+//! Incoming activities. One command runs the rules for members on behalf of a [remote account](super::remote).
+//!
+//! An inbox calls [`Activity::is_relevant`] before it verifies a request, and [`Receive::dry_run`] before it proposes
+//! the command. Activities are compared with the state, not deduplicated by id, because servers reuse ids.
+//!
+//! The order of all variants in this file is the log's format: append only.
+pub mod edge;
+
+use serde::{Deserialize, Serialize};
+
+use self::edge::Edge;
+use super::note::{self, Note};
+use super::policy::Policy;
+use super::remote::{self, Actor};
+use super::{member, post};
+use crate::engine::command::Reply;
+use crate::engine::key;
+use crate::engine::overlay::Overlay;
+use crate::engine::read::Read;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
+use crate::error::{Error, Fault, Rejection};
+use crate::id::{CommentId, UserId, VideoId};
+use crate::moderation::report::Category;
+use crate::moderation::{FileReport, Subject};
+use crate::privacy::deletion;
+use crate::social::comment::{self, DeleteComment};
+
+/// The maximum number of reports that one `Flag` becomes.
+const FLAGGED_MAX: usize = 10;
+
+/// Applies an activity whose signature the entry node has verified. Needs no session.
+///
+/// One that changes nothing is rejected with `ActionNotApplicable`, so that it creates no account. One from a domain
+/// that the policy does not permit is rejected with `FederationOff`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Receive {
+    /// The actor's id.
+    pub actor: String,
+    /// The actor's current document, if the entry node has it. An unknown actor needs one.
+    pub document: Option<Box<Actor>>,
+    pub activity: Activity,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Activity {
+    /// A `Follow`, `Like` or `Block` with its id, which may be empty.
+    Add {
+        id: String,
+        relation: Relation,
+    },
+    Undo(Relation),
+    /// An `Undo` that has only the id of the earlier activity.
+    UndoId(String),
+    Create {
+        parent: Post,
+        note: Note,
+    },
+    Update(Note),
+    /// Deletes the note with this id.
+    Delete(String),
+    /// Reports the posts, or the users if it names no visible post.
+    Flag {
+        id: String,
+        users: Vec<UserId>,
+        posts: Vec<Post>,
+        text: String,
+    },
+    /// Only stores [`Receive::document`].
+    UpdateActor,
+    /// The actor's id cannot be used again.
+    DeleteActor,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Relation {
+    Follow(UserId),
+    Like(Post),
+    Block(UserId),
+}
+
+/// What a URL in an activity names.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Post {
+    Video(VideoId),
+    Comment(VideoId, CommentId),
+    /// A URL of another server, which may be the id of a known note.
+    Remote(String),
+}
+
+/// What a [`Receive`] would do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Effect {
+    Nothing,
+    Rejected(Rejection),
+    Write,
+    /// A write that also creates the actor's account.
+    NewAccount,
+}
+
+impl Receive {
+    /// Applies the command to `view` at the time of the latest entry, and discards the changes.
+    pub fn dry_run(&self, view: &impl View) -> Result<Effect, Fault> {
+        let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
+        let stamp = totals.stamped;
+        let mut tx = Transaction::new(Overlay::new(view), totals, stamp, None);
+        match self.clone().apply(&mut tx) {
+            Ok(_) if view.has(&remote::actor_key(&self.actor))? => Ok(Effect::Write),
+            Ok(_) => Ok(Effect::NewAccount),
+            Err(Error::Rejected(Rejection::ActionNotApplicable)) => Ok(Effect::Nothing),
+            Err(Error::Rejected(reason)) => Ok(Effect::Rejected(reason)),
+            Err(Error::Fault(fault)) => Err(fault),
+        }
+    }
+
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let host = remote::host_of(&self.actor);
+        if host.is_empty() || host.contains('@') || !Policy::read(&tx.db)?.permits(&host) {
+            return Err(Rejection::FederationOff.into());
+        }
+        if !self.activity.is_relevant(&tx.db, &self.actor)? {
+            return Err(Rejection::ActionNotApplicable.into());
+        }
+        let (user, is_updated) = match (remote::find(&tx.db, &self.actor)?, self.document) {
+            (Some((user, old)), Some(new)) => (user, remote::update(tx, user, &old, *new)?),
+            (Some((user, _)), None) => (user, false),
+            (None, Some(new)) => (remote::create(tx, &self.actor, *new)?, false),
+            (None, None) => return Err(Rejection::UserNotFound.into()),
+        };
+        tx.act_as(user, tx.stamp);
+        match self.activity.apply(tx, user, &host)? || is_updated {
+            true => Ok(Reply::Done),
+            false => Err(Rejection::ActionNotApplicable.into()),
+        }
+    }
+}
+
+impl Activity {
+    /// Returns whether this activity of the actor with this id concerns anything here. The sender is not verified
+    /// yet, so the result does not depend on blocks or likes.
+    pub fn is_relevant(&self, view: &impl View, actor: &str) -> Result<bool, Fault> {
+        let is_known = remote::find(view, actor)?.is_some();
+        if !is_known && view.has(&remote::actor_key(actor))? {
+            return Ok(false);
+        }
+        Ok(match self {
+            Self::Add { relation, .. } => match relation {
+                Relation::Follow(user) => member::is_federated(view, *user)?,
+                Relation::Like(post) => post.published(view)?.is_some(),
+                Relation::Block(user) => member::of(view, *user)?.is_some(),
+            },
+            Self::Create { parent, .. } => parent.published(view)?.is_some(),
+            Self::Update(Note { id, .. }) | Self::Delete(id) => {
+                is_known && note::find(view, id)?.is_some()
+            }
+            Self::Flag { users, posts, .. } => !flagged(view, users, posts)?.is_empty(),
+            Self::Undo(relation) => is_known && relation.edge(view)?.is_some(),
+            Self::UndoId(_) | Self::UpdateActor | Self::DeleteActor => is_known,
+        })
+    }
+
+    /// Returns whether it only removes something.
+    pub(crate) fn is_withdrawal(&self) -> bool {
+        matches!(
+            self,
+            Self::Undo(_) | Self::UndoId(_) | Self::Delete(_) | Self::DeleteActor
+        )
+    }
+
+    /// Applies a relevant activity of `user` at `host`. Returns whether it has changed anything.
+    fn apply(
+        self,
+        tx: &mut Transaction<'_, impl View>,
+        user: UserId,
+        host: &str,
+    ) -> Result<bool, Error> {
+        match self {
+            Self::Add { id, relation } => relation
+                .edge(&tx.db)?
+                .map_or(Ok(false), |it| it.add(tx, user, id)),
+            Self::Undo(relation) => relation
+                .edge(&tx.db)?
+                .map_or(Ok(false), |it| it.undo(tx, user)),
+            Self::UndoId(id) => {
+                Edge::find(&tx.db, user, &id)?.map_or(Ok(false), |it| it.undo(tx, user))
+            }
+            // Otherwise a server could occupy the id of another server's note.
+            Self::Create { note, .. } if remote::host_of(&note.id) != host => {
+                Err(Rejection::NotTheAuthor.into())
+            }
+            Self::Create { parent, note } => parent
+                .find(&tx.db)?
+                .map_or(Ok(false), |it| note.create(tx, it)),
+            Self::Update(note) => note.update(tx),
+            Self::Delete(id) => note::find(&tx.db, &id)?.map_or(Ok(false), |(comment, note)| {
+                let video = note.video;
+                DeleteComment { video, comment }.apply(tx).map(|_| true)
+            }),
+            Self::Flag {
+                id,
+                users,
+                posts,
+                text,
+            } => {
+                let mut is_new = false;
+                for subject in flagged(&tx.db, &users, &posts)? {
+                    is_new |= report(tx, &id, subject, &text)?;
+                }
+                Ok(is_new)
+            }
+            Self::UpdateActor => Ok(false),
+            Self::DeleteActor => Ok(deletion::delete_account(tx, user)?.is_some()),
+        }
+    }
+}
+
+impl Relation {
+    fn edge(&self, view: &impl View) -> Result<Option<Edge>, Fault> {
+        Ok(match self {
+            Self::Follow(user) => Some(Edge::Follow(*user)),
+            Self::Block(user) => Some(Edge::Block(*user)),
+            Self::Like(post) => post.find(view)?.map(|it| match it.comment {
+                Some(comment) => Edge::CommentLike(it.video, comment),
+                None => Edge::Like(it.video),
+            }),
+        })
+    }
+}
+
+impl Post {
+    /// Returns the ids, which may be those of a hidden or missing post.
+    fn find(&self, view: &impl View) -> Result<Option<post::Post>, Fault> {
+        Ok(match self {
+            Self::Video(video) => Some(post::Post::video(*video)),
+            Self::Comment(video, id) => Some(post::Post::comment(*video, *id)),
+            Self::Remote(id) => {
+                note::find(view, id)?.map(|(id, it)| post::Post::comment(it.video, id))
+            }
+        })
+    }
+
+    /// Returns the ids if other servers may see the post now.
+    fn published(&self, view: &impl View) -> Result<Option<post::Post>, Fault> {
+        let Some(found) = self.find(view)? else {
+            return Ok(None);
+        };
+        let is_published = match (self, found.comment) {
+            (Self::Remote(_), Some(id)) => {
+                post::current(view, post::Post::video(found.video))?.is_some()
+                    && comment::visible(view, None, found.video, id)?.is_some()
+            }
+            _ => post::current(view, found)?.is_some(),
+        };
+        Ok(is_published.then_some(found))
+    }
+}
+
+/// Returns the subjects of a `Flag`. Servers list the account beside its posts, which must not open a second case.
+fn flagged(view: &impl View, users: &[UserId], posts: &[Post]) -> Result<Vec<Subject>, Fault> {
+    let mut subjects = Vec::new();
+    for post in posts.iter().take(FLAGGED_MAX) {
+        subjects.extend(post.published(view)?.map(|it| match it.comment {
+            Some(comment) => Subject::Comment(it.video, comment),
+            None => Subject::Video(it.video),
+        }));
+    }
+    if subjects.is_empty() {
+        for &user in users.iter().take(FLAGGED_MAX) {
+            subjects.extend(member::is_federated(view, user)?.then_some(Subject::User(user)));
+        }
+    }
+    Ok(subjects)
+}
+
+/// Files a report, which is never urgent. Returns false if the actor has one in the open case, or sent this one before.
+fn report(
+    tx: &mut Transaction<'_, impl View>,
+    id: &str,
+    subject: Subject,
+    text: &str,
+) -> Result<bool, Error> {
+    let (user, open) = (tx.active_actor()?, subject.open_case());
+    let hash = remote::short_hash(&format!("{} {} {id} {text}", open.kind, open.object));
+    let case = tx.db.read(&open)?.map(key::Newest);
+    if tx.db.has(&key::FlagBy { user, hash })?
+        || case.map_or(Ok(false), |case| tx.db.has(&key::ReportBy { user, case }))?
+    {
+        return Ok(false);
+    }
+    tx.db.put(&key::FlagBy { user, hash }, &());
+    let report = FileReport {
+        subject,
+        link: None,
+        category: Category::Other,
+        text: text.to_owned(),
+        is_guest: false,
+    };
+    report.apply(tx).map(|_| true)
+}

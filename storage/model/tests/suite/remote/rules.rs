@@ -1,0 +1,321 @@
+//! What remote accounts can do, and where they must not appear.
+use model::account::{CodeHash, IssueResetCode, registration, user};
+use model::engine::sweep::Sweep;
+use model::error::Rejection;
+use model::federation::change::{self, Kind};
+use model::federation::note::due;
+use model::federation::receive::Effect::{NewAccount, Nothing, Rejected, Write};
+use model::moderation::{queue, report};
+use model::privacy::visibility::Role;
+use model::social::message::SendMessage;
+use model::social::{notification, relation};
+
+use super::*;
+
+impl Site {
+    fn wait(&mut self, ms: u64) {
+        self.world.now += ms;
+        self.run("", Sweep { limit: 0 });
+    }
+
+    fn notifications(&self, user: UserId) -> String {
+        let page = notification::list(&self.world.memory, user, None, 9).unwrap();
+        Vec::from_iter(page.iter().map(|it| it.kind.name())).join(" ")
+    }
+
+    fn profile(&self, address: &str) -> Option<user::Profile> {
+        user::profile(&self.world.memory, None, self.user(address)?).unwrap()
+    }
+}
+
+#[test]
+fn repeats_are_accepted_again_at_a_limited_rate() {
+    let mut site = Site::new();
+    let (follow, like) = (
+        Relation::Follow(site.mei),
+        Relation::Like(Post::Video(site.video)),
+    );
+    let effects = ["1", "1", "2", "3"].map(|id| site.send(ANN, add(id, follow.clone())));
+    assert_eq!(effects, [NewAccount, Write, Write, Nothing]);
+    assert_eq!(
+        ["a", "b"].map(|id| site.send(ANN, add(id, like.clone()))),
+        [Write, Nothing]
+    );
+    site.wait(60_000);
+    assert_eq!(site.send(ANN, add("4", follow)), Write);
+    assert_eq!(
+        ["a", "c"].map(|id| site.send(ANN, add(id, like.clone()))),
+        [Nothing, Write]
+    );
+
+    let effects = ["1", "4", "a", "c"].map(|id| site.send(ANN, Activity::UndoId(id.to_owned())));
+    assert_eq!(effects, [Nothing, Write, Nothing, Write]);
+    let answers = change::list(&site.world.memory, 0).filter_map(|it| match it.unwrap().1.kind {
+        Kind::Accept { follow, .. } | Kind::Reject { follow, .. } => Some(follow),
+        _ => None,
+    });
+    assert_eq!(Vec::from_iter(answers), ["1", "1", "2", "4"]);
+}
+
+#[test]
+fn a_follow_that_the_member_ends_is_rejected() {
+    let mut site = Site::new();
+    for id in ["removed", "blocked"] {
+        site.send(ANN, add(id, Relation::Follow(site.mei)));
+        let user = site.user(ANN).unwrap();
+        match id {
+            "removed" => site.run("mei", relation::RemoveFollower { user }),
+            _ => site.run("mei", model::privacy::block::SetBlock { user, is_on: true }),
+        }
+        let (_, last) = change::list(&site.world.memory, 0).last().unwrap().unwrap();
+        assert!(matches!(last.kind, Kind::Reject { follow, .. } if follow == id));
+    }
+}
+
+#[test]
+fn what_has_not_left_the_site_is_irrelevant() {
+    let mut site = Site::new();
+    let (bob, video) = (site.world.register("bob"), site.world.publish("bob", "w"));
+    for activity in [
+        add("", Relation::Follow(bob)),
+        add("", Relation::Block(bob)),
+        add("", Relation::Like(Post::Video(video))),
+        reply(Post::Video(video), ANN, "1"),
+        reply(Post::Remote(url(BEN)), ANN, "1"),
+        flag(bob, Some(video)),
+        Activity::UpdateActor,
+        Activity::DeleteActor,
+    ] {
+        assert_eq!(
+            activity.is_relevant(&site.world.memory, &url(ANN)),
+            Ok(false)
+        );
+        assert_eq!(site.send(ANN, activity), Nothing);
+    }
+}
+
+#[test]
+fn only_its_writer_changes_a_note() {
+    let mut site = Site::new();
+    site.reply(ANN, "1");
+    let edit = |text: &str, time| {
+        Activity::Update(Note {
+            text: text.to_owned(),
+            updated: Some(Timestamp(time)),
+            ..note(ANN, "1")
+        })
+    };
+    let forged = reply(Post::Video(site.video), ANN, "2");
+    assert_eq!(site.send(BEN, forged), Rejected(Rejection::NotTheAuthor));
+    assert_eq!(site.user(BEN), None);
+    for other in [BEN, "cy@a.example"] {
+        let like = Relation::Like(Post::Remote(note(ANN, "1").id));
+        assert_eq!(site.send(other, add("l", like)), NewAccount);
+        for activity in [edit("x", 9), Activity::Delete(note(ANN, "1").id)] {
+            assert_eq!(
+                site.send(other, activity),
+                Rejected(Rejection::NotTheAuthor)
+            );
+        }
+    }
+    assert_eq!(site.send(ANN, Activity::UndoId("l".to_owned())), Nothing);
+    let effects =
+        [edit("a", 7), edit("b", 7), edit("b", 7), edit("old", 6)].map(|it| site.send(ANN, it));
+    assert_eq!(effects, [Write, Write, Nothing, Nothing]);
+    assert_eq!(
+        (site.texts().as_str(), site.comments()[0].like_count),
+        ("b", 2)
+    );
+}
+
+#[test]
+fn a_removed_thread_does_not_return_even_after_a_restore() {
+    let mut site = Site::new();
+    site.world.back_up();
+    site.reply(ANN, "1");
+    site.send(BEN, reply(Post::Remote(note(ANN, "1").id), BEN, "2"));
+    let top = site.comments()[0].reply_to.unwrap();
+    site.run(
+        "",
+        decision(Subject::Comment(site.video, top), Measure::TakeDown),
+    );
+    assert_eq!(
+        [site.reply(ANN, "1"), site.reply(BEN, "2")],
+        [Nothing, Nothing]
+    );
+    site.world.restore();
+    site.run("", crate::samples::start_timeline(2));
+    assert_eq!(
+        [site.reply(ANN, "1"), site.reply(ANN, "3")],
+        [Nothing, NewAccount]
+    );
+}
+
+#[test]
+fn only_tags_mention_and_only_members_are_notified() {
+    let mut site = Site::new();
+    let [bob, eve] = ["bob", "eve"].map(|it| site.member(it));
+    let (parent, mut tagged) = (Post::Video(site.video), note(ANN, "@bob@other.example"));
+    tagged.mentions = vec![site.mei, eve, UserId(999)];
+    site.send(
+        ANN,
+        Activity::Create {
+            parent,
+            note: tagged,
+        },
+    );
+    let (video, reply_to, text) = (site.video, site.comments()[0].id, "re".to_owned());
+    site.run(
+        "mei",
+        comment::AddReply {
+            video,
+            reply_to,
+            text,
+        },
+    );
+    let users = [site.mei, bob, eve, site.user(ANN).unwrap()];
+    assert_eq!(
+        users.map(|it| site.notifications(it)),
+        ["comment", "", "mention", ""]
+    );
+    let own = Post::Comment(video, site.comments()[0].id);
+    assert_eq!(site.send(ANN, reply(own, ANN, "2")), Write);
+    assert_eq!(site.notifications(site.mei), "reply comment");
+}
+
+#[test]
+fn quotas_apply() {
+    for quota in [
+        "quota.comments_per_day",
+        "quota.new_account_actions_per_day",
+    ] {
+        let mut site = Site::new();
+        site.set(quota, "1");
+        assert!(matches!(
+            ["1", "2"].map(|it| site.reply(ANN, it)),
+            [NewAccount, Rejected(_)]
+        ));
+    }
+}
+
+#[test]
+fn a_blocked_domain_is_hidden_until_it_is_unblocked() {
+    let mut site = Site::new();
+    let ann = "ann@sub.a.example:8443";
+    site.send(ann, add("f", Relation::Follow(site.mei)));
+    site.reply(ann, "1");
+    for (domains, is_shown) in [("a.example", false), ("b.example", true)] {
+        site.set("federation.blocked_domains", domains);
+        let followers = relation::followers(&site.world.memory, None, site.mei, None, 9);
+        let hidden = [
+            followers.unwrap().unwrap().is_empty(),
+            site.texts().is_empty(),
+            site.notifications(site.mei).is_empty(),
+            site.profile(ann).is_none(),
+            site.reply(ann, "2") == Rejected(Rejection::FederationOff),
+        ];
+        assert_eq!(hidden, [!is_shown; 5]);
+    }
+}
+
+#[test]
+fn a_remote_account_is_no_member() {
+    let mut site = Site::new();
+    add_data(&mut site.world, site.mei, site.video);
+    let (user, namesake) = (site.user(ANN).unwrap(), site.world.register(ANN));
+    for operation in [
+        relation::Follow { user }.into(),
+        SendMessage {
+            to: user,
+            text: "m".to_owned(),
+            video: None,
+        }
+        .into(),
+        IssueResetCode {
+            user,
+            code: CodeHash([1; 32]),
+            mailed_to: None,
+        }
+        .into(),
+        decision(Subject::User(user), Measure::SetRole(Role::Admin)).into(),
+    ] {
+        assert!(matches!(
+            site.world.run("mei", operation),
+            Reply::Rejected(_)
+        ));
+    }
+    assert_eq!(queue::site_counts(&site.world.memory).unwrap().users, 2);
+    assert_eq!(
+        registration::unindexed_names(&site.world.memory, 9),
+        Ok(vec![])
+    );
+    assert_eq!(site.send(ANN, Activity::DeleteActor), Write);
+    site.purge();
+    assert_eq!(user::named(&site.world.memory, ANN), Ok(Some(namesake)));
+}
+
+#[test]
+fn a_new_key_survives_a_restore_and_does_not_undo_a_reset() {
+    let mut site = Site::new();
+    site.reply(ANN, "1");
+    site.run(
+        "",
+        decision(Subject::User(site.user(ANN).unwrap()), Measure::ResetBio),
+    );
+    site.world.back_up();
+    let mut update = from(ANN, Activity::UpdateActor);
+    assert_eq!(site.receive(update.clone()), Nothing);
+    let actor = update.document.as_mut().unwrap();
+    (actor.endpoints.key, actor.display_name) = (vec![2], "Ann".to_owned());
+    assert_eq!(site.receive(update), Write);
+    site.world.restore();
+    let profile = site.profile(ANN).unwrap();
+    assert_eq!([profile.display_name, profile.bio], ["Ann", ""]);
+    let account = remote::account(&site.world.memory, profile.id).unwrap();
+    assert_eq!(account.unwrap().endpoints.key, [2]);
+}
+
+#[test]
+fn a_flag_becomes_one_report_and_hides_nothing() {
+    let mut site = Site::new();
+    for (video, subject) in [
+        (Some(site.video), Subject::Video(site.video)),
+        (None, Subject::User(site.mei)),
+    ] {
+        site.send(ANN, flag(site.mei, video));
+        let reports =
+            report::by_user(&site.world.memory, site.user(ANN).unwrap(), None).map(Result::unwrap);
+        let open = reports.filter(|it| it.status == report::CaseStatus::Open);
+        assert_eq!(Vec::from_iter(open.map(|it| it.target.subject)), [subject]);
+        assert!(
+            model::video::item(&site.world.memory, None, site.video)
+                .unwrap()
+                .is_some()
+        );
+        site.run("", decision(subject, Measure::Dismiss));
+        assert_eq!(site.send(ANN, flag(site.mei, video)), Nothing);
+    }
+}
+
+#[test]
+fn notes_are_due_again_within_the_erasure_deadline() {
+    let mut site = Site::new();
+    let ids =
+        |site: &Site| Vec::from_iter(due(&site.world.memory, 9).unwrap().iter().map(|it| it.0));
+    site.set("erasure.deadline_s", "40");
+    site.reply(ANN, "1");
+    site.reply(ANN, "2");
+    site.wait(10_000);
+    let mut kept = ids(&site);
+    let gone = kept.split_off(1);
+    site.run(
+        "",
+        CheckNotes {
+            kept: kept.clone(),
+            gone,
+        },
+    );
+    assert_eq!((site.texts().as_str(), ids(&site)), ("1", vec![]));
+    site.wait(10_000);
+    assert_eq!(ids(&site), kept);
+}
