@@ -18,6 +18,7 @@ use model::engine::read::Read as _;
 use model::engine::record;
 use model::engine::view::View;
 use model::error::Fault;
+use model::federation::remote;
 use model::id::{ID_MAX, SLOT_BITS, UserId, VideoId};
 use model::page::Page;
 use model::privacy::visibility::{self, Access, Context, Labels, Standing, Viewpoint};
@@ -212,7 +213,9 @@ impl Search {
         let is_shown = Viewpoint::default().lists_user(&record.standing);
         let names = [&record.name[..], &record.display_name];
         let names = if is_shown { &names[..] } else { &[] };
-        if let Some(slot) = self.users.claim(id.0) {
+        if !id.is_remote()
+            && let Some(slot) = self.users.claim(id.0)
+        {
             let text = text::document(&names.join(" "), names.iter().copied());
             self.users.table.set(slot, text);
         }
@@ -277,6 +280,13 @@ impl Index for Search {
             let likes = counts.unwrap_or_default().favorite_count;
             search.add_likes(video, likes.cast_signed());
         }
+        // One server can invent any number of accounts, so their likes and follows do not rank.
+        for entry in remote::entries::<key::FavoriteBy>(view) {
+            search.add_likes(entry?.1, -1);
+        }
+        for entry in remote::entries::<key::Following>(view) {
+            search.users.add(entry?.1.0, -1);
+        }
         Ok(search)
     }
 
@@ -284,6 +294,11 @@ impl Index for Search {
         let mut authors = BTreeSet::new();
         for event in events {
             match *event {
+                Event::Liked { user, .. }
+                | Event::Unliked { user, .. }
+                | Event::Followed { follower: user, .. }
+                | Event::Unfollowed { follower: user, .. }
+                    if user.is_remote() => {}
                 Event::Liked { video, .. } => self.add_likes(video, 1),
                 Event::Unliked { video, .. } => self.add_likes(video, -1),
                 Event::Followed { followee, .. } => self.users.add(followee.0, 1),

@@ -172,6 +172,49 @@ fn results_follow_likes_edits_and_deletions() {
 }
 
 #[test]
+fn remote_accounts_are_not_found_and_do_not_rank() {
+    use model::cluster::setting::ChangeSettings;
+    use model::federation::member::Federate;
+    use model::federation::receive::{Activity, Post, Receive, Relation};
+    use model::federation::site::{SetFederationKey, SigningKey};
+
+    let (mut world, videos) = World::new(&["cat1", "cat2"], &["cat 1", "cat 2"]);
+    world.run(None, ChangeSettings::one("federation.mode", "open", 0));
+    let (origin, key) = ("https://yin.example".to_owned(), SigningKey(vec![1]));
+    world.run(
+        None,
+        SetFederationKey {
+            origin,
+            key,
+            rotation: 0,
+        },
+    );
+    let (handle, forms) = (Some("cat1".to_owned()), Default::default());
+    world.run(Some(0), Federate { handle, forms });
+    let user = model::account::user::named(&world.state, "cat1")
+        .unwrap()
+        .unwrap();
+    for relation in [
+        Relation::Follow(user),
+        Relation::Like(Post::Video(videos[0])),
+    ] {
+        let (id, display_name, bio, endpoints) = Default::default();
+        let receive = Receive {
+            actor: "https://a.example/cat".to_owned(),
+            document: Some(Box::new(remote::Actor {
+                name: "cat".to_owned(),
+                display_name,
+                bio,
+                endpoints,
+            })),
+            activity: Activity::Add { id, relation },
+        };
+        world.run(None, receive);
+    }
+    assert_eq!(world.find("cat"), ["cat 2|cat 1", "cat2|cat1", ""]);
+}
+
+#[test]
 fn what_is_said_is_found_after_the_titles() {
     let (mut world, videos) = World::new(&["a"], &["kelp", "kelp soup", "dive", "lunch"]);
     world.caption(videos[1], "en", &["Kelp again"]);
