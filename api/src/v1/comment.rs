@@ -2,6 +2,7 @@
 use model::engine::command::Operation;
 use model::engine::view::View;
 use model::error::Fault;
+use model::federation::note;
 use model::id::{CommentId, UserId, VideoId};
 use model::privacy::visibility::VideoRef;
 use model::social::comment::change::{LikeComment, PinComment};
@@ -48,6 +49,10 @@ pub(super) struct Comment {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, format = DateTime, nullable = false)]
     edited_at: Option<Time>,
+    /// Present for a comment from another server: its page there, which has the full text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    remote_url: Option<String>,
 }
 
 page!(CommentPage of Comment);
@@ -77,11 +82,23 @@ impl Comment {
         item: CommentItem,
         follows_you: Option<bool>,
     ) -> Result<Self, Fault> {
+        let (mut names, mut remote_url) = (mentions(view, &item.text)?, None);
+        if item.author.id.is_remote()
+            && let Some(note) = note::get(view, item.id)?
+        {
+            // A name without a tag belongs to another server.
+            for name in std::mem::take(&mut names) {
+                let named = model::account::user::named(view, &name)?;
+                names.extend(named.filter(|it| note.mentions.contains(it)).map(|_| name));
+            }
+            remote_url = Some(note.url);
+        }
         Ok(Self {
             id: Id(item.id.0),
             liked: viewer.map(|it| item.is_liked(view, it)).transpose()?,
             author: User::new(call, item.author, follows_you),
-            mentions: mentions(view, &item.text)?,
+            mentions: names,
+            remote_url,
             text: item.text,
             created_at: Time(item.created),
             reply_to: item.reply_to.map(|id| Id(id.0)),

@@ -23,7 +23,7 @@ use crate::v1::scalar::Id;
 pub(super) struct User {
     #[schema(value_type = String)]
     id: Id,
-    /// The unique name with which the user logs in.
+    /// The unique name with which the user logs in, or `name@host` for a remote account.
     name: String,
     /// Empty if the user has not set one.
     display_name: String,
@@ -31,6 +31,10 @@ pub(super) struct User {
     avatar_url: String,
     /// The public page of this profile.
     share_url: String,
+    /// Present for an account on another server: its page there. It cannot be followed, messaged or found by name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    remote_url: Option<String>,
     follower_count: u64,
     following_count: u64,
     /// The number of public videos.
@@ -75,7 +79,11 @@ impl User {
         Self {
             id: Id(profile.id.0),
             avatar_url: url::avatar(call.base(), &profile),
-            share_url: url::user_page(call.site(), &profile.name),
+            share_url: profile
+                .remote_url
+                .clone()
+                .unwrap_or_else(|| url::user_page(call.site(), &profile.name)),
+            remote_url: profile.remote_url,
             name: profile.name,
             display_name: profile.display_name,
             bio: profile.bio,
