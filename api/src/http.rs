@@ -9,6 +9,7 @@ pub(crate) mod forwarded;
 pub(crate) mod log_throttle;
 pub(crate) mod meter;
 pub(crate) mod multipart;
+pub(crate) mod outgoing;
 pub(crate) mod part;
 pub(crate) mod proxy_hints;
 pub(crate) mod recent_requests;

@@ -31,6 +31,7 @@ pub use crate::delivery::maintenance::CacheKeeper;
 pub use crate::delivery::slice_server::SliceServer;
 pub use crate::delivery::zone::ZoneNetwork;
 pub use crate::http::error::Code;
+pub use crate::http::outgoing::PublicResolver;
 pub use crate::http::recent_requests::{MinuteCount, RecentRequests};
 pub use crate::limits::rejections::{RejectedClient, Rejections};
 pub use crate::mail::{MailOptions, MailTls, Mailer};

@@ -1,8 +1,5 @@
 //! What the Web Push routes share with the job that sends the messages: the rule for endpoints, and the cluster's
 //! VAPID key (RFC 8292).
-use std::net::{IpAddr, Ipv4Addr};
-use std::sync::LazyLock;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use p256::elliptic_curve::sec1::ToSec1Point as _;
@@ -10,23 +7,18 @@ use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
 use url::{Host, Url};
 
-use crate::http::address::Networks;
+use crate::http::outgoing::is_public;
 use crate::service::signing::SigningKey;
 
 /// Maximum length of an endpoint. Those of the browsers have 200 to 600 bytes.
 pub(crate) const ENDPOINT_BYTES_MAX: usize = 2_048;
 
-/// From IANA's registries of special-purpose addresses. The last three leave only `2000::/3` of IPv6.
-const NOT_PUBLIC: &str = "0.0.0.0/8 10.0.0.0/8 100.64.0.0/10 127.0.0.0/8 169.254.0.0/16 172.16.0.0/12 192.0.0.0/24 \
-    192.0.2.0/24 192.88.99.0/24 192.168.0.0/16 198.18.0.0/15 198.51.100.0/24 203.0.113.0/24 224.0.0.0/3 \
-    2001::/23 2001:db8::/32 2002::/16 3fff::/20 ::/3 4000::/2 8000::/1";
-
 /// The URL to which a subscription's messages are sent.
 #[derive(Debug)]
 pub struct Endpoint {
     pub url: Url,
-    /// Whether the operator has listed its origin. If not, the sender must check the addresses of its host name
-    /// with [`is_public`].
+    /// Whether the operator has listed its origin. If not, the sender must resolve its host name with
+    /// [`crate::PublicResolver`].
     pub is_trusted: bool,
 }
 
@@ -58,22 +50,6 @@ impl Endpoint {
         }
         Err("must be a public HTTPS URL, or belong to the operator's api.push_trusted_origins")
     }
-}
-
-/// Returns whether `address` belongs to a host on the Internet.
-#[must_use]
-pub fn is_public(address: IpAddr) -> bool {
-    static NETWORKS: LazyLock<Networks> = LazyLock::new(|| {
-        let networks: Vec<_> = NOT_PUBLIC.split(' ').map(str::to_owned).collect();
-        Networks::parse(&networks).expect("the table is valid")
-    });
-    // In an IPv6-only network, NAT64 maps each IPv4 address into 64:ff9b::/96.
-    if let IpAddr::V6(address) = address
-        && let [0, 0x64, 0xff, 0x9b, 0, 0, 0, 0, 0, 0, 0, 0, a, b, c, d] = address.octets()
-    {
-        return !NETWORKS.contains(Ipv4Addr::new(a, b, c, d).into());
-    }
-    !NETWORKS.contains(address)
 }
 
 impl VapidKey {

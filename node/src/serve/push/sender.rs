@@ -3,18 +3,17 @@
 //! Each user and each push service has its own concurrency limit, so that a slow one does not delay the others.
 //! Anybody can set up any number of slow services, so all unknown ones share a small pool.
 use std::collections::HashMap;
-use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
-use api::push::{Endpoint, VapidKey, is_public};
+use api::PublicResolver;
+use api::push::{Endpoint, VapidKey};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use metrics::counter;
 use model::id::UserId;
 use model::social::push::Subscription;
-use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE};
 use reqwest::{Client, ClientBuilder, RequestBuilder, Url, redirect};
 use ring::hmac;
@@ -32,7 +31,7 @@ const USER_REQUESTS_MAX: usize = 4;
 /// Maximum number of unfinished messages per user, and for all unknown services. Further ones are dropped.
 const USER_BACKLOG_MAX: usize = 100;
 const UNKNOWN_BACKLOG_MAX: usize = 2_000;
-/// Concurrent DNS lookups per pool. Each occupies a thread, even after its request has timed out.
+/// Concurrent DNS lookups per pool.
 const LOOKUPS_MAX: usize = 32;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delays before the retries, in seconds.
@@ -65,10 +64,6 @@ struct Pool {
     service_max: usize,
     total: Arc<Semaphore>,
 }
-
-/// Resolves names to their public addresses. The connection uses this very result, so a second lookup cannot
-/// redirect it.
-struct PublicResolver(Arc<Semaphore>);
 
 impl Sender {
     pub(super) fn new(key: VapidKey, trusted_origins: Vec<String>) -> Result<Self> {
@@ -171,7 +166,7 @@ impl Sender {
 
 impl Pool {
     fn new(service_max: usize) -> Result<Self> {
-        let resolver = PublicResolver(Arc::new(Semaphore::new(LOOKUPS_MAX)));
+        let resolver = PublicResolver::new(LOOKUPS_MAX);
         Ok(Self {
             // A proxy would resolve the name itself.
             guarded: client().no_proxy().dns_resolver(resolver).build()?,
@@ -217,24 +212,6 @@ async fn post(request: RequestBuilder, limits: &[Arc<Semaphore>]) -> Result<bool
             Err(error) => error.into(),
         };
         sleep(Duration::from_secs(delays.next().ok_or(error)?)).await;
-    }
-}
-
-impl Resolve for PublicResolver {
-    fn resolve(&self, name: Name) -> Resolving {
-        let lookups = self.0.clone();
-        Box::pin(async move {
-            let permit = lookups.acquire_owned().await?;
-            let all = tokio::task::spawn_blocking(move || {
-                let _permit = permit;
-                (name.as_str(), 0).to_socket_addrs()
-            });
-            let public: Vec<SocketAddr> = all.await??.filter(|it| is_public(it.ip())).collect();
-            if public.is_empty() {
-                return Err("the name has no public address".into());
-            }
-            Ok(Box::new(public.into_iter()) as Addrs)
-        })
     }
 }
 

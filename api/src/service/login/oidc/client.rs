@@ -1,6 +1,5 @@
 //! Requests to the provider, and the cache of its documents. Errors are reasons for the operator, without secrets.
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -12,6 +11,8 @@ use serde_json::value::RawValue;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::Instant;
 use url::{Host, Url};
+
+use crate::http::outgoing::describe;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const CONCURRENCY_MAX: usize = 64;
@@ -137,11 +138,4 @@ pub(super) fn is_protected(url: &Url) -> bool {
         None => false,
     };
     url.scheme() == "https" || (url.scheme() == "http" && is_local)
-}
-
-fn describe(error: &dyn Error) -> String {
-    match error.source() {
-        Some(cause) => format!("{error}: {}", describe(cause)),
-        None => error.to_string(),
-    }
 }
