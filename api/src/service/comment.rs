@@ -13,7 +13,7 @@ use crate::service::session::Caller;
 use crate::service::text::{self, Input};
 use crate::service::video::with_link;
 
-const TEXT_CHARACTERS_MAX: usize = 500;
+pub(crate) const TEXT_CHARACTERS_MAX: usize = 500;
 
 /// Validates and adds a comment or a reply, and returns it.
 pub(crate) async fn add(

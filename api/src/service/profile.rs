@@ -8,8 +8,8 @@ use crate::service::call::Call;
 use crate::service::session::Caller;
 use crate::service::text::{self, Input};
 
-const DISPLAY_NAME_CHARACTERS_MAX: usize = 50;
-const BIO_CHARACTERS_MAX: usize = 300;
+pub(crate) const DISPLAY_NAME_CHARACTERS_MAX: usize = 50;
+pub(crate) const BIO_CHARACTERS_MAX: usize = 300;
 /// Maximum size of an uploaded avatar, in bytes.
 pub(crate) const AVATAR_BYTES_MAX: usize = 10 << 20;
 

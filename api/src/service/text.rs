@@ -3,6 +3,9 @@ use model::text::is_visible;
 
 use crate::http::error::{ApiError, Code};
 
+/// The maximum length of a report's text, a reason and an appeal.
+pub(crate) const REPORT_CHARACTERS_MAX: usize = 1000;
+
 /// An unvalidated text, with the name of its field for error messages. The APIs use different names.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Input<'a> {

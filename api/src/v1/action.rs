@@ -15,7 +15,7 @@ use crate::service::session::{Caller, Reader};
 use crate::service::text;
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::paging::{Paging, page};
-use crate::v1::report::{TEXT_CHARACTERS_MAX, Target, choose, subject};
+use crate::v1::report::{Target, choose, subject};
 use crate::v1::scalar::{Id, Time, parse_id};
 
 /// The longest timed suspension, in milliseconds: ten years.
@@ -245,7 +245,7 @@ fn page_of(paging: &Paging, reader: &Reader, role: Role, mut items: Vec<ActionIt
 pub(super) async fn create_action(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_as(Role::Moderator).await?;
     let new: NewAction = call.json()?;
-    let reason = text::lines("reason", new.reason.trim(), TEXT_CHARACTERS_MAX)?;
+    let reason = text::lines("reason", new.reason.trim(), text::REPORT_CHARACTERS_MAX)?;
     let measure = new.measure()?;
     let appeal = new.action_id.map(|id| parse_id("action_id", &id));
     let ids = [new.video_id, new.comment_id, new.user_id, new.message_id];
@@ -339,7 +339,7 @@ pub(super) async fn create_appeal(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let NewAppeal { action_id, text } = call.json()?;
     let appeal = FileAppeal {
-        text: text::lines("text", text.trim(), TEXT_CHARACTERS_MAX)?,
+        text: text::lines("text", text.trim(), text::REPORT_CHARACTERS_MAX)?,
         action: parse_id("action_id", &action_id)?,
     };
     write(&call, caller, Role::User, appeal.into()).await

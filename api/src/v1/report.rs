@@ -21,8 +21,6 @@ use crate::v1::scalar::{Id, Time, parse_id};
 
 /// Reports that one user, or the guests at one address, may send to one node: the burst, and the interval after it.
 pub(super) const RATE: (u32, Duration) = (30, Duration::from_mins(1));
-/// The maximum length of a report's text, a reason and an appeal.
-pub(super) const TEXT_CHARACTERS_MAX: usize = 1000;
 
 /// What a report or an action is about.
 #[derive(Serialize, ToSchema)]
@@ -168,7 +166,7 @@ pub(super) async fn create_report(call: V1Call) -> HandlerResult {
     let new: NewReport = call.json()?;
     let text = match new.text.as_deref().unwrap_or_default().trim() {
         "" => String::new(),
-        text => text::lines("text", text, TEXT_CHARACTERS_MAX)?,
+        text => text::lines("text", text, text::REPORT_CHARACTERS_MAX)?,
     };
     let file = FileReport {
         category: choose("category", &new.category, &Category::NAMED)?,

@@ -13,7 +13,6 @@ use crate::v1::call::{V1Call, ok};
 use crate::v1::comment::Comment;
 use crate::v1::me::ROLES;
 use crate::v1::paging::{Paging, page};
-use crate::v1::report::TEXT_CHARACTERS_MAX;
 use crate::v1::scalar::{Id, Time, parse_id};
 use crate::v1::user::User;
 
@@ -219,7 +218,7 @@ pub(super) async fn list_user_comments(call: V1Call) -> HandlerResult {
 pub(super) async fn create_bulk_action(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_as(Role::Moderator).await?;
     let new: NewBulkAction = call.json()?;
-    let reason = text::lines("reason", new.reason.trim(), TEXT_CHARACTERS_MAX)?;
+    let reason = text::lines("reason", new.reason.trim(), text::REPORT_CHARACTERS_MAX)?;
     if !(1..=USERS_MAX).contains(&new.user_ids.len()) {
         let message = format!("user_ids must have 1 to {USERS_MAX} ids");
         return Err(ApiError::invalid(Code::NumberInvalid, "user_ids", message));
