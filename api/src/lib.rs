@@ -9,6 +9,7 @@ mod captions;
 mod delivery;
 mod douyin;
 pub mod edge;
+pub mod federation;
 mod http;
 mod limits;
 mod mail;

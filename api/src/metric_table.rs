@@ -7,11 +7,12 @@ use crate::http::route::{Route, RouteClass, method_label};
 use crate::limits::queue::{LISTS, PASSWORDS, QUEUES, UPLOADS};
 use crate::limits::rate_limit::LimitScope;
 use crate::limits::rejections::{
-    BODIES, CONNECTIONS, MAILS, OVERLOAD, REQUESTS_MAX, STREAMS, WRONG_PASSWORDS,
+    BODIES, CONNECTIONS, FEDERATION_ACCOUNTS, FEDERATION_FETCHES, FEDERATION_INBOX,
+    FEDERATION_WRITES, MAILS, OVERLOAD, REQUESTS_MAX, STREAMS, WRONG_PASSWORDS,
 };
 use crate::server::routes;
 use crate::service::indexes;
-use crate::v1;
+use crate::{federation, v1};
 
 /// Codes from this one on do not depend on what an endpoint does, so pages and files can have them, too.
 const COMMON_CODES: u16 = 4_000;
@@ -85,6 +86,7 @@ pub fn describe() {
     describe_https();
     describe_delivery();
     describe_indexes();
+    describe_federation();
     begin();
 }
 
@@ -181,6 +183,27 @@ fn describe_zone() {
     }
 }
 
+fn describe_federation() {
+    describe_counter!(
+        "yin_federation_activities_total",
+        Unit::Count,
+        "Activities from other servers, by result: applied, unchanged, irrelevant, rejected by a rule, or failed with \
+         an error response"
+    );
+    describe_counter!(
+        "yin_federation_fetches_total",
+        Unit::Count,
+        "Actors, keys and comments that were fetched from other servers, by result (ok or failed): if all fail, check \
+         DNS and outgoing HTTPS"
+    );
+    for result in ["applied", "unchanged", "irrelevant", "rejected", "failed"] {
+        counter!("yin_federation_activities_total", "result" => result).absolute(0);
+    }
+    for result in ["ok", "failed"] {
+        counter!("yin_federation_fetches_total", "result" => result).absolute(0);
+    }
+}
+
 /// Prometheus does not see the first events of a counter that appears with them.
 fn begin() {
     for route in routes::all() {
@@ -201,6 +224,10 @@ fn begin() {
     let others = [
         BODIES,
         CONNECTIONS,
+        FEDERATION_ACCOUNTS,
+        FEDERATION_FETCHES,
+        FEDERATION_INBOX,
+        FEDERATION_WRITES,
         MAILS,
         OVERLOAD,
         REQUESTS_MAX,
@@ -228,7 +255,7 @@ fn begin() {
 /// Returns above which code a route's failure counters begin at zero. `/v1` has too many routes to have one for
 /// every code, and its client errors also show in the HTTP status.
 fn first_code(route: &Route) -> u16 {
-    if v1::owns(route.path) {
+    if v1::owns(route.path) || federation::owns(route.path) {
         SERVER_CODES
     } else if route.is_endpoint() {
         0

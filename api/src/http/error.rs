@@ -53,6 +53,7 @@ codes! {
     1011 CursorInvalid         200 400 "the cursor does not belong to this list: start again without it";
     1020 ValueUnknown          200 400 "a parameter has none of its allowed values";
     1089 PushSubscriptionInvalid 200 400 "the endpoint or the keys of the push subscription are not valid";
+    1095 ActivityInvalid       400 400 "the body is not a valid ActivityPub activity";
     2001 TokenMissing          200 401 "authentication is required: log in and send the token";
     2002 TokenInvalid          200 401 "the token is not valid: log in again";
     2003 CredentialsWrong      200 401 "wrong user name or password";
@@ -92,6 +93,8 @@ codes! {
     2063 TooManyInvitations    200 409 "there are too many valid invitations: withdraw some first";
     2064 NameReserved          200 409 "this user name is reserved: choose another";
     2065 NameConfusable        200 409 "this user name looks too much like an existing one: choose another";
+    2095 SignatureInvalid      401 401 "the request has no valid HTTP signature of the activity's actor";
+    2096 ActivityForbidden     403 403 "this site does not federate with the actor's server, or the activity claims an object of another actor";
     3001 UserNotFound          200 404 "no such user";
     3002 VideoNotFound         200 404 "no such video";
     3003 CommentNotFound       200 404 "no such comment on this video";
@@ -145,6 +148,7 @@ codes! {
     4093 TusVersion            412 412 "this tus version is not supported: send `Tus-Resumable: 1.0.0`";
     4094 UploadContentType     415 415 "the body must have the type application/offset+octet-stream";
     4095 UploadInterrupted     423 423 "the request broke off, or another one continued the upload: get the offset with HEAD, and continue there";
+    4096 PeerUnavailable       429 429 "a key or an object could not be fetched from the sender's server: retry later";
     5001 Unavailable           503 503 "the cluster is temporarily unavailable: retry shortly";
     5002 OutcomeUnknown        503 503 "the outcome of the write is unknown: check it before you retry";
     5003 Stopped               503 503 "this node has stopped after a failure: use another node";

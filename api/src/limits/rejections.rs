@@ -22,8 +22,16 @@ pub(crate) const STREAMS: &str = "streams";
 pub(crate) const BODIES: &str = "bodies";
 /// Too many verification mails for one client address or one mailbox.
 pub(crate) const MAILS: &str = "mails";
-/// Too many reports from one user, or from guests at one address.
+/// Too many reports from one user, from guests at one address, or from one domain.
 pub(crate) const REPORTS: &str = "reports";
+/// Too many concurrent requests to the inbox.
+pub(crate) const FEDERATION_INBOX: &str = "federation_inbox";
+/// Too many fetches from other servers.
+pub(crate) const FEDERATION_FETCHES: &str = "federation_fetches";
+/// Too many writes of one remote account, of one domain, or in total.
+pub(crate) const FEDERATION_WRITES: &str = "federation_writes";
+/// Too many new remote accounts of one domain, or in total.
+pub(crate) const FEDERATION_ACCOUNTS: &str = "federation_accounts";
 /// Too many wrong passwords for one name.
 pub(crate) const WRONG_PASSWORDS: &str = "wrong_passwords";
 

@@ -1,4 +1,4 @@
-//! Fixed rate limits of less than one request per second, which those in `api.limits` cannot express.
+//! Fixed rate limits. Unlike those in `api.limits`, they can be below one request per second.
 use std::hash::Hash;
 use std::num::NonZeroU32;
 use std::time::{Duration, Instant};

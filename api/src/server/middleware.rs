@@ -33,7 +33,7 @@ use crate::server::{cors, nearest, routes};
 use crate::service::app::App;
 use crate::service::session::POSITION_HEADER;
 use crate::traces::{self, FinishedRequest};
-use crate::v1;
+use crate::{federation, v1};
 
 pub(crate) const NODE_HEADER: HeaderName = HeaderName::from_static("x-yin-node");
 pub(crate) const OUTCOME_HEADER: HeaderName = HeaderName::from_static("x-yin-outcome");
@@ -139,6 +139,7 @@ struct RequestInfo {
     /// The address of a node that is clearly nearer to the client.
     nearest: Option<HeaderValue>,
     origin: Origin,
+    /// Whether errors have the format of `/v1`.
     is_v1: bool,
     method: Method,
     version: Version,
@@ -163,7 +164,7 @@ impl RequestInfo {
             id: request_id(app, request.headers()),
             nearest: nearest::nearer_node(app, request, &origin, route),
             origin,
-            is_v1: v1::owns(request.uri().path()),
+            is_v1: v1::owns(request.uri().path()) || federation::owns(request.uri().path()),
             method: request.method().clone(),
             version: request.version(),
             trace: RequestTrace::new(started, traced, route),

@@ -11,9 +11,10 @@ use tower_http::compression::predicate::{Predicate, SizeAbove};
 use tower_http::compression::{CompressionLayer, CompressionLevel};
 
 use crate::delivery::playlist;
+use crate::federation::inbox;
 use crate::http::error::{ApiError, Code};
 use crate::http::response::Unbuffered;
-use crate::http::route::RouteClass::{File, Health, Read};
+use crate::http::route::RouteClass::{File, Health, Read, Write};
 use crate::http::route::{self, Route, Row, Tag, row};
 use crate::server::middleware::Middleware;
 use crate::server::{embed, files, health, lists, nearest, page, probe, share, site};
@@ -47,6 +48,8 @@ fn own_routes() -> Vec<Row<App>> {
         row(File, Method::GET,  "/app/{version}/{*file}", app_file),
         row(File, Method::GET,  "/media/{kind}/{file}",   files::media).tag(Tag::Media),
         row(File, Method::GET,  "/static/{kind}/{file}",  files::picture),
+        row(Write, Method::POST, "/ap/inbox",             inbox::post),
+        row(Write, Method::POST, "/ap/users/{id}/inbox",  inbox::post),
     ]
 }
 

@@ -3,6 +3,7 @@ use std::sync::Arc;
 
 use crate::delivery::slice_server::SliceServer;
 use crate::delivery::zone::ZoneNetwork;
+use crate::federation::refetch::Refetcher;
 use crate::http::recent_requests::RecentRequests;
 use crate::limits::rejections::Rejections;
 use crate::options::{InvalidSetting, Options};
@@ -82,6 +83,12 @@ impl Tuner {
     #[must_use]
     pub fn processor(&self) -> MediaProcessor {
         MediaProcessor(self.0.clone())
+    }
+
+    /// Returns what the job that checks remote comments uses.
+    #[must_use]
+    pub fn refetcher(&self) -> Refetcher {
+        Refetcher::new(self.0.clone())
     }
 
     /// Returns `None` if mail is not configured.

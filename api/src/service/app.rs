@@ -19,6 +19,8 @@ use crate::delivery::cache::MediaCache;
 use crate::delivery::fetch::Fetcher;
 use crate::delivery::playlist::SegmentCache;
 use crate::edge::Edge;
+use crate::federation::Federation;
+use crate::federation::client::HttpClient;
 use crate::http::address::Origin;
 use crate::http::base_url::BaseUrl;
 use crate::http::body::{BODIES_BYTES_MAX, Drain};
@@ -74,6 +76,8 @@ pub struct NodeParts {
     pub mailer: Option<Mailer>,
     /// `None` if no OpenID provider is configured.
     pub oidc: Option<Arc<OidcProvider>>,
+    /// Fetches ActivityPub documents from other servers.
+    pub federation: Arc<dyn HttpClient>,
     /// A directory only for uploads in progress. Its contents are deleted at startup.
     pub spool: PathBuf,
     /// Measures the disk of the spool, and of local videos.
@@ -170,6 +174,7 @@ pub(crate) struct AppState {
     pub(crate) newest_videos: NewestVideos,
     pub(crate) views: Views,
     pub(crate) search: Arc<Searcher>,
+    pub(crate) federation: Federation,
     pub(crate) meters: Meters,
     pub(crate) health: Health,
     pub(crate) listeners: Listeners,
@@ -231,6 +236,7 @@ impl App {
             fetcher,
             segments: SegmentCache::default(),
             search: Searcher::start(&parts),
+            federation: Federation::default(),
             meters: Meters::default(),
             health: Health::new(&options, &parts),
             listeners: Listeners::default(),

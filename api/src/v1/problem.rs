@@ -77,7 +77,9 @@ pub(crate) fn render(error: &ApiError, route: Option<&Route>, response: &mut Res
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(CONTENT_TYPE));
     if status == StatusCode::UNAUTHORIZED {
-        headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+        let is_signed = error.code == Code::SignatureInvalid;
+        let scheme = if is_signed { "Signature" } else { "Bearer" };
+        headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static(scheme));
     }
     let body = serde_json::to_vec(&problem).expect("strings and numbers are JSON");
     *response.body_mut() = Body::from(body);

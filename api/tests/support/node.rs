@@ -30,6 +30,7 @@ use transport::memory::{Hub, MemoryNetwork, address_of};
 use transport::network::{Network, PeerId};
 
 use super::client::Client;
+use super::internet::Internet;
 
 /// The id of every cluster in these tests.
 pub(crate) const CLUSTER: &str = "0123456789abcdef0123456789abcdef";
@@ -64,6 +65,7 @@ pub(crate) fn options() -> api::Options {
 pub(crate) struct Cluster {
     pub(crate) hub: Hub,
     pub(crate) blobs: MemoryBlobs,
+    pub(crate) internet: Arc<Internet>,
     pub(crate) nodes: Vec<Node>,
 }
 
@@ -118,24 +120,17 @@ impl Cluster {
     ) -> Self {
         // For tests that use reqwest directly. Only the first call can install it.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let hub = Hub::new();
-        let blobs = MemoryBlobs::new(1 << 30);
-        let mut nodes = Vec::new();
+        let mut cluster = Self {
+            hub: Hub::new(),
+            blobs: MemoryBlobs::new(1 << 30),
+            internet: Arc::default(),
+            nodes: Vec::new(),
+        };
         for id in 1..=count {
-            nodes.push(
-                Node::start(
-                    id,
-                    &hub,
-                    &blobs,
-                    options.clone(),
-                    level,
-                    &clock,
-                    oidc.clone(),
-                )
-                .await,
-            );
+            let node =
+                Node::start(id, &cluster, options.clone(), level, &clock, oidc.clone()).await;
+            cluster.nodes.push(node);
         }
-        let cluster = Self { hub, blobs, nodes };
         let first = &cluster.nodes[0].replica;
         first.bootstrap(address_of(PeerId(1))).await.unwrap();
         cluster.propose(bootstrap()).await;
@@ -208,14 +203,13 @@ impl Cluster {
 impl Node {
     async fn start(
         id: u64,
-        hub: &Hub,
-        blobs: &MemoryBlobs,
+        cluster: &Cluster,
         options: api::Options,
         level: u32,
         clock: &Arc<dyn Clock>,
         oidc: Option<Arc<api::OidcProvider>>,
     ) -> Self {
-        let network = hub.join(PeerId(id));
+        let network = cluster.hub.join(PeerId(id));
         let log = MemoryLog::new(Syncing::AtOnce);
         let replica = start_replica(id, level, &network, &log, clock).await;
         let spool = tempfile::tempdir().unwrap();
@@ -234,7 +228,8 @@ impl Node {
             node: NodeId(id),
             cluster: CLUSTER.to_owned(),
             replica: replica.for_clients(),
-            blobs: Arc::new(blobs.clone()),
+            blobs: Arc::new(cluster.blobs.clone()),
+            federation: cluster.internet.clone(),
             clock: Arc::clone(clock),
             random: Arc::new(SystemRandom),
             blocking: Arc::new(ThreadPool),
@@ -262,10 +257,8 @@ impl Node {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let (stop, stopped) = oneshot::channel();
-        let stopped = async move {
-            // A node that is dropped stops as well.
-            let _ = stopped.await;
-        };
+        // A node that is dropped stops as well.
+        let stopped = async move { stopped.await.unwrap_or_default() };
         let server = tokio::spawn(api::serve(listener, router, stopped, bounds));
         Self {
             replica,

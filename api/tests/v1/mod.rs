@@ -9,6 +9,8 @@ mod dates;
 mod deletion;
 mod discovery;
 mod export;
+mod fediverse;
+mod inbox;
 mod live;
 mod login;
 mod message_requests;

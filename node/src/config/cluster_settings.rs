@@ -441,6 +441,7 @@ pub(crate) fn read_from_state() -> impl Iterator<Item = &'static SettingSpec> {
     APPLIED
         .iter()
         .chain(&site::SETTINGS)
+        .chain([&api::federation::client::ALLOW_PRIVATE])
         .chain(&api::FEED_SETTINGS)
 }
 

@@ -109,6 +109,7 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
         cover_worker: parts.cover_worker,
         mailer: parts.config.mailer()?,
         oidc: parts.oidc,
+        federation: Arc::new(api::federation::client::PublicClient::default()),
         spool: parts.data.join("spool"),
         space: Arc::new(move || disks.space()),
         on_bad_blob: Arc::new(move |key| integrity.suspect(key)),

@@ -382,6 +382,7 @@ fn router(replica: &Replica, dir: &std::path::Path) -> Router {
         hashing: Arc::new(ThreadPool),
         logins: Arc::new(Tally::default()),
         cover_worker: CoverWorker::new("none", None::<&str>),
+        federation: Arc::new(api::federation::client::PublicClient::default()),
         spool: dir.join("spool"),
         space: Arc::new(|| api::UploadSpace::UNLIMITED),
         on_bad_blob: Arc::new(|_| {}),

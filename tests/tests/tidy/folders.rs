@@ -12,7 +12,7 @@ const CRATES: &[(&str, Lines)] = &[
         &[
             &["server", "metric_table"],
             &["douyin", "v1"],
-            &["service", "push"],
+            &["service", "push", "federation"],
             &["upload", "delivery", "edge", "mail"],
             &["captions"],
             &["http", "limits", "traces"],

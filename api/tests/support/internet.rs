@@ -1,0 +1,57 @@
+//! Other servers, in memory.
+use std::collections::BTreeMap;
+
+use api::federation::client::{HttpClient, Request, Response, SendError};
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use serde_json::Value;
+use tokio_util::sync::CancellationToken;
+
+/// Responds with 404 to unknown URLs, and to those of the domain `hangs.example` only after `recovered` is cancelled.
+#[derive(Default)]
+pub(crate) struct Internet {
+    pub(crate) recovered: CancellationToken,
+    responses: Mutex<BTreeMap<String, Response>>,
+    requested: Mutex<Vec<String>>,
+}
+
+impl Internet {
+    pub(crate) fn serve(&self, document: &Value) {
+        self.change(document["id"].as_str().unwrap(), |response| {
+            response.status = 200;
+            response.content_type = activitypub::MEDIA_TYPE.to_owned();
+            response.body = document.to_string().into_bytes();
+        });
+    }
+
+    pub(crate) fn change(&self, url: &str, change: impl FnOnce(&mut Response)) {
+        change(self.responses.lock().entry(url.to_owned()).or_default());
+    }
+
+    /// Counts the requests so far whose URL contains `part`.
+    pub(crate) fn requests(&self, part: &str) -> usize {
+        self.requested
+            .lock()
+            .iter()
+            .filter(|url| url.contains(part))
+            .count()
+    }
+}
+
+#[async_trait]
+impl HttpClient for Internet {
+    async fn send(&self, request: Request) -> Result<Response, SendError> {
+        assert!(request.headers.iter().any(|it| it.0 == "signature"));
+        self.requested.lock().push(request.url.clone());
+        if request.url.contains("hangs.example") {
+            self.recovered.cancelled().await;
+        }
+        // Lets concurrent requests overlap.
+        tokio::task::yield_now().await;
+        let found = self.responses.lock().get(&request.url).cloned();
+        Ok(found.unwrap_or(Response {
+            status: 404,
+            ..Response::default()
+        }))
+    }
+}
