@@ -1,13 +1,14 @@
 //! Fuzzes every input of a running cluster.
 //!
-//! [`requests`], [`v1`] and [`videos`] go to the HTTP port. The cluster port receives traffic from [`unauthenticated`],
-//! and the [`frames`] of a faulty member. [`mutate`] mutates the input, [`watch`] monitors the nodes, and
-//! [`record`] keeps the latest inputs.
+//! [`requests`], [`v1`], [`inbox`] and [`videos`] go to the HTTP port. The cluster port receives traffic from
+//! [`unauthenticated`], and the [`frames`] of a faulty member. [`mutate`] mutates the input, [`watch`] monitors the
+//! nodes, and [`record`] keeps the latest inputs.
 //!
 //! One seed drives all senders. Each has its own random generator, so its output is independent of the
 //! others. Only tokens and ids differ between runs.
 pub mod frames;
 pub mod http;
+pub mod inbox;
 pub mod mutate;
 pub mod openapi;
 pub mod port;

@@ -15,6 +15,7 @@ use reqwest::Method;
 use serde_json::Value;
 use tests::cluster::Cluster;
 use tests::fuzz::frames::{FRAMES, MESSAGES};
+use tests::fuzz::inbox::{INBOX, Peer};
 use tests::fuzz::record::Record;
 use tests::fuzz::unauthenticated::{INTRUSIONS, JOINS, PACKETS};
 use tests::fuzz::watch::Watch;
@@ -29,6 +30,9 @@ block_cache_bytes = 8388608
 [raft]
 snapshot_entries = 10000
 keep_entries = 2000
+# Hashes have a low priority. On a busy machine, the registrations of the test itself wait long.
+[api.password]
+wait_ms = 25000
 ";
 /// The most that a node's memory may grow after the warm-up. The allocator keeps what a burst
 /// needed.
@@ -49,7 +53,12 @@ fn rounds() -> u64 {
 async fn slow_mutated_input_harms_only_its_sender() {
     let (seed, rounds) = (tier::seed(), rounds());
     println!("YIN_SEED={seed} YIN_FUZZ_ROUNDS={rounds}");
-    let cluster = Cluster::start_configured(3, CONFIG).await;
+    let place = |dir: &Path, n| dir.join(format!("n{n}"));
+    let cluster = Cluster::start_as(3, CONFIG, place, |_, node| {
+        node.extra.push(format!("--public-url={}", node.url()));
+    })
+    .await;
+    let peer = Peer::start(&cluster.nodes[0]).await;
     let mut watch = Watch::begin(&cluster.nodes);
     let mut fuzzer = Fuzzer::begin(&cluster, seed, rounds).await;
     let visits = tokio::spawn(keep_visiting(cluster.clients(), fuzzer.record.clone()));
@@ -57,6 +66,7 @@ async fn slow_mutated_input_harms_only_its_sender() {
     let record = fuzzer.record.clone();
     let sending = async {
         v1::fuzz(&cluster.nodes, &record, seed, rounds).await;
+        peer.fuzz(&cluster.nodes, &record, seed, rounds).await;
         fuzzer.end().await;
     };
     let watching = async {
@@ -107,7 +117,7 @@ fn print_summary(record: &Record, faults: impl IntoIterator<Item = String>) {
 /// node listens to finds nothing.
 fn silent_kinds(counts: &BTreeMap<&'static str, (u64, u64)>) -> Vec<&'static str> {
     let of = |kind: &str| counts.get(kind).copied().unwrap_or_default();
-    let mut silent = vec![REQUESTS, VIDEOS, JOINS, INTRUSIONS, FRAMES];
+    let mut silent = vec![REQUESTS, INBOX, VIDEOS, JOINS, INTRUSIONS, FRAMES];
     silent.retain(|kind| of(kind).1 == 0);
     let unsent = [PACKETS, MESSAGES].into_iter();
     silent.extend(unsent.filter(|kind| of(kind).0 == 0));
