@@ -30,6 +30,11 @@ impl BaseUrl {
         }
     }
 
+    /// For a URL that was validated before it was stored.
+    pub(crate) fn stored(url: &str) -> Self {
+        Self(url.into())
+    }
+
     /// Returns the base URL that the client used to reach this node; `None` without a valid host.
     ///
     /// The `X-Forwarded-*` headers of a trusted proxy take precedence.

@@ -1,0 +1,326 @@
+//! Renders actors, notes and activities from the current state, for fetches and for deliveries.
+//!
+//! Change records hold only ids, so text that has been edited or withdrawn is never sent late.
+use activitypub::key::PrivateKey;
+use activitypub::outgoing::{self, Actor, Note, Tag, Video};
+use model::account::user;
+use model::engine::view::View;
+use model::error::Fault;
+use model::federation::change::{Change, Kind};
+use model::federation::post::{self, Post};
+use model::federation::site::{self, SigningKey};
+use model::federation::{follow, member, note, remote};
+use model::id::{CommentId, UserId, VideoId};
+use model::social::comment;
+use model::video::{self, VideoItem, details};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value;
+
+use crate::delivery::url;
+use crate::federation::urls::{Local, Urls};
+use crate::service::identity::Identity;
+use crate::service::media_access::MediaUrls;
+
+/// The handle of the site's actor. No member's handle has a dot.
+pub(crate) const SITE_HANDLE: &str = "site.actor";
+
+/// An activity that is ready to be signed.
+#[derive(Clone, Debug)]
+pub struct Rendered {
+    /// The id of its actor's key.
+    pub key_id: String,
+    /// JSON.
+    pub body: Vec<u8>,
+}
+
+/// The documents of a site whose federation is on.
+pub(crate) struct Documents<'a, V> {
+    pub(crate) view: &'a V,
+    pub(crate) urls: Urls,
+    key: SigningKey,
+}
+
+/// Returns the activity for `change`; `None` if it is obsolete, or federation is off. Its id depends only on `change`.
+/// A replaced key yields the `Update` of the site's actor; see also [`actor_update`].
+///
+/// # Errors
+/// If the state cannot be read.
+pub fn activity(view: &impl View, change: &Change) -> Result<Option<Rendered>, Fault> {
+    Documents::of(view)?.map_or(Ok(None), |it| it.activity(change))
+}
+
+/// Returns the `Update` that announces a replaced key for one member; `None` if the account is deleted, or federation
+/// is off. It has no profile unless the member is federated.
+///
+/// # Errors
+/// If the state cannot be read.
+pub fn actor_update(
+    view: &impl View,
+    change: &Change,
+    user: UserId,
+) -> Result<Option<Rendered>, Fault> {
+    let member = member::of(view, user)?.filter(|it| !it.handle.is_empty());
+    let Some((documents, member)) = Documents::of(view)?.zip(member) else {
+        return Ok(None);
+    };
+    let local = Local::User(user);
+    let actor = match documents.person(user)? {
+        Some(actor) => actor,
+        None => documents.bare_actor(local, &member.handle)?,
+    };
+    let update = outgoing::update_actor(&activity_id(&actor.id, change), &actor);
+    Ok(Some(documents.rendered(local, &update)))
+}
+
+/// Returns `@handle@host` if other servers can follow `user` now.
+pub(crate) fn address(view: &impl View, user: UserId) -> Result<Option<String>, Fault> {
+    let Some(member) = federated(view, user)? else {
+        return Ok(None);
+    };
+    Ok(Urls::of(view)?.map(|it| format!("@{}@{}", member.handle, it.authority())))
+}
+
+/// Returns the `Create` of `note`, which has the same id in the outbox and in deliveries.
+pub(crate) fn create(note: &Note) -> Value {
+    outgoing::create(&format!("{}#create", note.id), note)
+}
+
+impl<'a, V: View> Documents<'a, V> {
+    /// Returns `None` while federation is off, or has no key yet.
+    pub(crate) fn of(view: &'a V) -> Result<Option<Self>, Fault> {
+        Ok(site::active(view)?.map(|site| Self {
+            view,
+            urls: Urls::new(&site.origin),
+            key: site.key,
+        }))
+    }
+
+    pub(crate) fn site_actor(&self) -> Result<Actor, Fault> {
+        Ok(Actor {
+            name: Identity::read(self.view)?.name,
+            url: format!("{}/about", self.urls.origin()),
+            inbox: self.shared_inbox(),
+            followers: None,
+            following: None,
+            is_site: true,
+            ..self.bare_actor(Local::Site, SITE_HANDLE)?
+        })
+    }
+
+    /// Returns the actor of a federated member.
+    pub(crate) fn person(&self, user: UserId) -> Result<Option<Actor>, Fault> {
+        let profile = user::profile(self.view, None, user)?;
+        let Some((member, profile)) = federated(self.view, user)?.zip(profile) else {
+            return Ok(None);
+        };
+        Ok(Some(Actor {
+            url: url::user_page(self.urls.base(), &profile.name),
+            icon: Some(url::avatar(self.urls.base(), &profile)),
+            name: match profile.display_name.is_empty() {
+                true => profile.name,
+                false => profile.display_name,
+            },
+            summary: profile.bio,
+            published_ms: Some(member.since.0),
+            approves_followers: false,
+            ..self.bare_actor(Local::User(user), &member.handle)?
+        }))
+    }
+
+    /// Returns an actor without a profile, which suffices to verify its signatures.
+    pub(crate) fn bare_actor(&self, local: Local, handle: &str) -> Result<Actor, Fault> {
+        let key = PrivateKey::from_der(&self.key.0)
+            .map_err(|error| Fault(format!("the stored federation key is not valid: {error}")))?;
+        let id = self.urls.id(local);
+        Ok(Actor {
+            handle: handle.to_owned(),
+            url: id.clone(),
+            inbox: format!("{id}/inbox"),
+            shared_inbox: self.shared_inbox(),
+            outbox: format!("{id}/outbox"),
+            followers: Some(format!("{id}/followers")),
+            following: Some(format!("{id}/following")),
+            key_id: self.urls.key_id(local),
+            public_key_pem: key.public_key().to_pem(),
+            approves_followers: true,
+            id,
+            ..Actor::default()
+        })
+    }
+
+    /// Returns the note of a post that may leave the site. With an `id`, that must be its current publication.
+    pub(crate) fn note(&self, post: Post, id: Option<u64>) -> Result<Option<Note>, Fault> {
+        let publication = post::current(self.view, post)?;
+        let publication = publication.filter(|it| id.is_none_or(|id| id == it.id));
+        let item = video::item(self.view, None, post.video)?;
+        let Some((publication, item)) = publication.zip(item) else {
+            return Ok(None);
+        };
+        let content = match post.comment {
+            Some(comment) => self.comment_content(&item, comment, publication.parent)?,
+            None => Some(self.video_content(&item)?),
+        };
+        let author = self.urls.id(Local::User(publication.author));
+        Ok(content.map(|content| Note {
+            id: self.urls.id(Local::post(post, publication.id)),
+            followers: format!("{author}/followers"),
+            author,
+            updated_ms: publication.updated.map(|it| it.0),
+            ..content
+        }))
+    }
+
+    fn video_content(&self, item: &VideoItem) -> Result<Note, Fault> {
+        let description = details::get(self.view, item.id)?.description;
+        let hashtag = |name: &str| {
+            let encoded = utf8_percent_encode(name, NON_ALPHANUMERIC);
+            Tag {
+                name: name.to_owned(),
+                href: format!("{}/#/tag/{encoded}", self.urls.origin()),
+            }
+        };
+        let tags = index::search::video_tags(&item.title, &description);
+        // Guests may see the video, so its URLs need no signature and do not expire.
+        let files = MediaUrls::public(self.urls.base().clone());
+        Ok(Note {
+            url: url::video_page(self.urls.base(), item),
+            text: format!("{}\n\n{description}", item.title).trim().to_owned(),
+            published_ms: item.published.0,
+            sensitive: item.access.labels.is_sensitive,
+            hashtags: tags.into_iter().map(hashtag).collect(),
+            video: post::attachment(&item.video, item.media.as_ref()).map(|it| Video {
+                url: files.url("video", item, it.file),
+                width: it.width,
+                height: it.height,
+                cover: Some(files.url("cover", item, &item.cover)),
+            }),
+            ..Note::default()
+        })
+    }
+
+    fn comment_content(
+        &self,
+        item: &VideoItem,
+        id: CommentId,
+        parent: Option<CommentId>,
+    ) -> Result<Option<Note>, Fault> {
+        let Some(comment) = comment::item(self.view, item.id, id)? else {
+            return Ok(None);
+        };
+        let parent = parent.map(|it| self.parent(item.id, it));
+        let (in_reply_to, mention) = match parent.transpose()?.flatten() {
+            Some((parent, mention)) => (Some(parent), mention),
+            None => (self.current_id(Post::video(item.id))?, None),
+        };
+        Ok(Some(Note {
+            // Some servers require each note to have a URL of its own.
+            url: format!("{}?comment={id}", url::video_page(self.urls.base(), item)),
+            text: comment.text,
+            published_ms: comment.created.0,
+            in_reply_to,
+            mentions: Vec::from_iter(mention),
+            ..Note::default()
+        }))
+    }
+
+    /// Returns the id by which other servers know a comment, if they do. A remote one also yields the mention without
+    /// which its author is not notified.
+    fn parent(
+        &self,
+        video: VideoId,
+        comment: CommentId,
+    ) -> Result<Option<(String, Option<Tag>)>, Fault> {
+        let Some(note) = note::get(self.view, comment)? else {
+            let id = self.current_id(Post::comment(video, comment))?;
+            return Ok(id.map(|id| (id, None)));
+        };
+        let profile = user::profile(self.view, None, note.author)?;
+        let author = profile.zip(remote::account(self.view, note.author)?);
+        Ok(author.map(|(profile, account)| {
+            let (name, href) = (profile.name, account.id);
+            (note.id, Some(Tag { name, href }))
+        }))
+    }
+
+    /// Returns the object id of a post that may leave the site.
+    pub(crate) fn current_id(&self, post: Post) -> Result<Option<String>, Fault> {
+        Ok(post::current(self.view, post)?.map(|it| self.urls.id(Local::post(post, it.id))))
+    }
+
+    fn activity(&self, change: &Change) -> Result<Option<Rendered>, Fault> {
+        let sender = sender(&change.kind);
+        let actor = self.urls.id(sender);
+        let own_id = activity_id(&actor, change);
+        let body = match &change.kind {
+            Kind::Create { post, id, .. } => self.note(*post, Some(*id))?.as_ref().map(create),
+            Kind::Update { post, id, .. } => {
+                let note = self.note(*post, Some(*id))?;
+                note.map(|it| outgoing::update(&own_id, &it))
+            }
+            Kind::Delete { post, id, .. } => {
+                let object = self.urls.id(Local::post(*post, *id));
+                Some(outgoing::delete(&own_id, &actor, &object))
+            }
+            Kind::Profile { user } => {
+                let person = self.person(*user)?;
+                person.map(|it| outgoing::update_actor(&own_id, &it))
+            }
+            Kind::AccountDeleted { .. } => Some(outgoing::delete_actor(&own_id, &actor)),
+            Kind::Accept {
+                follower,
+                followee,
+                follow,
+            } => {
+                let follows = follow::id(self.view, *follower, *followee)?.is_some();
+                let account = remote::account(self.view, *follower)?.filter(|_| follows);
+                account.map(|it| outgoing::accept(&own_id, &actor, follow, &it.id))
+            }
+            Kind::Reject {
+                follower,
+                followee,
+                follow,
+            } => {
+                let follows = follow::id(self.view, *follower, *followee)?.is_some();
+                let account = remote::account(self.view, *follower)?.filter(|_| !follows);
+                account.map(|it| outgoing::reject(&own_id, &actor, follow, &it.id))
+            }
+            Kind::KeyReplaced => Some(outgoing::update_actor(&own_id, &self.site_actor()?)),
+        };
+        Ok(body.map(|it| self.rendered(sender, &it)))
+    }
+
+    fn rendered(&self, sender: Local, body: &Value) -> Rendered {
+        Rendered {
+            key_id: self.urls.key_id(sender),
+            body: body.to_string().into_bytes(),
+        }
+    }
+
+    fn shared_inbox(&self) -> String {
+        format!("{}/ap/inbox", self.urls.origin())
+    }
+}
+
+fn federated(view: &impl View, user: UserId) -> Result<Option<member::Member>, Fault> {
+    match member::is_federated(view, user)? {
+        true => member::of(view, user),
+        false => Ok(None),
+    }
+}
+
+fn sender(kind: &Kind) -> Local {
+    match kind {
+        Kind::Create { author: user, .. }
+        | Kind::Update { author: user, .. }
+        | Kind::Delete { author: user, .. }
+        | Kind::Profile { user }
+        | Kind::AccountDeleted { user }
+        | Kind::Accept { followee: user, .. }
+        | Kind::Reject { followee: user, .. } => Local::User(*user),
+        Kind::KeyReplaced => Local::Site,
+    }
+}
+
+fn activity_id(actor: &str, change: &Change) -> String {
+    format!("{actor}#activities/{}", change.sequence)
+}
