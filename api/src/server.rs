@@ -3,6 +3,7 @@
 pub(crate) mod certificate;
 pub(crate) mod cors;
 pub(crate) mod embed;
+pub(crate) mod federation;
 pub(crate) mod files;
 pub(crate) mod health;
 pub(crate) mod https;

@@ -178,6 +178,10 @@ pub(crate) fn redirect(
     if !can_redirect || !is_read || query.split('&').any(|part| part == REDIRECTED) {
         return None;
     }
+    // Other servers accept an object only from the origin of its id.
+    if super::federation::wants_object(request.headers()) {
+        return None;
+    }
     let nearest = nearest.to_str().ok()?;
     let path = request.uri().path();
     let divider = if query.is_empty() { "" } else { "&" };

@@ -69,6 +69,7 @@ pub(crate) fn all() -> &'static [Route] {
     static ALL: LazyLock<Vec<Route>> = LazyLock::new(|| {
         let all = routes(douyin::routes()).chain(routes(v1::routes()));
         all.chain(routes(own_routes()))
+            .chain(routes(super::federation::routes()))
             .chain(routes(health_routes()))
             .collect()
     });
@@ -87,6 +88,7 @@ pub(crate) fn router(app: &App) -> Router {
     route::router(douyin::routes(), douyin::state(app.clone()))
         .merge(route::router(v1::routes(), v1::state(app.clone())))
         .merge(route::router(own_routes(), app.clone()))
+        .merge(route::router(super::federation::routes(), app.clone()))
         .fallback(async || ApiError::from(Code::PathUnknown))
         .method_not_allowed_fallback(async || ApiError::from(Code::MethodUnknown))
         .merge(route::router(health_routes(), app.clone()))

@@ -4,11 +4,13 @@ use std::time::Duration;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
-use http::StatusCode;
-use http::header::{CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
+use http::header::{CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, VARY, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
+use http::{HeaderValue, StatusCode};
 use model::account::user::Profile;
 use model::error::Fault;
+use model::federation::member;
+use model::federation::post::Post;
 use model::id::VideoId;
 use model::privacy::reach;
 use model::privacy::visibility::VideoRef;
@@ -17,10 +19,12 @@ use serde_json::json;
 use storage::state::SharedView;
 
 use crate::delivery::url;
+use crate::federation::documents::Documents;
+use crate::federation::urls::{Local, Urls};
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::http::response::escape_html;
 use crate::server::page::{self, Content};
-use crate::server::{embed, site};
+use crate::server::{embed, federation, site};
 use crate::service::app::App;
 use crate::service::call::Call;
 use crate::service::identity::Identity;
@@ -76,6 +80,9 @@ fn first_video(app: &App, view: &SharedView, urls: &MediaUrls, item: &VideoItem)
 
 /// `GET /v/{id}`
 pub(crate) async fn video(State(app): State<App>, head: Parts) -> HandlerResult {
+    if let Some(object) = federation::negotiate(&app, &head).await {
+        return Ok(object);
+    }
     let content = async {
         let call = admit(&app, &head)?;
         let (reader, item) = find_video(&call, &head.uri.to_string()).await?;
@@ -90,6 +97,11 @@ pub(crate) async fn video(State(app): State<App>, head: Parts) -> HandlerResult 
         };
         content.property("type", "video.other");
         content.url(&url::video_page(call.site(), &item));
+        if let Some(documents) = Documents::of(&reader.view)?
+            && let Some(id) = documents.current_id(Post::video(item.id))?
+        {
+            content.alternate(activitypub::MEDIA_TYPE, &id);
+        }
         // Link previews cannot blur a picture.
         if !item.access.labels.is_sensitive {
             content.property("image", &urls.url("cover", &item, &item.cover));
@@ -197,6 +209,9 @@ pub(crate) async fn profile(
     name: Result<Path<String>, PathRejection>,
     head: Parts,
 ) -> HandlerResult {
+    if let Some(object) = federation::negotiate(&app, &head).await {
+        return Ok(object);
+    }
     let content = async {
         let Path(name) = name.map_err(|_| Code::UserNotFound)?;
         let call = admit(&app, &head)?;
@@ -216,6 +231,11 @@ pub(crate) async fn profile(
         content.url(&page);
         if !content.is_unlisted {
             content.alternate("application/rss+xml", &format!("{page}/feed.xml"));
+        }
+        if let Some(urls) = Urls::of(&reader.view)?
+            && member::is_federated(&reader.view, profile.id)?
+        {
+            content.alternate(activitypub::MEDIA_TYPE, &urls.id(Local::User(profile.id)));
         }
         content.property("image", &url::avatar(call.base(), &profile));
         Ok(content)
@@ -262,6 +282,10 @@ pub(super) async fn respond(
     });
     let mut response = page::render(app, head, root, &site, content)?;
     *response.status_mut() = status;
+    // The URL of a share page also serves its object.
+    response
+        .headers_mut()
+        .insert(VARY, HeaderValue::from_static("accept"));
     Ok(response)
 }
 

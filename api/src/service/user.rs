@@ -9,6 +9,7 @@ use model::account::{provider, registration};
 use model::engine::command::Reply;
 use model::engine::view::View;
 use model::error::Fault;
+use model::federation::member;
 use model::id::UserId;
 use raft::interface::Written;
 
@@ -43,16 +44,22 @@ pub(crate) enum FirstMethod<'a> {
     Identity(ExternalIdentity, Challenge),
 }
 
-/// Returns the profile of the user with this name, which may be any text from a client.
+/// Returns the profile of the user with this name or federated handle, which may be any text from a client.
 pub(crate) fn named(
     view: &impl View,
     viewer: Option<UserId>,
     name: &str,
 ) -> Result<Option<Profile>, Fault> {
-    id_of(view, name)?.map_or(Ok(None), |id| user::profile(view, viewer, id))
+    if let Some(id) = id_of(view, name)? {
+        return user::profile(view, viewer, id);
+    }
+    match member::by_handle(view, name)? {
+        Some(id) if member::is_federated(view, id)? => user::profile(view, viewer, id),
+        _ => Ok(None),
+    }
 }
 
-/// Like [`named`], but also finds a hidden user.
+/// Returns the user with this name, even a hidden one.
 pub(crate) fn id_of(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
     // Normalizing a long text is expensive.
     if name.len() > INPUT_BYTES_MAX {

@@ -194,9 +194,11 @@ async fn make(author: &Api, kind: &str, moderator: &Api) {
     assert!(status.is_success(), "{kind}: {status}");
 }
 
-/// Fills in a route. `None` for routes whose parameters name no user, video or comment, and for media.
+/// Fills in a route. `None` for routes whose parameters name no user, video or comment, for media, and for
+/// publications, which `federation.rs` tests.
 fn path(route: &str, user: &str, name: &str, video: &str, comment: &str) -> Option<String> {
     let others = [
+        "/ap/videos/",
         "/app/",
         "/edge/",
         "/media/",
