@@ -13,6 +13,7 @@ mod discovery;
 mod docs;
 mod event;
 mod export;
+mod federation;
 mod feed;
 mod invite;
 mod login_method;
@@ -129,6 +130,8 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Write,  Required,  WRITE,    routes!(privacy::update_privacy)),
     endpoint(Write,  Required,  WRITE,    routes!(privacy::limit_reach)),
     endpoint(Write,  Required,  WRITE,    routes!(privacy::unlimit_reach)),
+    endpoint(Write,  Required,  WRITE,    routes!(federation::enable_federation)),
+    endpoint(Write,  Required,  WRITE,    routes!(federation::disable_federation)),
     endpoint(Write,  Required,  WRITE,    routes!(privacy::block_user)),
     endpoint(Write,  Required,  WRITE,    routes!(privacy::unblock_user)),
     endpoint(Write,  Required,  WRITE,    routes!(privacy::mute_user)),
@@ -197,6 +200,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Read,   Moderator, MODERATE, routes!(spam::list_user_comments)),
     endpoint(Write,  Moderator, MODERATE, routes!(spam::create_bulk_action)),
     endpoint(Read,   Admin,     MODERATE, routes!(admin::get_health)),
+    endpoint(Read,   Admin,     MODERATE, routes!(federation::get_federation)),
     endpoint(Write,  Admin,     MODERATE, routes!(admin::retry_jobs)),
     endpoint(Read,   Admin,     MODERATE, routes!(admin::list_settings)),
     endpoint(Write,  Admin,     RECENT,   routes!(admin::update_setting)),

@@ -134,6 +134,8 @@ codes! {
     3061 DailyQuota            200 429 "you have reached a daily quota: retry after 00:00 UTC";
     3062 RepeatedComment       200 429 "identical comments count as spam: write another text, or retry after 00:00 UTC";
     3063 NewAccountLimit       200 429 "a new account has a lower daily limit: retry after 00:00 UTC";
+    3070 FederationOff         200 409 "federation is off on this site: ask an admin to turn it on";
+    3071 HandlePermanent       200 409 "a handle cannot be changed: send the one that you chose first";
     3093 UploadNotFound        200 404 "no such upload, or it has expired or was published: start a new one";
     3094 UploadOffset          200 409 "Upload-Offset is not the upload's offset: get it with HEAD, and continue there";
     3095 UploadLength          200 413 "the length of an upload cannot be changed or exceeded: start a new one";
@@ -335,6 +337,8 @@ impl From<Rejection> for ApiError {
             Rejection::InvitationNotFound => Code::InvitationNotFound,
             Rejection::TooManyInvitations => Code::TooManyInvitations,
             Rejection::NameConfusable => Code::NameConfusable,
+            Rejection::FederationOff => Code::FederationOff,
+            Rejection::HandlePermanent => Code::HandlePermanent,
             Rejection::TooManyCaptions => Code::TooManyCaptions,
             Rejection::SecondFactorRequired => Code::SecondFactorRequired,
             Rejection::ChallengeExpired => Code::ChallengeExpired,

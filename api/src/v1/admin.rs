@@ -7,6 +7,7 @@ use model::engine::key;
 use model::engine::read::Read as _;
 use model::engine::view::View;
 use model::error::Fault;
+use model::federation::policy;
 use model::id::{UserId, VideoId};
 use model::moderation::action::{self, Measure};
 use model::moderation::admin::{self, Administer, ICON_SIDES};
@@ -71,7 +72,7 @@ struct FailedJob {
 #[derive(Serialize, ToSchema)]
 struct Setting {
     name: &'static str,
-    /// Known values: `identity`, `texts`, `access`, `quotas`, `words`.
+    /// Known values: `identity`, `texts`, `access`, `quotas`, `words`, `federation`.
     group: &'static str,
     /// Known values: `switch` (`true` or `false`), `number`, `choice`, `color`, `text`, `lines` (a text with line
     /// breaks), `list` (separated by commas or line breaks).
@@ -344,7 +345,11 @@ pub(super) async fn create_reset_link(call: V1Call) -> HandlerResult {
 }
 
 fn is_list(name: &str) -> bool {
-    [site::RESERVED_NAMES.name, "api.words.list"].contains(&name)
+    [site::RESERVED_NAMES.name, "api.words.list"].contains(&name) || is_domain_list(name)
+}
+
+fn is_domain_list(name: &str) -> bool {
+    [policy::ALLOWED_DOMAINS.name, policy::BLOCKED_DOMAINS.name].contains(&name)
 }
 
 /// Validates a value that a person has entered.
@@ -361,6 +366,11 @@ fn stored_form(name: &str, kind: SettingKind, value: &str) -> Result<String, Api
         }
         text => text.to_owned(),
     };
+    if is_domain_list(name) && !policy::is_domain_list(&line) {
+        let message =
+            "list only host names such as social.example, without https://, ports or wildcards";
+        return Err(ApiError::invalid(Code::ValueUnknown, "value", message));
+    }
     kind.check(&line).ok_or_else(|| {
         let message = match kind {
             SettingKind::Text { bytes_max } if line.len() > bytes_max => {

@@ -44,6 +44,12 @@ struct OwnSettings {
     privacy: Privacy,
     /// See `PUT /v1/me/reach-limit`.
     reach_limited: bool,
+    /// Whether you have opted in with `PUT /v1/me/federation`. It has an effect only if you have a `fediverse_address`.
+    federation_enabled: bool,
+    /// It remains after you opt out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    federation_handle: Option<String>,
     /// The verified address.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -100,12 +106,16 @@ fn respond(call: &V1Call, reader: &Reader, caller: Caller) -> HandlerResult {
         user::profile(&reader.view, Some(caller.user), caller.user)?.ok_or(Code::TokenInvalid)?;
     let recovery = account::recovery(&reader.view, caller.user)?;
     let methods = account::methods::of(&reader.view, caller.user)?;
+    let member = model::federation::member::of(&reader.view, caller.user)?;
+    let federation_enabled = member.as_ref().is_some_and(|it| it.is_on);
     let is_staff = profile.standing.role > Role::User;
     Ok(ok(&Me {
         settings: OwnSettings {
             role: ROLES.name(profile.standing.role),
             privacy: profile.standing.privacy.into(),
             reach_limited: reach::is_limited(&reader.view, caller.user)?,
+            federation_enabled,
+            federation_handle: member.map(|it| it.handle),
             email: recovery.email,
             pending_email: recovery.pending_email,
             language: account::profile::language(&reader.view, caller.user)?,
@@ -118,7 +128,10 @@ fn respond(call: &V1Call, reader: &Reader, caller: Caller) -> HandlerResult {
             identity_issuer: methods.identity.map(|it| it.issuer),
             needs_second_factor: is_staff && role::lacks_second_factor(&reader.view, caller.user)?,
         },
-        user: User::new(call, profile, Some(false)),
+        user: match federation_enabled {
+            true => User::new(call, profile, Some(false)).with_address(reader)?,
+            false => User::new(call, profile, Some(false)),
+        },
     }))
 }
 

@@ -8,6 +8,7 @@ use model::video::job;
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use crate::federation::urls::Urls;
 use crate::http::error::HandlerResult;
 use crate::service::identity::Identity;
 use crate::service::user::PASSWORD_CHARACTERS_MIN;
@@ -75,6 +76,10 @@ struct Site {
     /// Whether every login needs that provider. An account's tokens then work for 23 hours after its last login there.
     provider_only: bool,
     quotas: Quotas,
+    /// What follows the handle in a `fediverse_address`. Absent without the feature `federation`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    federation_domain: Option<String>,
     /// The `applicationServerKey` for push subscriptions, in base64url. Absent without the feature `push`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -89,7 +94,7 @@ struct Site {
     min_password_length: u64,
     /// The available features. Known values: `accounts`, `admin`, `automatic_captions`, `bars`, `captions`, `conversations`,
     /// `conversion`, `deletion`, `discovery`, `email`, `everyday` (bookmarks, reposts, muted words, statistics, message
-    /// requests, and changes to comments and messages), `import`, `language`, `login_methods`, `moderation`,
+    /// requests, and changes to comments and messages), `federation`, `import`, `language`, `login_methods`, `moderation`,
     /// `notifications`, `privacy`, `push`, `reach`, `reauthentication`, `replies`, `resumable_uploads`, `scheduling`,
     /// `search`, `transcoding`, `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
@@ -164,6 +169,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
         .filter(|(name, needed)| level >= *needed && (has_mail || *name != "email"));
     let text = |spec| site::lines(&view, spec);
     let identity = Identity::read(&view)?;
+    let federation = Urls::of(&view)?;
     Ok(ok(&Site {
         icon_url: identity
             .icon_path(ICON_SIDES[0])
@@ -184,6 +190,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
             comments_per_day: site::limit(&view, &site::COMMENTS)?,
             conversations_per_day: site::limit(&view, &site::CONVERSATIONS)?,
         },
+        federation_domain: federation.as_ref().map(|it| it.authority().to_owned()),
         push_public_key: Some(super::push::public_key(&call, &view)?),
         max_upload_bytes: call.app.options().upload.bytes_max,
         max_duration_ms: (duration_s > 0).then(|| duration_s.saturating_mul(1_000)),
@@ -192,6 +199,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
             .map(|(name, _)| *name)
             .chain(has_transcoder.then_some("transcoding"))
             .chain(has_transcriber.then_some("automatic_captions"))
+            .chain(federation.map(|_| "federation"))
             .chain(can_convert.then_some("conversion"))
             .chain(model::privacy::reach::of_site(&view)?.then_some("reach"))
             .collect(),

@@ -9,6 +9,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::delivery::url;
+use crate::federation::documents;
 use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service;
 use crate::service::call::Call;
@@ -43,6 +44,10 @@ pub(super) struct User {
     liked_count: u64,
     /// The number of likes of this user's videos.
     received_like_count: u64,
+    /// `@handle@host`, if people on other servers can follow this user. Only in `/v1/users/{id}` and `/v1/me`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    fediverse_address: Option<String>,
     /// Follows need this user's approval, and only followers see the user's videos and lists.
     private: bool,
     /// Present if the account is suspended. Only its owner and moderators see it then.
@@ -92,6 +97,7 @@ impl User {
             video_count: profile.work_count,
             liked_count: profile.favorite_count,
             received_like_count: profile.total_favorited,
+            fediverse_address: None,
             private: profile.standing.privacy.is_private,
             suspended: (profile.standing.state == UserState::Suspended).then_some(true),
             blocked: follows_you.map(|_| profile.barrier.blocks),
@@ -100,6 +106,12 @@ impl User {
             followed: follows_you.map(|_| profile.is_follow),
             follows_you,
         }
+    }
+
+    /// Adds `fediverse_address`, which lists omit because it takes further reads.
+    pub(super) fn with_address(mut self, reader: &Reader) -> Result<Self, Fault> {
+        self.fediverse_address = documents::address(&reader.view, UserId(self.id.0))?;
+        Ok(self)
     }
 
     /// Returns the user of a new session, as that user sees it.
@@ -186,7 +198,9 @@ pub(super) async fn get_user(call: V1Call) -> HandlerResult {
         user::profile(view, viewer, id)
     });
     let (reader, profile) = found.await?;
-    Ok(ok(&User::of(&call, &reader, profile)?))
+    Ok(ok(
+        &User::of(&call, &reader, profile)?.with_address(&reader)?
+    ))
 }
 
 /// List a user's followers

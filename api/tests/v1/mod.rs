@@ -9,6 +9,7 @@ mod dates;
 mod deletion;
 mod discovery;
 mod export;
+mod federation;
 mod fediverse;
 mod inbox;
 mod live;

@@ -103,6 +103,8 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
     let today = quota::today(view, user, time::log_time(view)?)?;
     let feed = viewing::preferences(view, user)?;
     let methods = account::methods::of(view, user)?;
+    let federation = model::federation::member::of(view, user)?
+        .map(|it| json!({"handle": it.handle, "enabled": it.is_on, "created_at": Time(it.since)}));
     let account = json!({
         "id": Id(user.0),
         "name": record.name,
@@ -116,6 +118,7 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
         "language": account::profile::language(view, user)?,
         "recovery_code_count": recovery.codes.len(),
         "reach_limited": model::privacy::reach::is_limited(view, user)?,
+        "federation": federation,
         "has_totp": methods.totp.is_some(),
         "totp_exposed": account::methods::is_totp_exposed(view, user)?,
         "passkeys": methods.passkeys.into_iter().map(Passkey::from).collect::<Vec<_>>(),
