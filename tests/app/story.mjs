@@ -13,6 +13,7 @@ import { communityStory } from "./community.mjs";
 import { conversationsStory } from "./conversations.mjs";
 import { FAKE_CAMERAS, creatorsStory } from "./creators.mjs";
 import { discoveryStory } from "./discovery.mjs";
+import { federationStory } from "./federation.mjs";
 import { homeStory } from "./home.mjs";
 import { importsStory } from "./imports.mjs";
 import { inboxStory } from "./inbox.mjs";
@@ -35,6 +36,7 @@ const STORIES = {
   conversations: [conversationsStory],
   creators: [creatorsStory],
   discovery: [discoveryStory],
+  federation: [federationStory],
   home: [homeStory],
   imports: [importsStory],
   inbox: [inboxStory],

@@ -1,6 +1,7 @@
 // The admin area: the site's health, a checklist for a new site, and links to the other tools.
 import { useEffect } from "preact/hooks";
 
+import { Federation } from "./federation.js";
 import { SettingHistory, SiteSettings } from "./settings.js";
 import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
@@ -21,6 +22,7 @@ const TOOLS = [
   ["admin/settings", "settings", "siteSettings"],
   ["moderation/people", "people", "peopleAndRoles"],
   ["moderation/invites", "mail", "invitations"],
+  ["admin/federation", "globe", "fediverse"],
   ["admin/history", "clock", "settingHistory"],
   ["moderation/log", "list", "auditLog"],
 ];
@@ -29,6 +31,7 @@ const TOOLS = [
 export function Area({ id: page, tab: setting, me }) {
   if (page === "settings")
     return html`<${Subpage} title=${t("siteSettings")} parent="/admin"><${SiteSettings} opened=${setting} /><//>`;
+  if (page === "federation") return html`<${Subpage} title=${t("fediverse")} parent="/admin"><${Federation} /><//>`;
   if (page === "history")
     return html`<${Subpage} title=${t("settingHistory")} parent="/admin"><${SettingHistory} /><//>`;
   return html`<${Subpage} title=${t("administration")} parent="/moderation/manage"><${Overview} me=${me} /><//>`;

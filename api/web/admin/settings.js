@@ -28,10 +28,10 @@ const labelOf = ({ name }) => term("setting", name);
 const hintOf = ({ name, purpose }) =>
   `settingHint.${name}` in locale.value.texts ? t(`settingHint.${name}`) : purpose;
 
-/** `opened` is the name of a setting whose editor opens at once. */
-export function SiteSettings({ opened }) {
+/** `opened` is the name of a setting whose editor opens at once. With a `group`, only that one is shown. */
+export function SiteSettings({ opened, group: only }) {
   const settings = useResource("admin/settings");
-  const items = settings.value?.items;
+  const items = settings.value?.items.filter((it) => !only || it.group === only);
   const edit = (setting) => {
     modal.value = html`<${Editor} setting=${setting} onChange=${settings.refresh} />`;
   };
@@ -58,7 +58,7 @@ export function SiteSettings({ opened }) {
   return [...new Set(items.map(({ group }) => group))].map(
     (group) => html`
     <section class="group">
-      <h2>${term("settingGroup", group)}</h2>
+      ${only ? html`<p class="hint">${term("settingGroupHint", group)}</p>` : html`<h2>${term("settingGroup", group)}</h2>`}
       <ul class="sheet menu">
         ${items.filter((it) => it.group === group).map((setting) => html`<li key=${setting.name}>${row(setting)}</li>`)}
         ${group === "identity" && html`<${IconEditor} />`}

@@ -82,7 +82,12 @@ export function knownVideo(id) {
 
 /** Returns the name to show for a user. */
 export function nameOf(user) {
-  return user.display_name || user.name;
+  return user.display_name || (user.remote_url ? user.name.split("@")[0] : user.name);
+}
+
+/** Returns the server of a user with a `remote_url`, whose name is `handle@host`. */
+export function hostOf(user) {
+  return user.name.split("@").at(-1);
 }
 
 /** Stores a loaded user and returns the shared record. Without a login, responses omit the relations to the viewer. */

@@ -109,10 +109,11 @@ function Account({ id, isAdmin }) {
   const button = (text, onClick, kind = "") => html`
     <button class="button ${kind}" onClick=${onClick}>${t(text)}</button>
   `;
+  const managesLogin = isAdmin && user.name && !profile.value.remote_url;
   const decide = (kinds) => () => showDecision({ target: { user_id: id }, user, kinds });
   return html`
     <ul class="rows flush">
-      <${PersonRow} user=${user} detail="${t(`role.${role}`)} · ${sizeOf(stored_bytes)}">
+      <${PersonRow} user=${user} detail=${!profile.value?.remote_url && `${t(`role.${role}`)} · ${sizeOf(stored_bytes)}`}>
         ${legal_hold && html`<span class="status is-open">${t("underLegalHold")}</span>`}
         ${suspended && html`<span class="status is-upheld">${t("suspendedTag")}</span>`}
       <//>
@@ -128,8 +129,8 @@ function Account({ id, isAdmin }) {
         ${others.length > 0 && button("otherDecision", decide(others))}
       `
       }
-      ${isAdmin && user.name && button("changeRole", () => chooseRole({ ...user, role }))}
-      ${isAdmin && user.name && role === "user" && !site.value?.provider_only && button("resetLink", () => offerResetLink(user))}
+      ${managesLogin && button("changeRole", () => chooseRole({ ...user, role }))}
+      ${managesLogin && role === "user" && !site.value?.provider_only && button("resetLink", () => offerResetLink(user))}
     </div>
   `;
 }

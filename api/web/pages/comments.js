@@ -1,11 +1,11 @@
 // The comments of a video, beside it or, on a phone, over its lower part. Each comment has one level of replies.
 import { useEffect, useRef, useState } from "preact/hooks";
 
-import { asUser, call } from "../lib/account.js";
+import { account, asUser, call } from "../lib/account.js";
 import { onChanges } from "../lib/changes.js";
 import { commentsOf, ownRepliesTo, repliesTo } from "../lib/comments.js";
 import { likeComment } from "../lib/reactions.js";
-import { nameOf, useRecords } from "../lib/records.js";
+import { hostOf, nameOf, useRecords } from "../lib/records.js";
 import { closePanel } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { useFeature } from "../lib/site.js";
@@ -17,7 +17,8 @@ import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { showDialog } from "../ui/later.js";
 import { Linked } from "../ui/linked.js";
-import { Empty, ListEnd, joined, useList } from "../ui/lists.js";
+import { Empty, ListEnd, joined, useList, useResource } from "../ui/lists.js";
+import { RemoteTag } from "../ui/person.js";
 
 /** @param {Props} props */
 export function Comments({ video }) {
@@ -82,6 +83,7 @@ function Writing({ video, target, send, onCancel }) {
   return html`
     <${Composer} key=${draft} name=${draft} label=${t(target ? "writeReply" : "writeComment")} send=${send}
       quota="comments" isFocused=${target}>
+      ${target?.remote_url && account.value && html`<${ReplyHint} comment=${target} video=${video} />`}
       ${
         target &&
         html`
@@ -92,6 +94,26 @@ function Writing({ video, target, send, onCancel }) {
       `
       }
     <//>
+  `;
+}
+
+/**
+ * Says why the remote author of `comment` will not get the user's reply, if that is so.
+ * @param {Props} props
+ */
+function ReplyHint({ comment, video }) {
+  const { value: me } = useResource("me");
+  const { value: creator } = useResource(`users/${video.author.id}`);
+  const isShared = creator?.fediverse_address && video.audience === "public";
+  if (!me || !creator || (isShared && me.fediverse_address)) return null;
+  return html`
+    <p class="note" role="status">
+      <${Icon} name="info" />
+      <span>
+        ${t("fediverse.replyStays", { host: hostOf(comment.author) })}${" "}
+        ${isShared && html`<a href="#/settings/fediverse">${t("fediverse.settings")}</a>`}
+      </span>
+    </p>
   `;
 }
 
@@ -141,14 +163,16 @@ function Comment({ comment, video, onReply }) {
       <div>
         <div class="byline">
           <a class="author" href="#/user/${author.id}">${nameOf(author)}</a>
+          <${RemoteTag} user=${author} />
           ${author.id === video.author.id && html`<span class="tag">${t("creator")}</span>`}
           ${comment.pinned && html`<span class="tag pinned"><${Icon} name="pin" />${t("pinned")}</span>`}
         </div>
-        <p><${Linked} ...${comment} /></p>
+        <p>${comment.remote_url ? comment.text : html`<${Linked} ...${comment} />`}</p>
         <small>
           <time datetime=${created_at} title=${moment(created_at)}>${ago(created_at)}</time>
           ${edited_at && html`<span class="edited" title=${moment(edited_at)}>${t("edited")}</span>`}
           ${video.comments_enabled && html`<button onClick=${() => onReply(comment)}>${t("reply")}</button>`}
+          ${comment.remote_url && html`<a href=${comment.remote_url} target="_blank" rel="noopener nofollow ugc">${t("fediverse.original")}</a>`}
           ${
             useFeature("everyday") &&
             html`

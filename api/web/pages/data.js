@@ -74,6 +74,7 @@ export function Export() {
 
 /** @param {Props} props */
 export function DeleteAccount({ me }) {
+  const points = ["hidden", "removed", ...(me.federation_handle ? ["fediverse"] : []), "name"];
   const confirm = ({ password }) =>
     confirmFirst({
       title: t("confirmDeleteAccount", me),
@@ -88,7 +89,7 @@ export function DeleteAccount({ me }) {
   return html`
     <${Form} action=${t("deleteAccount")} onSubmit=${confirm}>
       <div class="warning"><${Icon} name="warning" /><p><b>${t("cannotUndo")}</b></p></div>
-      <ul class="points">${["hidden", "removed", "name"].map((name) => html`<li>${t(`deletion.${name}`, me)}</li>`)}</ul>
+      <ul class="points">${points.map((name) => html`<li>${t(`deletion.${name}`, me)}</li>`)}</ul>
       <p><a class="link" href="#/settings/export">${t("exportFirst")}</a></p>
       <${OwnPassword} />
     <//>

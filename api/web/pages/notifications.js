@@ -18,6 +18,7 @@ import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
 import { showNotice } from "../ui/notice.js";
+import { RemoteTag } from "../ui/person.js";
 import { Preferences } from "../ui/preferences.js";
 
 /** The icon of each kind. Kinds that only a newer release knows are not shown. */
@@ -115,7 +116,7 @@ function Row({ item, isFresh }) {
         <span>
           <p>${isFresh && html`<span class="off-screen">${t("newActivity")}</span>`}<${Sentence} ...${item} /></p>
           ${comment?.text && html`<q>${comment.text}</q>`}
-          <small><time datetime=${created_at}>${ago(created_at)}</time></small>
+          <small><time datetime=${created_at}>${ago(created_at)}</time><${RemoteTag} user=${actor} /></small>
         </span>
         ${
           video &&

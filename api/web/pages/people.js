@@ -28,7 +28,7 @@ export function People({ user, kind }) {
         ${people.items.map(
           (person) => html`
           <${PersonRow} key=${person.id} user=${person}
-            detail="${short(person.follower_count)} ${t("followers", { count: person.follower_count })}">
+            detail=${!person.remote_url && `${short(person.follower_count)} ${t("followers", { count: person.follower_count })}`}>
             ${own !== person.id && html`<${FollowButton} user=${person} />`}
             ${
               own === user.id &&

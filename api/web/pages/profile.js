@@ -9,7 +9,7 @@ import { Suspension } from "./suspension.js";
 import { videosAt } from "../feed/videos.js";
 import { account, read } from "../lib/account.js";
 import { notices } from "../lib/notices.js";
-import { cacheUser, knownUser, nameOf, useRecords } from "../lib/records.js";
+import { cacheUser, hostOf, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { decoded, go } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { useFeature } from "../lib/site.js";
@@ -18,6 +18,7 @@ import { explain, short, t } from "../lib/texts.js";
 import { FollowButton } from "../ui/follow_button.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
+import { showDialog } from "../ui/later.js";
 import { Empty, useResource } from "../ui/lists.js";
 import { LinkRow, attempt, showMenu } from "../ui/menu.js";
 import { share } from "../ui/share.js";
@@ -40,7 +41,7 @@ export function Profile({ id, tab = "video" }) {
     "* videos/*",
     "PATCH me",
   ];
-  const { failure, more: load } = useResource(`users/${id}`, { keep: cacheUser, staleAfter });
+  const { failure, more: load } = useResource(`users/${id}`, { keep: cacheProfile, staleAfter });
   useRecords();
   const user = knownUser(id);
   const { requests } = useStore(notices);
@@ -64,6 +65,12 @@ export function Profile({ id, tab = "video" }) {
   `;
 }
 
+/** Lists never have the address, so only its absence from a profile means that it has ended. */
+function cacheProfile(user) {
+  user.fediverse_address ??= null;
+  return cacheUser(user);
+}
+
 /**
  * The grids, or the reason why the viewer cannot see them.
  * @param {Props} props
@@ -72,6 +79,8 @@ function Content({ user, tab, own }) {
   const { id } = user;
   const ownTabs = useFeature("everyday") && own === id ? [...OWN_TABS.keys()] : [];
   if (user.blocked) return html`<${Empty} icon="ban" title=${t("youBlocked", user)} hint=${t("youBlockedHint")} />`;
+  if (user.remote_url)
+    return html`<${Empty} icon="globe" title=${t("fediverse.remote")} hint=${t("fediverse.remoteHint", { host: hostOf(user) })} />`;
   if (user.private && !user.followed && own !== id) {
     const hint = t(user.requested ? "requestPending" : "privateHint");
     return html`<${Empty} icon="lock" title=${t("privateAccount")} hint=${hint} />`;
@@ -127,20 +136,19 @@ function Head({ user, isOwn }) {
   ].filter(Boolean);
   const relation = user.blocked
     ? html`<button class="button main" onClick=${() => attempt(() => block(user, false))}>${t("unblock")}</button>`
-    : html`<${FollowButton} user=${user} /><a class="button" href="#/messages/${user.id}">${t("message")}</a>`;
-  const feed = () => !user.private && feedItem(`@${encodeURIComponent(user.name)}`);
+    : user.remote_url
+      ? html`<a class="button" href=${user.remote_url} target="_blank" rel="noopener nofollow ugc">${t("fediverse.originalProfile")}</a>`
+      : html`<${FollowButton} user=${user} /><a class="button" href="#/messages/${user.id}">${t("message")}</a>`;
+  const feed = () => !user.private && !user.remote_url && feedItem(`@${encodeURIComponent(user.name)}`);
   return html`
     <header class="head">
       <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
       <div class="about">
         <h1>${nameOf(user)}</h1>
         <p class="handle">@${user.name}${tags.map((tag) => html` <span class="tag">${t(tag)}</span>`)}</p>
+        ${user.fediverse_address && html`<${Address} address=${user.fediverse_address} />`}
       </div>
-      <ul class="figures">
-        <li><a href="#/user/${user.id}/following"><${Stat} name="followed" count=${user.following_count} /></a></li>
-        <li><a href="#/user/${user.id}/followers"><${Stat} name="followers" count=${user.follower_count} /></a></li>
-        <li><${Stat} name="likesReceived" count=${user.received_like_count} /></li>
-      </ul>
+      ${!user.remote_url && html`<${Figures} user=${user} />`}
       ${user.bio && html`<p class="bio">${compact(user.bio)}</p>`}
       <div class="buttons">
         ${
@@ -165,6 +173,22 @@ function Head({ user, isOwn }) {
         }
       </div>
     </header>
+  `;
+}
+
+function Address({ address }) {
+  const show = () => showDialog("pages/fediverse#HowToFollow", { address });
+  return html`<button class="address" title=${t("fediverse.follow")} onClick=${show}><${Icon} name="globe" /><span>${address}</span></button>`;
+}
+
+/** @param {Props} props */
+function Figures({ user }) {
+  return html`
+    <ul class="figures">
+      <li><a href="#/user/${user.id}/following"><${Stat} name="followed" count=${user.following_count} /></a></li>
+      <li><a href="#/user/${user.id}/followers"><${Stat} name="followers" count=${user.follower_count} /></a></li>
+      <li><${Stat} name="likesReceived" count=${user.received_like_count} /></li>
+    </ul>
   `;
 }
 

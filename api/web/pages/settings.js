@@ -31,6 +31,7 @@ const SUBPAGES = new Map([
   ["email", ["pages/security#Email", "email"]],
   ["sessions", ["pages/sessions#Sessions", "sessions"]],
   ["privacy", ["pages/privacy#Privacy", "privacy"]],
+  ["fediverse", ["pages/fediverse#Fediverse", "fediverse"]],
   ["notifications", ["pages/notifications#NotificationSettings", "notifications"]],
   ["history", ["pages/recommendations#History", "recommendations"]],
   ["follow-requests", ["pages/privacy#FollowRequests", "followRequests"]],
@@ -117,6 +118,7 @@ function Overview({ own }) {
 function Account({ name }) {
   const { me } = useMe();
   const hasEmail = useStore(site)?.features.includes("email") || me?.email;
+  const hasFediverse = useFeature("federation") || me?.federation_enabled;
   const count = me?.recovery_code_count;
   const email = me?.email ?? t(me?.pending_email ? "unconfirmed" : "notSet");
   return html`
@@ -130,6 +132,7 @@ function Account({ name }) {
       </li>
       ${me?.role === "admin" && html`<${LinkRow} to="admin" icon="settings" text=${t("administration")} />`}
       <${Entry} to="privacy" icon="eye" value=${me?.privacy?.private && t("privacy.private")} />
+      ${hasFediverse && html`<${Entry} to="fediverse" icon="globe" value=${me && t(`value.${Boolean(me.federation_enabled)}`)} />`}
       <${Entry} to="notifications" icon="bell" />
       <${Entry} to="history" icon="sparkle" />
       ${useFeature("everyday") && html`<${Entry} to="muted-words" icon="hash" />`}

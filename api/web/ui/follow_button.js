@@ -5,6 +5,7 @@ import { t } from "../lib/texts.js";
 
 /** @param {Props} props */
 export function FollowButton({ user }) {
+  if (user.remote_url) return null;
   const isOn = user.followed || user.requested;
   return html`
     <button class="button ${isOn ? "" : "main"}" aria-pressed=${isOn} onClick=${() => follow(user, !isOn)}>

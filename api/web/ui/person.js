@@ -1,6 +1,7 @@
-// A user as a row of a `.rows` list.
+// A user as a row of a `.rows` list, and the mark of a remote user.
 import { html } from "./html.js";
-import { nameOf } from "../lib/records.js";
+import { Icon } from "./icon.js";
+import { hostOf, nameOf } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
 import { t } from "../lib/texts.js";
 
@@ -12,10 +13,23 @@ export function PersonRow({ user, to = `user/${user.id}`, detail, children }) {
         ${user.name ? html`<img class="avatar" src=${reachable(user.avatar_url)} alt="" />` : html`<i class="avatar"></i>`}
         <span>
           <b>${nameOf(user) || t("deletedAccount")}</b>
-          <small>${[user.name && `@${user.name}`, detail].filter(Boolean).join(" · ")}</small>
+          <small>${[user.name && `@${user.remote_url ? user.name.split("@")[0] : user.name}`, detail].filter(Boolean).join(" · ")}<${RemoteTag} user=${user} /></small>
         </span>
       </a>
       ${children}
     </li>
+  `;
+}
+
+/**
+ * Names the server of a remote user, who can choose the same display name as a member.
+ * @param {Props} props
+ */
+export function RemoteTag({ user }) {
+  if (!user?.remote_url) return null;
+  return html`
+    <span class="tag remote" title=${t("fediverse.remote")}>
+      <${Icon} name="globe" /><span class="off-screen">${t("fediverse.remote")}</span><span class="host"><bdi dir="ltr">${hostOf(user)}</bdi></span>
+    </span>
   `;
 }

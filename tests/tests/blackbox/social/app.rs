@@ -45,6 +45,7 @@ stories! {
     slow_community: 1,
     slow_conversations: 1,
     slow_discovery: 1,
+    slow_federation: 1,
     slow_home: 1,
     slow_inbox: 3,
     slow_live: 1,
