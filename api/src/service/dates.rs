@@ -1,13 +1,15 @@
 //! Validates the times of imported and scheduled videos.
 use model::engine::level;
+use model::id::VideoId;
 use model::privacy::Sharing;
-use model::privacy::visibility::Audience;
+use model::privacy::visibility::{self, Audience};
 use model::time::Timestamp;
 use model::video::import::Source;
 use serde::Serialize;
 
 use crate::http::error::{ApiError, Code};
 use crate::service::call::Call;
+use crate::service::session::Caller;
 use crate::service::text::check_line;
 
 const KEY_CHARACTERS_MAX: usize = 200;
@@ -31,8 +33,15 @@ pub(crate) fn parse(field: &str, text: &str) -> Result<Timestamp, ApiError> {
 }
 
 impl Dates {
-    /// Checks them against the cluster's time and feature level, and against the chosen audience.
-    pub(crate) async fn check(&self, call: &Call, sharing: Sharing) -> Result<(), ApiError> {
+    /// Checks them against the cluster's time and feature level, and against the chosen audience. `edited` is `None`
+    /// for a new video.
+    pub(crate) async fn check(
+        &self,
+        call: &Call,
+        caller: Caller,
+        edited: Option<VideoId>,
+        sharing: Sharing,
+    ) -> Result<(), ApiError> {
         if *self == Self::default() {
             return Ok(());
         }
@@ -50,9 +59,41 @@ impl Dates {
                 "audience",
                 "the one that the video gets at publish_at, and so not private",
             )),
+            Some(_) if sharing.audience.is_none() => {
+                check_default_audience(call, caller, edited).await
+            }
             _ => Ok(()),
         }
     }
+}
+
+/// Rejects a new schedule that would publish a video for nobody, because its author's default audience is private.
+async fn check_default_audience(
+    call: &Call,
+    caller: Caller,
+    edited: Option<VideoId>,
+) -> Result<(), ApiError> {
+    let view = call.read_again(caller).await?.view;
+    // A scheduled video keeps its audience. The command rejects a missing, foreign or published one.
+    let uses_default = match edited {
+        None => true,
+        Some(video) => model::video::record(&view, video)?.is_some_and(|it| {
+            it.author == caller.user
+                && it.access.audience == Audience::Private
+                && it.schedule.is_none()
+        }),
+    };
+    let privacy = visibility::standing(&view, caller.user)?.privacy;
+    if uses_default && privacy.default_audience == Audience::Private {
+        let message =
+            "your default audience is private: send the audience that the video gets at publish_at";
+        return Err(ApiError::invalid(
+            Code::ParameterMissing,
+            "audience",
+            message,
+        ));
+    }
+    Ok(())
 }
 
 fn invalid(field: &str, rule: &str) -> ApiError {

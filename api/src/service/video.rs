@@ -393,7 +393,7 @@ impl<F: UploadForm> Upload<F> {
         if !is_upgraded && details != Changes::default() {
             return Err(Code::UpgradeInProgress.into());
         }
-        dates.check(call, sharing).await?;
+        dates.check(call, caller, None, sharing).await?;
         let source = dates.import.as_ref();
         let video = match (self.video.take(), self.resumable) {
             (Some(video), _) => video,

@@ -118,7 +118,10 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
         import: None,
         publish_at,
     };
-    let checked = dates.check(&call, sharing).await.and(checked);
+    let checked = dates
+        .check(&call, caller, Some(video), sharing)
+        .await
+        .and(checked);
     let written = call.write_checked(caller, sent, checked).await?;
     Ok(ok(&Video::written(&call, caller, &written, video).await?))
 }

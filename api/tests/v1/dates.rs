@@ -100,3 +100,26 @@ async fn times_are_validated_and_a_schedule_can_be_changed() {
         .await
         .problem(409, "already_published", "");
 }
+
+#[tokio::test]
+async fn a_schedule_does_not_override_a_private_default_audience() {
+    let (_cluster, guest) = start(1).await;
+    let ana = guest.register("ana").await;
+    ana.send("PATCH /me/privacy", json!({"default_audience": "private"}))
+        .await
+        .is(200);
+    upload(&ana, &[("publish_at", FUTURE)])
+        .await
+        .problem(400, "parameter_missing", "audience");
+
+    let video = upload(&ana, &[]).await.is(201);
+    let route = format!("PATCH /videos/{}", id(&video));
+    let at = json!({"publish_at": FUTURE});
+    ana.send(&route, at.clone())
+        .await
+        .problem(400, "parameter_missing", "audience");
+    for change in [json!({"publish_at": FUTURE, "audience": "followers"}), at] {
+        let got = ana.send(&route, change).await.is(200);
+        assert_eq!(got["publish_audience"], "followers");
+    }
+}

@@ -67,13 +67,8 @@ pub(super) fn edit(
             return Err(Rejection::AlreadyPublished.into());
         }
         Some(PublishAt::Time(at)) => {
-            let default = match visibility::standing(&tx.db, record.author)?
-                .privacy
-                .default_audience
-            {
-                Audience::Private => Audience::Public,
-                other => other,
-            };
+            let author = visibility::standing(&tx.db, record.author)?;
+            let default = author.privacy.default_audience;
             let earlier = record.schedule.map_or(default, |it| it.audience);
             let (audience, link) = (sharing.audience.take().unwrap_or(earlier), sharing.link);
             (audience != Audience::Private).then_some(Schedule { at, audience, link })

@@ -119,8 +119,7 @@ impl Oracle {
         sharing.audience = sharing
             .audience
             .or(video.schedule.and_then(|it| it.1.audience))
-            .or(default.filter(|it| *it != Audience::Private))
-            .or(Some(Audience::Public));
+            .or(default);
         (sharing.audience != Some(Audience::Private)).then_some((at, sharing))
     }
 
