@@ -32,7 +32,7 @@ impl Demo {
         command.env("JEPSEN", env!("CARGO_BIN_EXE_jepsen"));
         command.env(
             "CLIPS",
-            concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/fixtures"),
+            concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/demo/clips"),
         );
         command
     }
@@ -93,7 +93,8 @@ async fn slow_a_run_always_heals_and_removes_its_data() {
         dir: tempfile::tempdir().unwrap(),
         ports: [(); 7].map(|()| harness::ports::free_address().unwrap().port()),
     };
-    let setup = "$DEMO up $AT --yin $YIN --clips $CLIPS --detach; export YIN_DATA=data/node1
+    let setup =
+        "$DEMO up $AT --yin $YIN --clips $CLIPS --videos 3 --detach; export YIN_DATA=data/node1
                  $YIN config set registration invite; $YIN invite --uses 1000 >invite";
     run(demo.shell(setup)).unwrap();
     let videos = demo.items("/v1/feeds/latest?limit=100").await;

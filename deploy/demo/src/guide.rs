@@ -50,6 +50,7 @@ Try these commands in another terminal:
   make node-start N=1
 
 Open {first}/ in a browser, and log in as {user}. {second}/ and {third}/ serve the same app.
+Like two videos of one topic, such as #cats, and reload: "For you" then shows more of it.
 {first}/v1/docs describes the API."#,
         people = PEOPLE.join(", "),
         page = layout.admin_address(0).port(),

@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use harness::client::{admin_request, upload};
+use harness::client::admin_request;
 use reqwest::header::RETRY_AFTER;
-use reqwest::multipart::Part;
+use reqwest::multipart::{Form, Part};
 use reqwest::{Client, Method, RequestBuilder, Response, StatusCode};
 use serde_json::Value;
 
@@ -113,38 +113,60 @@ impl Api {
     pub(crate) async fn publish(
         &self,
         token: &str,
-        title: &str,
-        file_name: &str,
+        fields: &[(&'static str, String)],
         clip: &[u8],
-    ) -> anyhow::Result<ApiResponse> {
-        let path = "/douyin/publish/action/";
+    ) -> anyhow::Result<()> {
+        let path = "/v1/videos";
         let url = self.url(self.next_node(), path, &[])?;
         let request = || {
-            let data = Part::bytes(clip.to_vec()).file_name(file_name.to_owned());
-            let request = self.client.request(Method::POST, url.clone());
-            request.multipart(upload(token, title, data))
+            let form = fields
+                .iter()
+                .fold(Form::new(), |form, it| form.text(it.0, it.1.clone()));
+            let file = Part::bytes(clip.to_vec()).file_name("clip.mp4");
+            let request = self.client.post(url.clone()).bearer_auth(token);
+            request.multipart(form.part("file", file))
         };
-        self.execute(path, request).await
+        self.execute(path, request).await.map(drop)
     }
 
-    /// Posts a JSON body to `/v1` at the next node.
-    pub(crate) async fn submit(&self, path: &str, token: &str, body: &Value) -> anyhow::Result<()> {
-        let url = self.url(self.next_node(), path, &[])?;
-        let post = || self.client.post(url.clone()).bearer_auth(token);
-        let response = self.execute(path, || post().body(body.to_string()));
-        response.await.map(drop)
-    }
-
-    /// Sends `body` to a `/v1` route that sets a resource, so that a repeat changes nothing.
-    pub(crate) async fn put(
+    /// Like [`Api::send`], to post JSON.
+    pub(crate) async fn submit(
         &self,
         path: &str,
-        token: &str,
-        body: &'static str,
+        token: Option<&str>,
+        body: &Value,
+    ) -> anyhow::Result<()> {
+        self.send(Method::POST, path, token, body.to_string().as_bytes())
+            .await
+    }
+
+    /// Sends `body` to a `/v1` route of the next node, as a guest if there is no token.
+    pub(crate) async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        token: Option<&str>,
+        body: &[u8],
     ) -> anyhow::Result<()> {
         let url = self.url(self.next_node(), path, &[])?;
-        let put = || self.client.put(url.clone()).bearer_auth(token).body(body);
-        self.execute(path, put).await.map(drop)
+        let request = || {
+            let request = self.client.request(method.clone(), url.clone());
+            // A node would ignore the views of a video that it has not applied yet.
+            let request = request
+                .header("x-yin-consistency", "linearizable")
+                .body(body.to_vec());
+            match token {
+                Some(token) => request.bearer_auth(token),
+                None => request,
+            }
+        };
+        self.execute(path, request).await.map(drop)
+    }
+
+    /// Returns the file at the absolute `url`.
+    pub(crate) async fn download(&self, url: &str) -> anyhow::Result<Vec<u8>> {
+        let response = self.client.get(url).send().await?.error_for_status()?;
+        Ok(response.bytes().await?.to_vec())
     }
 
     /// Returns whether the absolute `url` (of a clip or cover) can be fetched.

@@ -2,6 +2,7 @@
 //!
 //! This package uses only the built binary, through its command line and HTTP API. See [`cluster`] for the startup
 //! sequence, [`process`] for how it signals only its own processes, and [`sample`] for the sample data.
+mod catalog;
 mod cluster;
 mod guide;
 mod http;
@@ -18,6 +19,7 @@ use anyhow::Context;
 use clap::{Args, Parser, Subcommand};
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::catalog::Clip;
 use crate::cluster::Cluster;
 use crate::layout::{Layout, NODES, Ports};
 use crate::progress::{Progress, print_line};
@@ -41,9 +43,12 @@ enum Command {
         /// The built `yin` binary.
         #[arg(long)]
         yin: PathBuf,
-        /// The directory with the sample clips.
-        #[arg(long, default_value = "tests/fixtures")]
+        /// The directory with the sample clips and their list, `videos.json`.
+        #[arg(long, default_value = "deploy/demo/clips")]
         clips: PathBuf,
+        /// Load only this many of the newest sample videos.
+        #[arg(long)]
+        videos: Option<usize>,
         /// Return when everything is ready, and leave the cluster running in the background.
         #[arg(long)]
         detach: bool,
@@ -127,10 +132,11 @@ async fn run(command: Command) -> anyhow::Result<()> {
             place,
             yin,
             clips,
+            videos,
             detach,
         } => {
             let cluster = Cluster::open(place.layout()?, Some(yin))?;
-            up(cluster, clips, detach).await
+            up(cluster, &catalog::read(&clips, videos)?, detach).await
         }
         Command::Stop { place } => Cluster::open(place.layout()?, None)?.stop().await,
         Command::Kill { place, node } => {
@@ -146,7 +152,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
 }
 
 /// Starts everything. After an error or Ctrl-C it stops what it started.
-async fn up(mut cluster: Cluster, clips: PathBuf, detach: bool) -> anyhow::Result<()> {
+async fn up(mut cluster: Cluster, clips: &[Clip], detach: bool) -> anyhow::Result<()> {
     let mut stop_requested = StopSignals::new()?;
     let was_running = cluster.is_all_running()?;
     let made_ready = tokio::select! {
@@ -177,7 +183,7 @@ async fn up(mut cluster: Cluster, clips: PathBuf, detach: bool) -> anyhow::Resul
 }
 
 /// Starts everything. The sample data is added while the second and third node join.
-async fn make_ready(cluster: &mut Cluster, clips: PathBuf) -> anyhow::Result<()> {
+async fn make_ready(cluster: &mut Cluster, clips: &[Clip]) -> anyhow::Result<()> {
     let api = http::Api::new(cluster.layout())?;
     cluster.start_members(&api).await?;
     let seeding = async {
@@ -185,7 +191,7 @@ async fn make_ready(cluster: &mut Cluster, clips: PathBuf) -> anyhow::Result<()>
             return Ok(());
         }
         let progress = Progress::new();
-        sample::seed(&api, &clips, &progress)
+        sample::seed(&api, clips, &progress)
             .await
             .context("loading the sample data")?;
         cluster.appoint_admin(sample::ADMIN).await?;

@@ -1,12 +1,13 @@
-//! Sample data: six people, twelve clips, captions, follows, likes, views, comments, chats and a report. All of it goes
-//! through the public API.
+//! Sample data: six people with follows and chats, and the videos of the [catalog](crate::catalog) with their views,
+//! likes and comments. All of it goes through the public API.
 //!
-//! Each step first checks whether an interrupted run has already done it.
-use std::path::Path;
-
+//! After an interrupted run, only the plays of guests can be added twice.
 use anyhow::{Context, ensure};
+use jiff::{SignedDuration, Timestamp};
+use reqwest::Method;
 use serde_json::{Value, json};
 
+use crate::catalog::Clip;
 use crate::http::{Api, ApiResponse};
 use crate::layout::NODES;
 use crate::progress::Progress;
@@ -18,33 +19,22 @@ pub(crate) const PEOPLE: [&str; 6] = ["mei", "anton", "李雷", "sofia", "kofi",
 
 pub(crate) const ADMIN: &str = PEOPLE[0];
 
-/// Author (index in [`PEOPLE`]), file, title. The last clip looks best. It is also the most liked and the most
-/// watched, so every feed opens on it.
-const CLIPS: [(usize, &str, &str); 12] = [
-    (0, "clip1.mp4", "One: a slow blue morning #colour #calm"),
-    (1, "clip2.mp4", "Two: test bars, but dancing #colour"),
-    (2, "clip3.mp4", "三：红色方块掉下来 #shapes #几何"),
-    (3, "clip4.mp4", "Four: Conway's garden #shapes with @mei"),
-    (4, "clip5.mp4", "Five: a ring that grows #shapes"),
-    (5, "clip6.mp4", "Six: stripes on the move #shapes #colour"),
-    (0, "clip7.mp4", "Seven goes for a walk #colour"),
-    (3, "clip8.mp4", "Eight: time passes #calm"),
-    (1, "../app/clips/sea.mp4", "By the sea #travel #calm"),
-    (4, "../app/clips/dunes.mp4", "Dunes #travel"),
-    (5, "../app/clips/city.mp4", "City lights #travel"),
-    (2, "../app/clips/lanterns.mp4", "元宵节的灯笼 #travel #旅行"),
+/// The display name and biography of each of [`PEOPLE`].
+const PROFILES: [(&str, &str); 6] = [
+    (
+        "Mei Lin",
+        "Early mornings, high places, and a cat called Mochi.",
+    ),
+    ("Anton", "Usually looking up."),
+    ("李雷", "记录生活里的光。"),
+    ("Sofía", "Happiest near water."),
+    ("Kofi", "One more trail."),
+    ("Noor", "Night owl. Two cats."),
 ];
 
-/// The captions of the last clip, by language.
-const CAPTIONS: [(&str, &str); 2] = [
-    (
-        "zh",
-        "00:00,000 --> 00:03,000\n每盏灯笼都带着一个愿望。\n\n00:03,000 --> 00:06,000\n看，我们的飞得最高！",
-    ),
-    (
-        "en",
-        "00:00,000 --> 00:03,000\nEvery lantern carries a wish.\n\n00:03,000 --> 00:06,000\nLook, ours is the highest!",
-    ),
+/// How long guests watch, in milliseconds. Most clips last four seconds.
+const GUEST_PLAYS_MS: [u32; 11] = [
+    6_000, 400, 6_000, 2_400, 6_000, 800, 3_200, 6_000, 1_600, 6_000, 400,
 ];
 
 /// (follower, followed). Two users that follow each other are friends.
@@ -63,59 +53,16 @@ const FOLLOWS: [(usize, usize); 12] = [
     (2, 3),
 ];
 
-/// (user, clip).
-const LIKES: [(usize, usize); 14] = [
-    (0, 8),
-    (1, 0),
-    (1, 10),
-    (1, 11),
-    (2, 3),
-    (2, 9),
-    (3, 2),
-    (3, 9),
-    (3, 11),
-    (4, 5),
-    (4, 10),
-    (4, 11),
-    (5, 4),
-    (5, 11),
-];
-
-/// The clips that each user has watched. mei has only begun with travel, and is recommended the rest of it.
-const VIEWS: [&[usize]; 6] = [
-    &[8],
-    &[8, 11, 10, 9],
-    &[2, 3, 4, 5],
-    &[9, 8, 11, 0],
-    &[8, 11, 10],
-    &[11],
-];
-
-/// (user, clip, text).
-const COMMENTS: [(usize, usize, &str); 11] = [
-    (1, 0, "What a colour!"),
-    (2, 0, "早安"),
-    (4, 0, "Where was this?"),
-    (0, 1, "I could watch this all day."),
-    (5, 2, "Down it goes."),
-    (0, 3, "A glider, bottom left!"),
-    (1, 3, "It never gets old."),
-    (3, 4, "Like a pond."),
-    (4, 6, "Keep walking, seven."),
-    (3, 11, "I could watch this all evening."),
-    (5, 11, "What did you wish for?"),
-];
-
 /// (sender, receiver, text), in order.
 const MESSAGES: [(usize, usize, &str); 8] = [
-    (0, 1, "Did you see Conway's garden?"),
-    (1, 0, "Twice. The glider got away."),
-    (0, 1, "They always do."),
-    (0, 2, "红色方块是你做的吗？"),
+    (0, 1, "Did you see Sofía's whales?"),
+    (1, 0, "Twice. Now I want to learn to dive."),
+    (0, 1, "Come along on Saturday!"),
+    (0, 2, "灯笼是你做的吗？"),
     (2, 0, "是的，用了一个下午。"),
-    (4, 5, "Stripes again?"),
-    (5, 4, "Stripes for ever."),
-    (1, 3, "How long does the garden live?"),
+    (4, 5, "Cats again?"),
+    (5, 4, "Cats for ever."),
+    (1, 3, "How close did the whales come?"),
 ];
 
 /// One registered person.
@@ -125,9 +72,8 @@ struct Person {
 }
 
 /// Fills an empty service, or completes the data after an interrupted run.
-pub(crate) async fn seed(api: &Api, clips: &Path, progress: &Progress) -> anyhow::Result<()> {
-    let total = PEOPLE.len() + CLIPS.len() + FOLLOWS.len() + LIKES.len() + COMMENTS.len();
-    progress.set_total(total + MESSAGES.len() + VIEWS.len());
+pub(crate) async fn seed(api: &Api, clips: &[Clip], progress: &Progress) -> anyhow::Result<()> {
+    progress.set_total(2 * PEOPLE.len() + clips.len() + FOLLOWS.len() + MESSAGES.len());
 
     progress.begin("people register", PEOPLE.len());
     let mut people = Vec::with_capacity(PEOPLE.len());
@@ -139,16 +85,6 @@ pub(crate) async fn seed(api: &Api, clips: &Path, progress: &Progress) -> anyhow
         );
         progress.step();
     }
-    progress.begin("uploading clips", CLIPS.len());
-    let mut videos = Vec::with_capacity(CLIPS.len());
-    for (author, file, title) in CLIPS {
-        let path = clips.join(file);
-        let clip = std::fs::read(&path).with_context(|| format!("reading {}", path.display()))?;
-        let video = publish(api, &people[author], title, file, &clip).await;
-        videos.push(video.with_context(|| format!("uploading {file}"))?);
-        progress.step();
-    }
-    add_captions(api, &people, &videos).await?;
     progress.begin("adding follows", FOLLOWS.len());
     for (follower, followed) in FOLLOWS {
         act(
@@ -160,20 +96,10 @@ pub(crate) async fn seed(api: &Api, clips: &Path, progress: &Progress) -> anyhow
         .await?;
         progress.step();
     }
-    progress.begin("adding likes", LIKES.len());
-    for (fan, clip) in LIKES {
-        act(
-            api,
-            "/douyin/favorite/action/",
-            &people[fan],
-            ("video_id", &videos[clip]),
-        )
-        .await?;
-        progress.step();
-    }
-    progress.begin("adding comments", COMMENTS.len());
-    for (author, clip, text) in COMMENTS {
-        comment(api, &people[author], &videos[clip], text).await?;
+    progress.begin("uploading clips", clips.len());
+    for clip in clips {
+        let added = add_video(api, &people, clip).await;
+        added.with_context(|| format!("adding {}", clip.file.display()))?;
         progress.step();
     }
     progress.begin("people chat", MESSAGES.len());
@@ -181,26 +107,70 @@ pub(crate) async fn seed(api: &Api, clips: &Path, progress: &Progress) -> anyhow
         send(api, &people[from], &people[to], text).await?;
         progress.step();
     }
-    progress.begin("people watch", VIEWS.len());
-    for (person, clips) in people.iter().zip(VIEWS) {
-        let view = |&clip: &usize| json!({"video_id": videos[clip], "watched_ms": 18_000});
-        let body = json!({"views": Value::from_iter(clips.iter().map(view))});
-        api.submit("/v1/views", &person.token, &body).await?;
+    progress.begin("adding profiles", PEOPLE.len());
+    for (person, (name, bio)) in people.iter().zip(PROFILES) {
+        let profile = json!({"display_name": name, "bio": bio}).to_string();
+        api.send(
+            Method::PATCH,
+            "/v1/me",
+            Some(&person.token),
+            profile.as_bytes(),
+        )
+        .await?;
         progress.step();
     }
-    // While the report is open, repeating it changes nothing.
-    let text = "This is a test pattern, posted to fill the feed.";
-    let report = json!({"video_id": videos[1], "category": "spam", "text": text});
-    api.submit("/v1/reports", &people[5].token, &report).await
-}
-
-async fn add_captions(api: &Api, people: &[Person], videos: &[String]) -> anyhow::Result<()> {
-    let last = CLIPS.len() - 1;
-    for (language, file) in CAPTIONS {
-        let path = format!("/v1/videos/{}/captions/{language}", videos[last]);
-        api.put(&path, &people[CLIPS[last].0].token, file).await?;
+    if let Some(newest) = videos_of(api, &people[0]).await?.first() {
+        let cover = api.download(text(newest, "cover_url")).await?;
+        api.send(Method::PUT, "/v1/me/avatar", Some(&people[0].token), &cover)
+            .await?;
     }
     Ok(())
+}
+
+async fn add_video(api: &Api, people: &[Person], clip: &Clip) -> anyhow::Result<()> {
+    let author = named(people, &clip.author)?;
+    let video = publish(api, author, clip).await?;
+    for (language, file) in &clip.captions {
+        let path = format!("/v1/videos/{video}/captions/{language}");
+        api.send(Method::PUT, &path, Some(&author.token), file.as_bytes())
+            .await?;
+    }
+    let view = |ms: &u32| json!({"video_id": video, "watched_ms": ms});
+    for name in &clip.fans {
+        let fan = named(people, name)?;
+        act(api, "/douyin/favorite/action/", fan, ("video_id", &video)).await?;
+        api.submit(
+            "/v1/views",
+            Some(&fan.token),
+            &json!({"views": [view(&18_000)]}),
+        )
+        .await?;
+    }
+    // A node counts at most 20 plays and 20 skips from one address. The title only varies the number.
+    let count = 6 + 5 * clip.fans.len() + clip.title.len() % 6;
+    let plays: Vec<_> = GUEST_PLAYS_MS
+        .iter()
+        .cycle()
+        .take(count)
+        .map(view)
+        .collect();
+    api.submit("/v1/views", None, &json!({"views": plays}))
+        .await?;
+    for (name, text) in &clip.comments {
+        comment(api, named(people, name)?, &video, text).await?;
+    }
+    // While a report is open, repeating it changes nothing.
+    for (name, text) in &clip.reports {
+        let report = json!({"video_id": video, "category": "spam", "text": text});
+        api.submit("/v1/reports", Some(&named(people, name)?.token), &report)
+            .await?;
+    }
+    Ok(())
+}
+
+fn named<'a>(people: &'a [Person], name: &str) -> anyhow::Result<&'a Person> {
+    let index = PEOPLE.iter().position(|it| *it == name);
+    Ok(&people[index.with_context(|| format!("{name} is not a sample user"))?])
 }
 
 /// Checks that every node shows the same clips in the feed, and that each can be fetched.
@@ -255,19 +225,21 @@ fn person(body: &Value) -> Person {
 }
 
 /// Uploads a clip unless its author already has one with that title. Returns its id.
-async fn publish(
-    api: &Api,
-    author: &Person,
-    title: &str,
-    file: &str,
-    clip: &[u8],
-) -> anyhow::Result<String> {
+async fn publish(api: &Api, author: &Person, clip: &Clip) -> anyhow::Result<String> {
+    let title = &clip.title;
     if let Some(id) = published(api, author, title).await? {
         return Ok(id);
     }
-    api.publish(&author.token, title, file, clip)
-        .await?
-        .done()?;
+    let mut fields = vec![("title", title.clone())];
+    if let Some(days) = clip.days_ago {
+        let created = Timestamp::now() - SignedDuration::from_hours(24 * i64::from(days));
+        fields.extend([
+            ("import_key", title.clone()),
+            ("created_at", created.to_string()),
+        ]);
+    }
+    api.publish(&author.token, &fields, &std::fs::read(&clip.file)?)
+        .await?;
     // Read it back at once, from another node.
     published(api, author, title)
         .await?
@@ -275,12 +247,16 @@ async fn publish(
 }
 
 async fn published(api: &Api, author: &Person, title: &str) -> anyhow::Result<Option<String>> {
+    let videos = videos_of(api, author).await?;
+    let video = videos.iter().find(|video| video["title"] == title);
+    Ok(video.map(|video| number(video, "id")))
+}
+
+/// Newest first.
+async fn videos_of(api: &Api, author: &Person) -> anyhow::Result<Vec<Value>> {
     let parameters = [("user_id", author.id.as_str()), ("token", &author.token)];
     let body = api.get("/douyin/publish/list/", &parameters).await?;
-    let video = list(&body, "video_list")
-        .iter()
-        .find(|video| video["title"] == title);
-    Ok(video.map(|video| number(video, "id")))
+    Ok(list(&body, "video_list").to_vec())
 }
 
 /// Likes or follows. Repeating it changes nothing.
@@ -362,31 +338,21 @@ fn number(body: &Value, name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
 
     #[test]
-    fn the_story_names_only_people_and_clips_that_exist() {
-        let people = FOLLOWS.iter().flat_map(|&(a, b)| [a, b]);
-        let people = people.chain(MESSAGES.iter().flat_map(|&(from, to, _)| [from, to]));
-        let people = people.chain(LIKES.iter().map(|&(fan, _)| fan));
-        let people = people.chain(COMMENTS.iter().map(|&(author, ..)| author));
-        let mut people = people.chain(CLIPS.iter().map(|&(author, ..)| author));
-        assert!(people.all(|person| person < PEOPLE.len()));
-        let clips = LIKES.iter().map(|&(_, clip)| clip);
-        let mut clips = clips.chain(COMMENTS.iter().map(|&(_, clip, _)| clip));
-        assert!(clips.all(|clip| clip < CLIPS.len()));
-        assert!(
-            FOLLOWS.iter().chain([(0, 1)].iter()).all(|(a, b)| a != b),
-            "nobody follows oneself"
-        );
-    }
-
-    #[test]
-    fn the_clips_are_in_the_tree() {
-        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures");
-        for (_, file, title) in CLIPS {
-            assert!(fixtures.join(file).is_file(), "{file}");
+    fn the_catalog_names_only_people_and_files_that_exist() {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("clips");
+        for clip in crate::catalog::read(&folder, None).unwrap() {
+            let title = &clip.title;
+            assert!(clip.file.is_file(), "{title}");
             assert!((1..=100).contains(&title.chars().count()), "{title}");
+            let writers = clip.comments.iter().chain(&clip.reports).map(|it| &it.0);
+            for name in writers.chain(&clip.fans).chain([&clip.author]) {
+                assert!(PEOPLE.contains(&name.as_str()), "{title}: {name}");
+            }
         }
     }
 }

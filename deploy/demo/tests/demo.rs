@@ -18,6 +18,9 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
+/// The title of the last sample video.
+const NEWEST: &str = "元宵节的灯笼";
+
 /// A demo with its own folder and ports. Dropping it stops the processes.
 struct Demo {
     folder: tempfile::TempDir,
@@ -57,7 +60,7 @@ impl Demo {
         if words[0] == "up" {
             command
                 .arg("--clips")
-                .arg(Path::new(ROOT).join("tests/fixtures"));
+                .arg(Path::new(ROOT).join("deploy/demo/clips"));
         }
         command
     }
@@ -101,15 +104,10 @@ impl Demo {
     /// Waits until a node shows `count` videos, and returns them. Without a login, a node responds with what it
     /// has applied.
     fn shows(&self, node: usize, count: usize) -> Vec<(u64, String)> {
-        let end = Instant::now() + TIMEOUT;
-        loop {
-            let shown = self.feed(node);
-            if shown.len() == count {
-                return shown;
-            }
-            assert!(Instant::now() < end, "{shown:?}");
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        eventually(&format!("{count} videos"), || {
+            self.feed(node).len() == count
+        });
+        self.feed(node)
     }
 
     /// Runs an example in the repository's root, with this demo's ports. Returns what it prints.
@@ -172,14 +170,22 @@ fn block_on<T>(work: impl Future<Output = T>) -> T {
     tokio::runtime::Runtime::new().unwrap().block_on(work)
 }
 
+fn eventually(what: &str, holds: impl Fn() -> bool) {
+    let end = Instant::now() + TIMEOUT;
+    while !holds() {
+        assert!(Instant::now() < end, "timed out waiting for {what}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
 #[test]
 fn a_demo_starts_survives_and_stops() {
     let demo = Demo::new();
 
-    let printed = demo.succeeds(&["up", "--detach"]);
+    let printed = demo.succeeds(&["up", "--detach", "--videos", "3"]);
     assert!(printed.contains("sample data: loaded"), "{printed}");
     assert_eq!(demo.pid_files(), 4);
-    let shown = demo.shows(0, 12);
+    let shown = demo.shows(0, 3);
 
     // A second `up` has nothing to do.
     let printed = demo.succeeds(&["up", "--detach"]);
@@ -190,12 +196,12 @@ fn a_demo_starts_survives_and_stops() {
 
     // One node dies. The others give the same responses, and it returns.
     demo.succeeds(&["kill", "1"]);
-    assert_eq!(demo.shows(1, 12), shown);
-    assert_eq!(demo.shows(2, 12), shown);
+    assert_eq!(demo.shows(1, 3), shown);
+    assert_eq!(demo.shows(2, 3), shown);
     let twice = demo.run(&["kill", "1"]);
     assert!(String::from_utf8_lossy(&twice.stderr).contains("node1 is not running"));
     demo.succeeds(&["start", "1"]);
-    assert_eq!(demo.shows(0, 12), shown);
+    assert_eq!(demo.shows(0, 3), shown);
 
     let printed = demo.succeeds(&["stop"]);
     assert_eq!(
@@ -221,7 +227,7 @@ fn a_demo_starts_survives_and_stops() {
         ready.into_iter().all(|line| !line.contains("sample data")),
         "it was there already"
     );
-    assert_eq!(demo.shows(1, 12), shown);
+    assert_eq!(demo.shows(1, 3), shown);
     let pid = Pid::from_raw(i32::try_from(foreground.id()).unwrap()).unwrap();
     kill_process(pid, Signal::INT).unwrap();
     // Keep reading, so that the demo can print its last lines.
@@ -244,9 +250,10 @@ fn slow_the_documented_examples_work() {
         return;
     }
     let demo = Demo::new();
-    let guide = demo.succeeds(&["up", "--detach"]);
+    // The oldest of these is an import.
+    let guide = demo.succeeds(&["up", "--detach", "--videos", "13"]);
     for node in 0..3 {
-        demo.shows(node, 12);
+        demo.shows(node, 13);
     }
     assert!(!guide.contains("127.0.0.1"), "{guide}");
     let login = guide.lines().find(|it| it.contains("token=$(")).unwrap();
@@ -257,19 +264,19 @@ fn slow_the_documented_examples_work() {
             &format!("{login}\ncurl -s {header} localhost:8080/v1/{path}?limit=1"),
         )
     };
-    assert!(get(as_admin, "moderation/reports").contains("a test pattern"));
+    assert!(get(as_admin, "moderation/reports").contains("an advertisement"));
     for header in ["", as_admin] {
-        let is_first = || {
-            get(header, "feeds/for-you")
-                .contains("元宵节的灯笼")
-                .then_some(())
-        };
-        block_on(harness::wait::until(
-            "the lanterns to be first",
-            TIMEOUT,
-            || async { is_first() },
-        ));
+        eventually("the lanterns to be first", || {
+            get(header, "feeds/for-you").contains(NEWEST)
+        });
     }
+    let json = |path: &str| serde_json::from_str::<Value>(&get(as_admin, path)).unwrap();
+    let id = |it: &Value| it["id"].as_str().unwrap().to_owned();
+    let own = json(&format!("users/{}/videos", id(&json("me"))));
+    eventually("statistics", || {
+        let stats = json(&format!("videos/{}/stats", id(&own["items"][0])));
+        stats["like_count"] == 3 && stats["view_count"] == 3
+    });
     let hints: Vec<_> = guide.lines().filter(|it| it.contains("curl")).collect();
     let printed = demo.example("sh", &hints.join("\n"));
     assert_eq!(
@@ -294,10 +301,10 @@ fn slow_the_documented_examples_work() {
         assert!(printed.contains("rejected: [{'field': 'text'"), "{printed}");
         assert_eq!(printed.matches("\n@").count(), videos, "{printed}");
     };
-    // The sample data has twelve videos, and each tutorial adds one.
-    run_client(14);
-    demo.succeeds(&["kill", "1"]);
+    // Each tutorial adds one video.
     run_client(15);
+    demo.succeeds(&["kill", "1"]);
+    run_client(16);
 }
 
 #[test]
