@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bench bench-availability bench-backlog bench-before bench-delivery bench-discovery bench-feed bench-micro bench-playback bench-scale bench-transcode bench-zones compare demo stop node-kill node-start release build check test test-long test-debian foreign-s3 stores clients sim model-runs chaos \
+.PHONY: help bench bench-availability bench-backlog bench-before bench-delivery bench-discovery bench-feed bench-micro bench-playback bench-scale bench-soak bench-transcode bench-zones compare demo stop node-kill node-start release build check test test-long test-debian foreign-s3 stores clients sim model-runs chaos \
 	chaos-profiles chaos-selftest distance mutants lint fmt docs book reference check-deps \
 	check-deploy check-web rocksdb release-rocksdb explore deps packages check-packages demo-deps test-deps long-deps clean-data
 
@@ -111,6 +111,9 @@ bench-availability: release ## compares outages under faults with 0.10.0 and etc
 bench-zones: release ## compares the traffic of videos and uploads in a far zone with 0.10.0; needs root and ffmpeg
 	@$(ENV); before=$$(tests/scripts/old-yin.sh); exec unshare --net tests/bench/zones.py \
 		--yin "$$CARGO_TARGET_DIR/release/yin" --before "$$before"
+
+bench-soak: release ## checks that memory, threads and open files stop growing under mixed load (MINUTES=60)
+	@$(ENV); exec tests/bench/soak.py --yin "$$CARGO_TARGET_DIR/release/yin" $(if $(MINUTES),--minutes $(MINUTES))
 
 bench-micro: release-rocksdb ## measures the word filter
 	@$(RELEASE_ENV); exec cargo bench --locked -p micro --bench micro
