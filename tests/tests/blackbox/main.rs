@@ -77,6 +77,7 @@ mod social {
     pub(crate) mod deletion;
     pub(crate) mod discovery;
     pub(crate) mod erasure;
+    pub(crate) mod federation;
     pub(crate) mod moderation;
     pub(crate) mod push;
 }
