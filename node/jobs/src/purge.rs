@@ -14,7 +14,7 @@ use crate::job::{Job, Progress, Spec};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after a step, as a multiple of the step's duration. Purges thus slow down in a busy cluster.
-const PAUSE_FACTOR: u32 = 3;
+pub(crate) const PAUSE_FACTOR: u32 = 3;
 
 /// Removes the data of deleted videos and accounts, one step at a time.
 pub struct Purger {
