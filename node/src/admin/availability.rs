@@ -129,6 +129,7 @@ pub(crate) async fn setting_warnings(
         .read(Consistency::Local, WARNINGS_TIMEOUT)
         .await?;
     let mut stored = model::cluster::setting::stored(&reading.view)?;
+    let of_federation = super::federation::warning(&reading.view, admin.public_url.as_deref())?;
     drop(reading);
     stored.retain(|_, setting| !setting.value.is_empty());
     if stored.is_empty() {
@@ -143,6 +144,7 @@ pub(crate) async fn setting_warnings(
     let conditions = query_all(state, admin, &alive, true, WARNINGS_TIMEOUT).await;
     let reports = conditions.into_iter().map(|(node, it)| (node, it.settings));
     let mut warnings = setting_warnings::merge(reports);
+    warnings.extend(of_federation);
     warnings.extend(setting_warnings::of_membership(
         &stored,
         &members,

@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::admin::federation::FederationStatus;
 use crate::backup::health::{BackupRecord, Restorable};
 
 /// The state of a node and its cluster.
@@ -54,6 +55,8 @@ pub(crate) struct StatusResponse {
     /// The program with which this node makes automatic captions, or why it makes none, and what to do.
     #[serde(default)]
     pub(crate) automatic_captions: String,
+    #[serde(default)]
+    pub(crate) federation: FederationStatus,
     /// Why this replica stopped, if it did.
     pub(crate) stopped: Option<String>,
     /// Problems that need an operator; empty if the cluster is healthy.

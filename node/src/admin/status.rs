@@ -10,6 +10,7 @@ use storage::breaker::BreakerStatus;
 use transport::network::PeerId;
 
 use crate::admin::context::{AdminContext, AdminState, ReadyNode};
+use crate::admin::federation::FederationStatus;
 use crate::admin::protocol::{MemberInfo, StatusResponse};
 use crate::admin::{availability, blobs, clocks, community, erasure};
 use crate::data::directory::repair_advice;
@@ -54,14 +55,14 @@ pub(crate) async fn show(
     let members = present(&admin, &standing.retired);
     let voters_alive = count_working(&admin, &status.voters, &members);
     let majority = status.voters.len() / 2 + 1;
-    let failures_left =
-        i64::try_from(voters_alive).unwrap_or(0) - i64::try_from(majority).unwrap_or(0);
+    let [alive, majority] = [voters_alive, majority].map(|it| i64::try_from(it).unwrap_or(0));
     let disk = disk_space::check(&admin.reserve);
     let survey = admin.replica.survey();
     let options = admin.settings.used().backup.clone();
     let backups = if_readable(admin.backups.health(&admin.replica, &options)).await;
     let staleness_ms = staleness_ms(&admin).await;
     let suggestions = suggestions(&admin).await;
+    let federation = if_readable(FederationStatus::read(&admin.replica)).await;
     let ffmpeg = admin.cover_worker.ffmpeg.as_ref();
     let mut shape = StatusResponse {
         cluster_id: admin.cluster_id.clone(),
@@ -84,7 +85,7 @@ pub(crate) async fn show(
             .collect(),
         voters_changing: status.is_changing,
         voters_alive,
-        failures_left,
+        failures_left: alive - majority,
         disk_free_bytes: disk.free_bytes,
         is_disk_low: disk.is_low,
         media_cache: admin.cache.as_ref().map(api::MediaCache::stats),
@@ -96,6 +97,7 @@ pub(crate) async fn show(
         ffmpeg: ffmpeg.map(|it| it.display().to_string()),
         ffmpeg_problem: admin.cover_worker.ffmpeg_problem.clone(),
         automatic_captions: automatic_captions(&admin),
+        federation,
         stopped: status.stopped.clone(),
         warnings: Vec::new(),
         suggestions,

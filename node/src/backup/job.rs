@@ -352,6 +352,7 @@ impl Backups {
         // The settings at the latest round, and its time; when contents were last read.
         let mut latest: Option<(BackupOptions, Instant)> = None;
         let mut read: Option<Instant> = None;
+        let mut archived_key = None;
         loop {
             ticks.tick().await;
             let options = job.options();
@@ -361,6 +362,12 @@ impl Backups {
                 latest = None;
                 continue;
             };
+            // Other servers reject a site that has lost its key, so a new one is archived at once.
+            match federation_key(&job.source.replica).await {
+                Ok(key) if key != archived_key => (archived_key, latest) = (key, None),
+                Ok(_) => {}
+                Err(error) => tracing::debug!(%error, "checking for a new key of federation"),
+            }
             let survey = self.shared.survey.borrow().clone();
             let applied = job.source.replica.status().applied_index;
             let backlog = survey
@@ -468,6 +475,12 @@ fn failed(what: &str, error: &anyhow::Error) -> String {
     tracing::error!(error, "{what}");
     metrics::counter!("yin_backup_failures_total").increment(1);
     format!("{what}: {error}")
+}
+
+/// Identifies the key with which the site signs activities, if it has one.
+async fn federation_key(replica: &Replica) -> Result<Option<u64>> {
+    let site = model::federation::site::stored(&local_view(replica).await?)?;
+    Ok(site.map(|it| it.rotation))
 }
 
 async fn local_view(replica: &Replica) -> Result<SharedView> {

@@ -11,6 +11,7 @@ use model::cluster::timeline::{self, Cause, StartTimeline};
 use model::cluster::{self, Identity, NodeInfo};
 use model::engine::level;
 use model::error::Fault;
+use model::federation::policy::{self, Mode};
 use model::id::NodeId;
 use model::privacy::journal::{self, JournalEntry};
 use model::time;
@@ -93,6 +94,20 @@ impl Replayed {
     /// Returns a view of the state.
     pub(crate) fn view(&self) -> Result<SharedView> {
         Ok(self.state.read()?.view)
+    }
+
+    /// Returns the note that federation will be off, if this state has it on.
+    pub(crate) fn federation_note(&self) -> Result<Option<String>> {
+        let mode = match policy::mode(&self.view()?)? {
+            Mode::Off => return Ok(None),
+            Mode::Allowlist => "allowlist",
+            Mode::Open => "open",
+        };
+        Ok(Some(format!(
+            "Federation is off in the new state, so that a copy cannot speak for the site. If it replaces the site, run \
+             `yin config set federation.mode {mode}` after the start. Later followers on other servers are lost, and \
+             later videos stay on those servers."
+        )))
     }
 
     /// Applies journal entries to the state. Blocks.

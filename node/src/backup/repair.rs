@@ -264,6 +264,11 @@ impl Repair {
         lines.push(format!("Loss:   {loss}"));
         if !self.is_complete() {
             lines.push(format!("Note:   {}", super::latest::LOST_REVOCATIONS));
+            lines.extend(
+                best.replayed
+                    .federation_note()?
+                    .map(|it| format!("Note:   {it}")),
+            );
         }
         let missing = videos::count_missing(&self.directory, &best.replayed.view()?)?;
         if missing > 0 {

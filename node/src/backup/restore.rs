@@ -147,7 +147,7 @@ async fn from_backup(
     ));
     let (directory, replayed) = build(data, &plan, order, &throttle).await?;
     let work = data.join(SOURCE);
-    let summary = repeat(
+    let mut summary = repeat(
         &root,
         &plan,
         &replayed,
@@ -162,6 +162,7 @@ async fn from_backup(
         Videos::Copy => copy_videos(&plan, &replayed, order, &directory.0).await?,
         _ => look_for_videos(&replayed, order, manifest.blob_lists.is_some()).await?,
     });
+    summary.extend(replayed.federation_note()?);
     let restored = directory
         .bootstrap(replayed, &order.zone, plan.latest_number)
         .await?;
@@ -381,7 +382,7 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -> Result<Re
         new_cluster::replay(stores.state.clone(), &later, ReplayTarget::End).await?;
         view = Some(stores.state.read()?.view);
     }
-    let summary =
+    let mut summary =
         block_in_place(|| latest::repeat(&replayed, Vec::new(), view.as_ref(), order.repeat))?;
     drop(view);
     stores.close().await;
@@ -399,6 +400,7 @@ async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -> Result<Re
             replayed.moment
         ));
     }
+    summary.extend(replayed.federation_note()?);
     let restored = directory.bootstrap(replayed, &order.zone, 0).await?;
     Ok(Restored {
         summary,

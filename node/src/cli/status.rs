@@ -74,6 +74,7 @@ fn status(status: &StatusResponse) -> String {
         ("circuit breakers", breakers(status)),
         ("ffmpeg", ffmpeg(status)),
         ("automatic captions", status.automatic_captions.clone()),
+        ("federation", status.federation.describe()),
         ("feature level", level(status)),
         (
             "latest backup",

@@ -24,7 +24,7 @@ pub(crate) const PUBLIC_PRESET: [(&str, &str); 10] = [
 /// An admin is not an operator: never list a secret, or a setting that names a path, a program or an address. Every
 /// value of a listed setting's kind must be usable.
 #[rustfmt::skip]
-pub(crate) const COMMUNITY: [(&str, &[&str]); 5] = [
+pub(crate) const COMMUNITY: [(&str, &[&str]); 6] = [
     ("identity", &["site.name", "site.description", "site.color"]),
     ("texts", &["site.rules", "site.privacy", "site.contact"]),
     ("access", &[
@@ -37,6 +37,7 @@ pub(crate) const COMMUNITY: [(&str, &[&str]); 5] = [
         "quota.conversations_per_day", "quota.new_account_actions_per_day",
     ]),
     ("words", &["api.words.list", "api.words.titles", "api.words.comments", "api.words.messages", "api.words.names"]),
+    ("federation", &["federation.mode", "federation.allowed_domains", "federation.blocked_domains"]),
 ];
 
 /// One setting, and how it takes effect.
@@ -461,7 +462,7 @@ mod tests {
             let is_text = matches!(spec.kind, SettingKind::Text { .. });
             let is_prose =
                 name.starts_with("site.") || ["names.reserved", "api.words.list"].contains(name);
-            assert!(!is_text || is_prose, "{name}");
+            assert!(!is_text || is_prose || name.ends_with("_domains"), "{name}");
         }
     }
 

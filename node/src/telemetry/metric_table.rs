@@ -12,6 +12,7 @@ pub(crate) fn describe_all() {
     raft::metric_table::describe();
     transport::metric_table::describe();
     storage::metric_table::describe();
+    jobs::metric_table::describe();
 }
 
 fn describe() {
@@ -47,6 +48,7 @@ fn describe() {
     describe_media();
     describe_webhooks();
     describe_push();
+    describe_federation();
     describe_machine();
     counter!("yin_leader_moves_total").absolute(0);
     counter!("yin_backup_failures_total").absolute(0);
@@ -211,6 +213,24 @@ fn describe_push() {
     for result in ["ok", "failed", "gone"] {
         counter!("yin_push_messages_total", "result" => result).absolute(0);
     }
+}
+
+fn describe_federation() {
+    describe_gauge!(
+        "yin_federation_queued_changes",
+        Unit::Count,
+        "Changes in the cluster's queue for other servers"
+    );
+    describe_gauge!(
+        "yin_federation_undelivered_deletions",
+        Unit::Count,
+        "Deletions among the queued changes"
+    );
+    describe_gauge!(
+        "yin_federation_failing_hosts",
+        Unit::Count,
+        "Servers for which a delivery awaits a retry"
+    );
 }
 
 fn describe_machine() {

@@ -1,6 +1,7 @@
-//! Rejects login settings that would have no effect, or would lock everybody out.
+//! Rejects settings of logins and federation that would have no effect, or would lock everybody out.
 use model::cluster::site;
 use model::engine::level;
+use model::federation::policy;
 
 use super::oidc::claim::RequiredClaim;
 
@@ -24,6 +25,11 @@ impl LoginSupport {
         if name == site::PASSKEY_DOMAIN.name && !self.has_public_url && !super::is_localhost(value)
         {
             return Err(super::passkey::NEEDS_PUBLIC_URL);
+        }
+        if name == policy::MODE.name && value != "off" && !self.has_public_url {
+            return Err(
+                "federation needs api.public_url, which becomes the site's permanent address: set it on every node first",
+            );
         }
         let modes = [
             (site::REGISTRATION.name, "provider"),

@@ -3,10 +3,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use activitypub::key::PrivateKey;
 use api::Https;
+use api::federation::client::PublicClient;
 use api::operator::Operator;
-use api::runtime::SystemRandom;
+use api::runtime::{SystemRandom, ThreadPool};
 use jobs::Job;
+use jobs::federation::{Federation, Timing};
 use jobs::media::MediaJobs;
 use jobs::name_index::NameIndexer;
 use jobs::purge::Purger;
@@ -20,7 +23,7 @@ use raft::leader_placement::LeaderPlacement;
 use super::RunningNode;
 use crate::admin::area::AdminArea;
 use crate::admin::context::{AdminContext, AdminState};
-use crate::admin::{community, erasure, media};
+use crate::admin::{community, erasure, federation, media};
 use crate::backup::job::BackupJob;
 use crate::backup::scrub::Scrub;
 use crate::backup::source::BackupSource;
@@ -196,6 +199,7 @@ impl RunningNode {
         ];
         jobs.extend(self.key_jobs());
         jobs.extend(self.media_jobs(config, http_api));
+        jobs.extend(self.federation_jobs(config, http_api));
         jobs.push(jobs::freshness::job(replica()));
         jobs.extend(jobs::views::jobs(
             http_api.tuner.views(),
@@ -261,6 +265,23 @@ impl RunningNode {
             cpus: std::thread::available_parallelism().map_or(1, usize::from),
         };
         jobs.all(workers.into())
+    }
+
+    fn federation_jobs(&self, config: &Config, http_api: &HttpApi) -> Vec<Box<dyn Job>> {
+        let parts = Federation {
+            replica: self.replica.clone(),
+            public_url: config.api.public_url.clone(),
+            // Not the API's client, so that the DNS lookups which strangers cause cannot delay deliveries.
+            client: Arc::new(PublicClient::default()),
+            clock: self.clock.clone(),
+            random: Arc::new(SystemRandom),
+            blocking: Arc::new(ThreadPool),
+            generate_key: PrivateKey::generate,
+            timing: Timing::default(),
+        };
+        let mut jobs = Vec::from(parts.jobs(http_api.tuner.refetcher()));
+        jobs.push(federation::metrics_job(self.replica.clone()));
+        jobs
     }
 
     fn membership(&self) -> Membership {
