@@ -48,6 +48,7 @@ pub const ALL: &[&str] = &[
     "restricted-media-served",
     "purge-keeps-count",
     "resume-skips-event",
+    "lagging-peer-forgotten",
 ];
 
 /// Returns whether this mutant is switched on in this process.

@@ -89,6 +89,7 @@ impl Kind {
             Profile::Clocks => &[&clocks, &leaps, &changes],
             Profile::Copies => &[&copies, &clocks, &leaps, &changes],
             Profile::Machines => &[&machines, &restarts],
+            Profile::Federation => &[&crashes, &cuts, &delays, &changes],
             Profile::Mixed => &[&crashes, &disks, &cuts, &delays, &clocks, &leaps, &members],
         };
         let kinds = parts.iter().copied().flatten();

@@ -7,11 +7,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use activitypub::key::PrivateKey;
 use api::logins::Tally;
 use api::sweeper::Sweeper;
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
+use jobs::federation::Federation;
 use jobs::media::MediaJobs;
 use jobs::purge::Purger;
 use jobs::sweeps::{BlobSweep, BucketStatus, ExpirySweep};
@@ -35,6 +37,7 @@ use transport::relay::{RelayNetwork, Trust};
 use super::clock::{self, WallClock};
 use super::disk::Disk;
 use super::network::{Net, SimTransport};
+use super::peers::{self, Peers};
 use super::processor::FakeProcessor;
 use super::run_config::RunConfig;
 use super::runtime::{InPlace, Seeded};
@@ -81,6 +84,8 @@ pub(crate) struct Environment {
     pub(crate) run_config: Arc<RunConfig>,
     pub(crate) net: Net,
     pub(crate) blobs: MemoryBlobs,
+    /// Only in the profile `federation`.
+    pub(crate) peers: Option<Arc<Peers>>,
     pub(crate) spool: PathBuf,
     pub(crate) seed: u64,
 }
@@ -366,8 +371,26 @@ impl Boot {
                 &format!("keys of {purpose}"),
             )),
         }));
+        if let Some(federation) = self.federation(replica) {
+            jobs.extend(federation.jobs(tuner.refetcher()));
+        }
         let runner = Runner::new(replica.clone(), self.clock.clone());
         runner.spawn(jobs, &TaskTracker::new(), &CancellationToken::new());
+    }
+
+    fn federation(&self, replica: &Replica) -> Option<Federation> {
+        let purpose = format!("federation {} {}", self.id, self.life);
+        let peers = self.environment.peers.clone()?;
+        Some(Federation {
+            replica: replica.clone(),
+            public_url: self.environment.run_config.api().public_url,
+            client: peers,
+            clock: self.clock.clone(),
+            random: Arc::new(Seeded::new(self.environment.seed, &purpose)),
+            blocking: Arc::new(InPlace),
+            generate_key: |seed| PrivateKey::for_tests(seed[0].into()),
+            timing: peers::TIMING,
+        })
     }
 
     fn front(&self, replica: &Replica) -> Result<(HttpService, api::Tuner), String> {

@@ -31,6 +31,7 @@ pub mod invariants;
 mod ledger;
 mod network;
 pub mod panics;
+mod peers;
 mod processor;
 mod record;
 pub mod run_config;

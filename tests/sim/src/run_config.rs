@@ -28,6 +28,8 @@ pub enum Profile {
     /// Machines that are wiped, replaced, retired, restarted and moved to other addresses. The
     /// membership plan chooses the voters.
     Machines,
+    /// Crashes and partitions, while unreliable servers follow the site.
+    Federation,
     /// One of the [scenarios](crate::scenario), chosen by the seed.
     Availability,
 }
@@ -43,6 +45,7 @@ impl Profile {
             "clocks" => Self::Clocks,
             "copies" => Self::Copies,
             "machines" => Self::Machines,
+            "federation" => Self::Federation,
             "availability" => Self::Availability,
             _ => return None,
         })
@@ -57,6 +60,7 @@ impl Profile {
             Self::Clocks => "clocks",
             Self::Copies => "copies",
             Self::Machines => "machines",
+            Self::Federation => "federation",
             Self::Availability => "availability",
         }
     }
@@ -147,6 +151,15 @@ impl RunConfig {
             voters: 3,
             older: 0,
             is_planned: true,
+            ..self
+        }
+    }
+
+    /// Returns this shape for a run with federation, which needs the latest build. Other clients are less busy.
+    pub(crate) fn federated(self) -> Self {
+        Self {
+            older: 0,
+            think_ms: (100, 500),
             ..self
         }
     }

@@ -2,6 +2,7 @@
 //! invariants.
 mod availability;
 mod evaluate;
+mod federation;
 mod inject;
 mod machines;
 
@@ -32,6 +33,7 @@ use super::host::{Environment, Host};
 use super::invariants::{Coverage, Monitor, Violation, levels};
 use super::network::Net;
 use super::panics;
+use super::peers::Peers;
 use super::record::Record;
 use super::run_config::{Profile, RunConfig};
 use super::scenario::Scenario;
@@ -175,6 +177,7 @@ pub fn run(mut options: Options) -> Result<Outcome, String> {
 fn configure(options: &Options) -> RunConfig {
     let mut run_config = match options.profile {
         Profile::Machines => RunConfig::of(options.seed).planned(),
+        Profile::Federation => RunConfig::of(options.seed).federated(),
         _ => RunConfig::of(options.seed),
     };
     if let Some(learners) = options.learners {
@@ -217,7 +220,9 @@ impl World {
             subjects: Arc::default(),
             blobs: blobs.clone(),
         };
+        let peers = || Arc::new(Peers::new(seed, watch.clone(), trace.clone()));
         let environment = Environment {
+            peers: (options.profile == Profile::Federation).then(peers),
             run_config: Arc::clone(&run_config),
             net: net.clone(),
             blobs: blobs.clone(),
@@ -257,6 +262,7 @@ impl World {
         }
         let stage = Arc::new(self.set_stage()?);
         self.stage = Some(Arc::clone(&stage));
+        let creators = self.start_creators()?;
         let clients = self.let_in(&stage);
         let timeline = match self.options.scenario {
             Some(scenario) => Some(self.play_scenario(scenario, &stage)?),
@@ -268,6 +274,7 @@ impl World {
         for visit in std::mem::take(&mut self.lingering) {
             self.wait_for(visit, STAGE_TIMEOUT_MS, "the last visits")?;
         }
+        self.evaluate_peers(creators)?;
         self.last_writes(&stage)?;
         self.last_reads(&stage)?;
         self.evaluate_all()?;

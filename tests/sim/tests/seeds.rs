@@ -113,6 +113,19 @@ fn fixed_seeds_pass() {
 }
 
 #[test]
+fn peers_end_with_exactly_the_videos_that_may_leave() {
+    let stdout = passed(&sim(&[
+        "--seed",
+        "1",
+        "--count",
+        "3",
+        "--profile",
+        "federation",
+    ]));
+    assert!(total(&stdout, "withdrawals") > 20, "{stdout}");
+}
+
+#[test]
 fn scripts_reach_their_situations_and_pass() {
     for script in sim::script::SCRIPTS {
         let seed = tier::seed().to_string();

@@ -2,6 +2,7 @@
 //! and checks that acknowledged writes are there.
 mod chat;
 mod comments;
+pub(crate) mod creators;
 pub(crate) mod finish;
 mod joining;
 mod likes;

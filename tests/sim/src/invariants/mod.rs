@@ -4,6 +4,7 @@ mod applied;
 mod blobs;
 pub(crate) mod clocks;
 mod counters;
+pub(crate) mod federation;
 mod jobs;
 pub(crate) mod levels;
 mod log_matching;
@@ -57,6 +58,8 @@ pub struct Coverage {
     pub uploads: u64,
     /// Acknowledged deletions of videos and accounts.
     pub deletions: u64,
+    /// Copies of videos that other servers deleted on request.
+    pub withdrawals: u64,
     /// Nodes that were started on an older copy of their disk.
     pub copies: u64,
     /// Requests from or to a leader since the first fault, and the time over which they were counted.

@@ -74,7 +74,9 @@ impl Finders {
         let begun = Instant::now();
         let found = match assigned.finder {
             Finder::Model | Finder::Disk => self.look_at_once(assigned, from)?,
-            Finder::Sim | Finder::Chaos(_) => self.look_one_by_one(assigned, from)?,
+            Finder::Sim | Finder::Federation | Finder::Chaos(_) => {
+                self.look_one_by_one(assigned, from)?
+            }
         };
         Ok(found.map(|(seed, law)| Try {
             seed,
@@ -118,7 +120,7 @@ impl Finders {
         from: u64,
     ) -> Result<Option<(u64, String)>, String> {
         let mut left = from..from + assigned.finder.seeds_max();
-        let jobs = if assigned.finder == Finder::Sim {
+        let jobs = if matches!(assigned.finder, Finder::Sim | Finder::Federation) {
             JOBS
         } else {
             1
@@ -163,6 +165,7 @@ impl Finders {
         match finder {
             Finder::Model | Finder::Disk => command.args(["--from", &from, "--seeds", &count]),
             Finder::Sim => command.args(["--seed", &from]),
+            Finder::Federation => command.args(["--seed", &from, "--profile", "federation"]),
             Finder::Chaos(faults) => {
                 command.args(["chaos", "--seed", &from, "--seconds", CHAOS_SECONDS]);
                 let under = if mutant.is_empty() { WITHOUT } else { mutant };

@@ -9,6 +9,8 @@ pub(crate) enum Finder {
     Disk,
     /// A whole cluster, simulated (`sim`).
     Sim,
+    /// The same, with the profile `federation`.
+    Federation,
     /// Real processes on a real network (`jepsen chaos`), with these faults.
     Chaos(&'static str),
 }
@@ -18,7 +20,7 @@ impl Finder {
         match self {
             Self::Model => "model",
             Self::Disk => "disk",
-            Self::Sim => "sim",
+            Self::Sim | Self::Federation => "sim",
             Self::Chaos(_) => "chaos",
         }
     }
@@ -26,7 +28,7 @@ impl Finder {
     /// Returns how many seeds one try may use.
     pub(crate) fn seeds_max(self) -> u64 {
         match self {
-            Self::Model | Self::Sim => 200,
+            Self::Model | Self::Sim | Self::Federation => 200,
             Self::Disk => 40,
             Self::Chaos(_) => 1,
         }
@@ -36,7 +38,7 @@ impl Finder {
     /// does not repeat by seed, so hours of chaos without a bug prove more there.
     pub(crate) fn alarms_looked_for(self) -> usize {
         match self {
-            Self::Model | Self::Disk | Self::Sim => usize::MAX,
+            Self::Model | Self::Disk | Self::Sim | Self::Federation => usize::MAX,
             Self::Chaos(_) => 3,
         }
     }
@@ -45,7 +47,7 @@ impl Finder {
     pub(crate) fn seconds_max(self) -> &'static str {
         match self {
             Self::Model | Self::Disk => "120",
-            Self::Sim => "60",
+            Self::Sim | Self::Federation => "60",
             // A cluster with a bug may not recover. The finder waits for that, too.
             Self::Chaos(_) => "360",
         }
@@ -122,6 +124,7 @@ pub(crate) const ASSIGNED: &[Assigned] = &[
     // This proves that the simulator purges videos that have likes, and recounts afterwards.
     by(Finder::Sim, "purge-keeps-count"),
     by(Finder::Chaos("partition-one"), "resume-skips-event"),
+    by(Finder::Federation, "lagging-peer-forgotten"),
 ];
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ pub(crate) struct Flags {
     /// Write a trace of all events to this file.
     #[arg(long)]
     trace: Option<PathBuf>,
-    /// mixed, calm, crashes, partitions, clocks, copies, machines or availability.
+    /// mixed, calm, crashes, partitions, clocks, copies, machines, federation or availability.
     #[arg(long, default_value = "mixed", value_parser = profile)]
     profile: Profile,
     /// Start with three voters and this many learners. By default, the seed chooses 3 to 7 voters.
@@ -61,7 +61,8 @@ pub(crate) struct Flags {
 
 fn profile(name: &str) -> Result<Profile, String> {
     Profile::of(name).ok_or_else(|| {
-        "mixed, calm, crashes, partitions, clocks, copies, machines or availability".to_owned()
+        "mixed, calm, crashes, partitions, clocks, copies, machines, federation or availability"
+            .to_owned()
     })
 }
 

@@ -1,0 +1,143 @@
+//! The servers that follow the site in the profile `federation`.
+//!
+//! Like snac and GoToSocial, they apply activities in the order of arrival, even a `Create` after its `Delete`.
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use api::federation::client::{HttpClient, Request, Response, SendError};
+use async_trait::async_trait;
+use harness::rng::Rng;
+use jobs::federation::Timing;
+use parking_lot::Mutex;
+use serde_json::Value;
+use tokio::time::sleep;
+
+use crate::clock;
+use crate::invariants::Monitor;
+use crate::invariants::federation::Permitted;
+use crate::trace::{Trace, note};
+
+const REQUEST_MS: u64 = 600;
+pub(crate) const TIMING: Timing = Timing {
+    poll: Duration::from_millis(50),
+    request: Duration::from_millis(REQUEST_MS),
+    first_retry: Duration::from_millis(50),
+    retry_max: Duration::from_secs(1),
+    settle: Duration::from_secs(1),
+};
+/// The start of every title that creators choose.
+pub(crate) const TITLE_PREFIX: &str = "clip";
+
+/// The inboxes that work in the end: one always, one unreliably, and one only after an outage.
+pub(crate) const RETURNING: [&str; 3] = ["https://one.test/healthy", FLAKY, DOWN];
+/// The inboxes that never work. The first shares its host with one that does.
+pub(crate) const LOST: [&str; 2] = [BROKEN, HANGING];
+const FLAKY: &str = "https://two.test/flaky";
+const DOWN: &str = "https://three.test/down";
+const BROKEN: &str = "https://one.test/broken";
+const HANGING: &str = "https://four.test/hanging";
+
+pub(crate) struct Peers {
+    pub(crate) permitted: Mutex<Permitted>,
+    pub(crate) have_returned: AtomicBool,
+    /// Titles, by inbox and object id.
+    held: Mutex<BTreeMap<(String, String), String>>,
+    rng: Mutex<Rng>,
+    watch: Monitor,
+    trace: Trace,
+}
+
+impl Peers {
+    pub(crate) fn new(seed: u64, watch: Monitor, trace: Trace) -> Self {
+        Self {
+            permitted: Mutex::default(),
+            have_returned: AtomicBool::new(false),
+            held: Mutex::default(),
+            rng: Mutex::new(Rng::for_purpose(seed, "peers")),
+            watch,
+            trace,
+        }
+    }
+
+    /// Checks that each inbox that works has exactly the videos that may leave.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let held = self.held.lock();
+        RETURNING.into_iter().try_for_each(|inbox| {
+            let own = held.iter().filter(|(key, _)| key.0 == inbox);
+            let titles = Vec::from_iter(own.map(|(_, title)| title.as_str()));
+            let checked = self.permitted.lock().check_held(&titles);
+            checked.map_err(|reason| format!("{inbox} {reason}"))
+        })
+    }
+
+    fn apply(&self, inbox: &str, activity: &Value) {
+        let (kind, id) = (
+            activity["type"].as_str(),
+            activity["object"]["id"].to_string(),
+        );
+        note!(
+            self.trace,
+            "{inbox} applies {kind:?} {id} {:?}",
+            title(activity)
+        );
+        let (mut held, key) = (self.held.lock(), (inbox.to_owned(), id));
+        match (kind, title(activity), held.contains_key(&key)) {
+            (Some("Create"), Some(title), false) | (Some("Update"), Some(title), true) => {
+                held.insert(key, title.to_owned());
+            }
+            (Some("Delete"), _, true) => {
+                held.remove(&key);
+                self.watch.count(|it| it.withdrawals += 1);
+            }
+            _ => {}
+        }
+    }
+}
+
+#[async_trait]
+impl HttpClient for Peers {
+    async fn send(&self, request: Request) -> Result<Response, SendError> {
+        let (inbox, body) = (request.url.as_str(), request.body.unwrap_or_default());
+        let activity: Value = serde_json::from_slice(&body).expect("an activity is JSON");
+        if let Some(title) = title(&activity) {
+            let known_ms = clock::now_ms().saturating_sub(REQUEST_MS / 2 + 1);
+            let checked = self.permitted.lock().check_sent(title, known_ms);
+            self.watch
+                .evaluate("no peer receives a restricted video", checked);
+        }
+        let luck = self.rng.lock().below(20);
+        sleep(Duration::from_millis(luck)).await;
+        let is_failing = !self.have_returned.load(Ordering::Relaxed);
+        let reset = Err(SendError::Failed("connection reset".to_owned()));
+        let respond = |status| {
+            Ok(Response {
+                status,
+                ..Response::default()
+            })
+        };
+        match (inbox, is_failing, luck) {
+            (HANGING, ..) | (FLAKY, true, 0) => return std::future::pending().await,
+            (BROKEN, ..) | (FLAKY, true, 1) => return respond(500),
+            (FLAKY, true, 2) => return respond(429),
+            (FLAKY, true, 3) => sleep(TIMING.request * 3 / 4).await,
+            // It first gets some videos, which it must delete later.
+            (DOWN, true, _) if self.watch.coverage().withdrawals > 5 => return reset,
+            _ => {}
+        }
+        self.apply(inbox, &activity);
+        match (inbox, is_failing, luck) {
+            (FLAKY, true, 4) => reset,
+            _ => respond(202),
+        }
+    }
+}
+
+/// Returns the title of the post in `activity`; its whole content if no creator wrote it.
+fn title(activity: &Value) -> Option<&str> {
+    let content = activity["object"]["content"].as_str()?;
+    let mut words = content.split(|it: char| !it.is_alphanumeric());
+    words
+        .find(|it| it.starts_with(TITLE_PREFIX))
+        .or(Some(content))
+}
