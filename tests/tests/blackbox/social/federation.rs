@@ -1,4 +1,4 @@
-//! Federation with third-party servers, driven by `tests/app/fediverse/story.mjs`.
+//! Federation with other servers, driven by the scripts in `tests/app/fediverse`.
 use std::ffi::OsStr;
 use std::path::PathBuf;
 
@@ -15,7 +15,7 @@ use crate::social::app::{require_browser, root, run};
 #[tokio::test]
 async fn slow_a_fan_follows_from_fedify() {
     if !tier::lacks(&["node", "npm"]) {
-        play("./fedify.mjs", None, None).await;
+        play("story.mjs", Some("./fedify.mjs"), None, None).await;
     }
 }
 
@@ -24,11 +24,25 @@ async fn slow_a_fan_follows_from_fedify() {
 async fn a_fan_follows_from_snac_through_a_key_rotation_and_a_restore() {
     if let Some(browser) = require_browser("chromium") {
         let snac = run(&mut Command::new(root().join("tests/scripts/snac.sh"))).await;
-        play("./snac.mjs", Some(snac.trim()), Some(browser)).await;
+        play(
+            "story.mjs",
+            Some("./snac.mjs"),
+            Some(snac.trim()),
+            Some(browser),
+        )
+        .await;
     }
 }
 
-async fn play(peer: &str, snac: Option<&str>, browser: Option<PathBuf>) {
+#[tokio::test]
+#[ignore = "long: it waits for timeouts, and measures latency"]
+async fn deliveries_cost_few_entries_and_survive_hanging_peers() {
+    if !tier::lacks(&["node", "npm"]) {
+        play("delivery.mjs", None, None, None).await;
+    }
+}
+
+async fn play(script: &str, peer: Option<&str>, snac: Option<&str>, browser: Option<PathBuf>) {
     let tools = run(&mut Command::new(root().join("tests/scripts/app-tools.sh"))).await;
     let url = format!("http://{}", free_address().expect("a port"));
     let flags = words(&["--public-url", &url]);
@@ -48,8 +62,9 @@ async fn play(peer: &str, snac: Option<&str>, browser: Option<PathBuf>) {
     });
     let mut story = Command::from(command("node"));
     story
-        .arg(root().join("tests/app/fediverse/story.mjs"))
-        .args([peer, &setup.to_string()])
+        .arg(root().join("tests/app/fediverse").join(script))
+        .args(peer)
+        .arg(setup.to_string())
         .envs(snac.map(|path| ("YIN_APP_SNAC", path)))
         .env("YIN_APP_TOOLS", tools.trim());
     println!("{}", run(&mut story).await);
