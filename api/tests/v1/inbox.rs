@@ -439,3 +439,51 @@ async fn a_hanging_server_causes_no_server_error() {
     let eve = site.remote("hangs.example", "eve");
     eve.gets(429, "Like", &*site.note).await;
 }
+
+#[tokio::test]
+async fn remote_accounts_are_marked_and_work_in_douyin() {
+    let site = Site::start(1).await;
+    let (ann, mei) = (site.remote("a.example", "ann"), &site.mei);
+    let reply = ann.reply(1, &site.note, "@mei@other.example");
+    ann.gets(202, "Create", reply.clone()).await;
+    let comment = &mei.get(&format!("{}/comments", site.video)).await["items"][0];
+    assert_eq!(comment["remote_url"], reply["id"]);
+    assert_eq!(comment["mentions"], json!([]));
+    assert_eq!(comment["author"]["remote_url"], ann.id);
+    let id = comment["author"]["id"].as_str().unwrap().parse().unwrap();
+    let (client, user) = (&mei.client, mei.user.as_ref().unwrap());
+    assert!(
+        mei.douyin(&format!("user/?user_id={id}"))
+            .await
+            .contains("ann@a.example")
+    );
+    assert_eq!(
+        client.get(&format!("/static/avatar/{id}.png")).await.status,
+        200
+    );
+    client.follow(user, id, 1).await.rejected(3001);
+    client.send_message(user, id, "hi").await.rejected(3022);
+}
+
+/// The run of hidden comments is long enough to be cached as a gap, and its first comment stays hidden.
+#[tokio::test]
+async fn unblocking_a_domain_shows_all_its_comments() {
+    let site = Site::start(1).await;
+    for (host, count) in [("a.example", 44), ("b.example", 1)] {
+        let ann = site.remote(host, "ann");
+        for number in 0..count {
+            ann.gets(202, "Create", ann.reply(number, &site.note, "hi"))
+                .await;
+        }
+    }
+    for (domains, limit, count) in [("example", 1, 0), ("b.example", 50, 44)] {
+        set(&site.cluster, "federation.blocked_domains", domains).await;
+        for _ in 0..2 {
+            let page = site
+                .mei
+                .get(&format!("{}/comments?limit={limit}", site.video))
+                .await;
+            assert_eq!(page["items"].as_array().unwrap().len(), count);
+        }
+    }
+}
