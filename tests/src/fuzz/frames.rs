@@ -86,8 +86,8 @@ fn stream(me: u64, rng: &mut Rng) -> Stream {
                     noise(200, rng),
                 )
             }
-            // No service has such a number.
-            _ => (rng.between(200, 255).to_le_bytes()[0], noise(200, rng)),
+            // No service has such a number. Those of the relay begin at 240.
+            _ => (rng.between(200, 239).to_le_bytes()[0], noise(200, rng)),
         };
         bytes.extend(frame(service, number, &body));
     }
