@@ -132,7 +132,10 @@ async fn tokens_can_read_where_each_lease_expires_before_it_arrives() {
         cluster.node(others[0]).read(session).await.unwrap();
         times.push(began.elapsed());
     }
-    assert!(times[3..].iter().all(|it| *it <= 4 * SATELLITE), "{times:?}");
+    assert!(
+        times[3..].iter().all(|it| *it <= 4 * SATELLITE),
+        "{times:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -28,6 +28,9 @@ use crate::server::tls_socket::TlsSocket;
 
 /// The first byte of each connection with TLS. No request of HTTP begins with it.
 const TLS_HANDSHAKE: u8 = 0x16;
+/// The unsent bytes that the kernel buffers for HTTP/2. After a swipe, the next response waits behind them. HTTP/1.1
+/// closes the connection instead, and keeps a larger buffer, which costs less CPU time.
+const HTTP2_UNSENT_BYTES: u32 = 16 << 10;
 /// What balancers and supervisors ask without a certificate.
 const CHECKS: [&str; 2] = ["/healthz", "/readyz"];
 /// The path of an HTTP-01 challenge, up to its token.
@@ -161,6 +164,13 @@ impl Https {
             return Err(io::Error::other("there is no HTTPS certificate yet"));
         }
         let stream = self.acceptor.accept(stream).await?;
+        let (socket, session) = stream.get_ref();
+        if session.alpn_protocol() == Some(b"h2")
+            && let Err(error) =
+                socket2::SockRef::from(socket).set_tcp_notsent_lowat(HTTP2_UNSENT_BYTES)
+        {
+            tracing::debug!(%error, "cannot set socket options");
+        }
         Ok(Opened::Secure(Box::new(TlsSocket::new(stream))))
     }
 }

@@ -45,9 +45,8 @@ const VIDEO_GRACE: Duration = Duration::from_secs(3);
 /// Roughly how much of a response one connection buffers when its client does not read it. Also the longest head
 /// of a request.
 const BUFFER_BYTES: usize = 12 << 10;
-/// The same for the kernel's buffer, without the bytes that fit into the client's own buffer. After a swipe,
-/// the next response on an HTTP/2 connection waits behind these bytes.
-const UNSENT_BYTES: u32 = 16 << 10;
+/// The same for the kernel's buffer, without the bytes that fit into the client's own buffer.
+const UNSENT_BYTES: u32 = 64 << 10;
 /// New connections that may wait for this server. tokio allows 128; the kernel drops further ones, and their
 /// clients try again after a second. Linux allows at most `net.core.somaxconn`, by default this number.
 const BACKLOG: i32 = 4_096;
