@@ -148,7 +148,7 @@ function Head({ user, isOwn }) {
         <p class="handle">@${user.name}${tags.map((tag) => html` <span class="tag">${t(tag)}</span>`)}</p>
         ${user.fediverse_address && html`<${Address} address=${user.fediverse_address} />`}
       </div>
-      ${!user.remote_url && html`<${Figures} user=${user} />`}
+      ${!user.remote_url && html`<${Counters} user=${user} />`}
       ${user.bio && html`<p class="bio">${compact(user.bio)}</p>`}
       <div class="buttons">
         ${
@@ -182,9 +182,9 @@ function Address({ address }) {
 }
 
 /** @param {Props} props */
-function Figures({ user }) {
+function Counters({ user }) {
   return html`
-    <ul class="figures">
+    <ul class="counters">
       <li><a href="#/user/${user.id}/following"><${Stat} name="followed" count=${user.following_count} /></a></li>
       <li><a href="#/user/${user.id}/followers"><${Stat} name="followers" count=${user.follower_count} /></a></li>
       <li><${Stat} name="likesReceived" count=${user.received_like_count} /></li>
