@@ -228,6 +228,11 @@ impl Core {
         round_trip.saturating_sub(self.heartbeat()) * 3
     }
 
+    /// Returns whether `node` is further away than the network profile assumes.
+    pub(crate) fn is_far(&self, node: u64) -> bool {
+        node != self.me() && !self.slack(node).is_zero()
+    }
+
     /// Returns the timeout of a small request to `node` that does not wait for its disk.
     pub(crate) fn request_timeout(&self, node: u64) -> Duration {
         let usual = Duration::from_millis(self.options.timing.election_min_ms);

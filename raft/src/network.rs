@@ -3,10 +3,12 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::OptionFuture;
+use futures_util::stream::FuturesOrdered;
 use futures_util::{Stream, StreamExt};
 use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
@@ -28,6 +30,7 @@ use crate::message::{
     Appended, SnapshotHead, SnapshotRest, SnapshotTaken, Transfer, Transferred, WireVoteRequest,
     WireVoteResponse, encode_append, service,
 };
+use crate::options::FAR_IN_FLIGHT_MAX;
 use crate::recovery::stale_copy;
 use crate::store::snapshot::{SnapshotData, SnapshotOf};
 use crate::store::snapshot_schedule;
@@ -165,6 +168,13 @@ impl Peer {
         (!learner_pacing::admit_heartbeat(&core, self.peer.0)).then(|| core.heartbeat() / 2)
     }
 
+    /// Returns whether another append may start while `in_flight` are in progress.
+    fn has_capacity(&self, in_flight: usize) -> bool {
+        let is_far = |core: Arc<Core>| core.is_far(self.peer.0);
+        in_flight < self.appends_max
+            || (in_flight < FAR_IN_FLIGHT_MAX && self.core.upgrade().is_some_and(is_far))
+    }
+
     /// Pauses between the appends to a learner. openraft builds each one when it is polled, from all entries so far.
     fn paced<S>(&self, input: S) -> BoxStream<'static, AppendEntriesRequest<Types>>
     where
@@ -275,14 +285,22 @@ impl RaftNetworkV2<Types> for Peer {
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         let peer = self.clone();
-        let responses = self
-            .paced(input)
-            .map(move |request| {
+        let mut requests = self.paced(input).fuse();
+        let mut in_flight = FuturesOrdered::new();
+        // Like `buffered`, with a limit that can change.
+        let responses = futures_util::stream::poll_fn(move |context| {
+            while peer.has_capacity(in_flight.len())
+                && let Poll::Ready(Some(request)) = requests.poll_next_unpin(context)
+            {
                 let sent = last_of(&request);
                 let append = peer.clone().append(request);
-                async move { (sent, append.await) }
-            })
-            .buffered(self.appends_max);
+                in_flight.push_back(async move { (sent, append.await) });
+            }
+            match in_flight.poll_next_unpin(context) {
+                Poll::Ready(None) if !requests.is_done() => Poll::Pending,
+                response => response,
+            }
+        });
         let session = Session {
             responses,
             acked: None,

@@ -71,6 +71,10 @@ const IN_FLIGHT_MAX: usize = 64;
 pub const LAN_ROUND_TRIP_MS: u64 = 80;
 pub const WAN_ROUND_TRIP_MS: u64 = 250;
 
+/// The entries and appends that may be in flight to nodes that are further away than the profile assumes, unless
+/// [`Limits`] allows more. It equals the limits of `wan`.
+pub(crate) const FAR_IN_FLIGHT_MAX: usize = 15;
+
 /// Intervals and timeouts. All nodes of a cluster should have the same. If some differ, the cluster still
 /// works, but elections may begin earlier or later (`docs/decisions/0028-all-timeouts-derive-from-one-latency-profile.md`).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -230,7 +234,7 @@ mod tests {
         let far = Limits::for_round_trip(WAN_ROUND_TRIP_MS);
         assert_eq!(
             (far.requests_in_flight_max, far.entries_in_flight_max),
-            (15, 15)
+            (FAR_IN_FLIGHT_MAX, FAR_IN_FLIGHT_MAX)
         );
     }
 }

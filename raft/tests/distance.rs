@@ -81,6 +81,22 @@ async fn no_profile_elects_without_need_over_long_lines() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn far_writes_do_not_wait_for_each_other_with_the_profile_lan() {
+    let cluster = &Cluster::with(3, Options::new).await;
+    spread(cluster, FAR);
+    let leader = cluster.leader().await;
+    cluster.send_message(leader, "first").await.unwrap();
+    let writes = (0..30).map(|number| async move {
+        sleep(FAR / 2 * number).await;
+        let began = Instant::now();
+        cluster.send_message(leader, "far").await.unwrap();
+        began.elapsed()
+    });
+    let longest = join_all(writes).await.into_iter().max().unwrap();
+    assert!(longest < FAR * 5 / 2, "{longest:?}");
+}
+
 /// A read shares no request that left before the read began. But it need not wait for the response to that one.
 #[tokio::test(start_paused = true)]
 async fn far_reads_do_not_wait_for_each_other() {

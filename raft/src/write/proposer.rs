@@ -24,6 +24,7 @@ use crate::core::{Core, yield_to_others};
 use crate::election;
 use crate::interface::Error;
 use crate::message::{Write, WriteOutcome};
+use crate::options::FAR_IN_FLIGHT_MAX;
 use crate::queued::{Missing, MissingReason, OutcomeReceiver, QueuedWrite, queued_write};
 use crate::read::session_lease::SessionKey;
 use crate::read::session_lease::leader::{begin_revocation, revoke_leases};
@@ -207,7 +208,8 @@ pub(crate) async fn run(core: Arc<Core>, mut queue: mpsc::Receiver<QueuedWrite>)
     // The first write of a new leader that has not compared clocks yet. Others wait in the queue.
     let mut held = None;
     loop {
-        let has_capacity = in_flight.len() < core.options.limits.entries_in_flight_max;
+        let has_capacity = in_flight.len() < core.options.limits.entries_in_flight_max
+            || (in_flight.len() < FAR_IN_FLIGHT_MAX && is_quorum_far(&core));
         let first = tokio::select! {
             biased;
             _ = stopping.wait_for(|is_stopping| *is_stopping) => return,
@@ -232,6 +234,12 @@ pub(crate) async fn run(core: Arc<Core>, mut queue: mpsc::Receiver<QueuedWrite>)
             }
         }
     }
+}
+
+/// Returns whether every majority includes a voter that is further away than the network profile assumes.
+fn is_quorum_far(core: &Core) -> bool {
+    let voters = core.status.borrow().voters.clone();
+    2 * voters.iter().filter(|it| core.is_far(it.0)).count() >= voters.len().max(1)
 }
 
 /// Proposes a command of the leader itself, ahead of all waiting writes.
