@@ -384,7 +384,7 @@ pub(super) fn respond(
 
 /// Returns the names that `text` mentions.
 pub(super) fn mentions(view: &impl View, text: &str) -> Result<Vec<String>, Fault> {
-    let names = model::text::mentions(text).into_iter();
+    let names = model::account::user::mentions(view, text)?.into_iter();
     names
         .map(|it| mentioned_name(view, it).map(str::to_owned))
         .collect()

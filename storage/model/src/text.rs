@@ -65,8 +65,10 @@ const MENTION_CHARACTERS_MAX: usize = 32;
 ///
 /// A name ends at a space, an emoji or punctuation other than `_` and an inner `.` or `-`. The `@` of an email
 /// address or a URL begins none. Commands depend on this function, so its results must never change.
-#[must_use]
-pub fn mentions(text: &str) -> Vec<&str> {
+///
+/// With `own_domain`, the address `@name@example.org` yields `name` if it has that domain, and otherwise nothing.
+/// Without it, an address is two names.
+pub(crate) fn mentions<'a>(text: &'a str, own_domain: Option<&str>) -> Vec<&'a str> {
     let ends_name = |character: char| match character {
         '\0'..='\x7f' => {
             !character.is_ascii_alphanumeric() && !matches!(character, '_' | '.' | '-')
@@ -84,6 +86,16 @@ pub fn mentions(text: &str) -> Vec<&str> {
         let name = after.split(ends_name).next().unwrap_or_default();
         let name = name.trim_end_matches(['.', '-']);
         rest = &after[name.len()..];
+        if let Some(own) = own_domain
+            && !name.is_empty()
+            && name.is_ascii()
+            && let Some(domain) = rest.strip_prefix('@').and_then(leading_domain)
+        {
+            rest = &rest[1 + domain.len()..];
+            if !domain.eq_ignore_ascii_case(own) {
+                continue;
+            }
+        }
         let is_name = (1..=MENTION_CHARACTERS_MAX).contains(&name.chars().count());
         if is_name && names.len() < MENTIONS_MAX && !names.contains(&name) {
             names.push(name);
@@ -135,6 +147,18 @@ pub fn is_hidden(character: char) -> bool {
     !character.is_ascii() && ranges.any(|(first, last)| (*first..=*last).contains(&character))
 }
 
+/// Returns the domain at the start of `text`, with any port. It needs a dot, because `@ann@bob` mentions two users.
+fn leading_domain(text: &str) -> Option<&str> {
+    let separators = ['.', '-', ':'];
+    let mut parts = text.split(|it: char| !it.is_ascii_alphanumeric() && !separators.contains(&it));
+    let domain = parts
+        .next()?
+        .split("..")
+        .next()?
+        .trim_end_matches(separators);
+    domain.contains('.').then_some(domain)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -178,8 +202,13 @@ mod tests {
             ("@0@1@2@3@4@5@6@7@8@9@10", "0 1 2 3 4 5 6 7 8 9"),
             ("@abcdefghijklmnopqrstuvwxyz0123456", ""),
         ] {
-            assert_eq!(mentions(text).join(" "), names, "{text}");
+            for domain in [None, Some("")] {
+                assert_eq!(mentions(text, domain).join(" "), names, "{text}");
+            }
         }
+        let text = "@a@x.org @b@Y.org: @c@y.org.uk好@d@e...f @李@j.r";
+        assert_eq!(mentions(text, Some("y.org")).join(" "), "b d e...f 李 j.r");
+        assert_eq!(mentions("@a@x.org", None), ["a", "x.org"]);
     }
 
     /// Stored names depend on these tables.

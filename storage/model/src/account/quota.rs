@@ -4,6 +4,7 @@
 //! quotas writes nothing for them. An operator's [import](crate::cluster::import) is exempt from all quotas.
 use serde::{Deserialize, Serialize};
 
+use crate::account::user;
 use crate::cluster::setting::SettingSpec;
 use crate::cluster::site;
 use crate::engine::event::Event;
@@ -172,7 +173,7 @@ pub(crate) fn spend_as_new(
         let mut used = today(&tx.db, user, tx.now)?;
         let mentions = match user.is_remote() {
             true => tx.tagged.len(),
-            false => text::mentions(text).len(),
+            false => user::mentions(&tx.db, text)?.len(),
         };
         used.new_account_actions += 1 + mentions as u64;
         if used.new_account_actions > limit {

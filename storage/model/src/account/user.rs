@@ -289,6 +289,18 @@ pub fn named(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
     view.read(&key::UserByName { folded })
 }
 
+/// Returns the first ten distinct names that `text` mentions, as written. They need not exist. From level 12, the address
+/// of an account on another server mentions nobody.
+pub fn mentions<'a>(view: &impl View, text: &'a str) -> Result<Vec<&'a str>, Fault> {
+    let may_have_address = text.contains('@') && text.contains('.');
+    if !may_have_address || level::of(view)? < level::V0_11 {
+        return Ok(text::mentions(text, None));
+    }
+    let site = crate::federation::site::stored(view)?;
+    let domain = site.as_ref().and_then(|it| it.origin.rsplit('/').next());
+    Ok(text::mentions(text, Some(domain.unwrap_or_default())))
+}
+
 /// Returns the name that a mention refers to. In scripts without spaces, text may follow the name directly, so an
 /// unknown name ends at a change of script if a user has the part before it.
 pub fn mentioned_name<'a>(view: &impl View, mention: &'a str) -> Result<&'a str, Fault> {

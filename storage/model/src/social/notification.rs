@@ -24,7 +24,6 @@ use crate::error::Fault;
 use crate::id::{CommentId, UserId, VideoId};
 use crate::privacy::block;
 use crate::privacy::visibility::{self, Context, UserState};
-use crate::text;
 use crate::time::Timestamp;
 use crate::video::media::Status;
 
@@ -350,7 +349,7 @@ fn text_of(view: &impl View, video: VideoId, record: &record::Video) -> Result<S
 /// Returns the users whom `text` mentions and who may see `video`.
 fn mentioned(view: &impl View, video: VideoId, text: &str) -> Result<Vec<UserId>, Fault> {
     let mut users = Vec::new();
-    for name in text::mentions(text) {
+    for name in user::mentions(view, text)? {
         users.extend(user::named(view, user::mentioned_name(view, name)?)?);
     }
     viewers(view, video, &users)

@@ -4,7 +4,7 @@
 //! in the bucket, so that search can index them, and backups and erasure cover them like comments.
 use serde::{Deserialize, Serialize};
 
-use crate::account::quota;
+use crate::account::{quota, user};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::read::Read;
@@ -17,7 +17,7 @@ use crate::id::{NodeId, VideoId};
 use crate::social::notification;
 use crate::video::job::{self, Task, Transcoders};
 use crate::video::{self, ladder};
-use crate::{moderation, text, time};
+use crate::{moderation, time};
 
 /// The maximum number of languages in which a video has captions.
 pub const TRACKS_MAX: usize = 10;
@@ -167,7 +167,7 @@ pub(super) fn insert(
         set_track(tx, video, &mut details, captions, false);
     }
     store(tx, video, &details)?;
-    if !record.is_import() && !text::mentions(&details.description).is_empty() {
+    if !record.is_import() && !user::mentions(&tx.db, &details.description)?.is_empty() {
         quota::spend_as_new(tx, record.author, &details.description)?;
         notification::shown(tx, video, record)?;
     }

@@ -17,7 +17,6 @@ use crate::page::Page;
 use crate::privacy::visibility::Role;
 use crate::privacy::visibility::{self, Context, Viewpoint};
 use crate::social::comment::CommentItem;
-use crate::text;
 use crate::time::Timestamp;
 use crate::video::{self, VideoItem};
 
@@ -209,7 +208,7 @@ fn still_mentions(
             None => return Ok(false),
         },
     };
-    for name in text::mentions(&current) {
+    for name in user::mentions(view, &current)? {
         if user::named(view, user::mentioned_name(view, name)?)? == Some(user) {
             return Ok(true);
         }

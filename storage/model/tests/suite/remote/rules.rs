@@ -164,7 +164,11 @@ fn only_tags_mention_and_only_members_are_notified() {
             note: tagged,
         },
     );
-    let (video, reply_to, text) = (site.video, site.comments()[0].id, "re".to_owned());
+    let (video, reply_to, text) = (
+        site.video,
+        site.comments()[0].id,
+        "@bob@b.example".to_owned(),
+    );
     site.run(
         "mei",
         comment::AddReply {
