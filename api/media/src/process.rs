@@ -47,6 +47,15 @@ pub enum CoverWorkerError {
     InvalidReport { reason: String },
 }
 
+impl CoverWorkerError {
+    /// Returns whether the child died while decoding, as it does at its limits of CPU time and memory. A timeout, or
+    /// a file that the child cannot open or write, is due to the machine.
+    pub fn is_due_to_input(&self) -> bool {
+        let io_failure = format!("exit status: {EXIT_CHILD_FAILED}");
+        matches!(self, Self::Crashed { status, .. } if *status != io_failure)
+    }
+}
+
 /// The exit status of a child, and the first bytes of what it printed.
 pub(crate) struct ChildOutput {
     pub(crate) status: ExitStatus,

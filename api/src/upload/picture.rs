@@ -178,10 +178,14 @@ impl Pictures {
         {
             Ok(Ok(())) => Ok(read_cover(output).await?),
             Ok(Err(invalid)) => Err(rejected(invalid.to_string())),
-            // The decoder exceeded its limits of time or memory.
-            Err(
-                failure @ (CoverWorkerError::Crashed { .. } | CoverWorkerError::TimedOut { .. }),
-            ) => {
+            // The limit of CPU time is below the timeout, so the decoder was waiting for a processor.
+            Err(failure @ CoverWorkerError::TimedOut { .. }) => {
+                if is_new_cause("avatars") {
+                    tracing::warn!(%failure, "this machine is too busy to decode an avatar");
+                }
+                Err(Code::Overloaded.into())
+            }
+            Err(failure) if failure.is_due_to_input() => {
                 if is_new_cause("avatars") {
                     tracing::warn!(%failure, "an avatar could not be decoded");
                 }
@@ -302,5 +306,29 @@ impl DefaultPictures {
         let (draw, drawn) = (self.draw, Arc::clone(&self.drawn));
         let cover = move || drawn[place].get_or_init(|| draw(seed).into()).clone();
         Ok(runtime::run(blocking, cover).await?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_image_is_not_rejected_for_a_fault_of_the_machine() {
+        for (script, timeout_ms, code) in [
+            ("exec sleep 600", 10, Code::Overloaded),
+            ("exit 71", 60_000, Code::Internal),
+            ("kill -9 $$", 60_000, Code::NotAnImage),
+        ] {
+            let worker = CoverWorker {
+                timeout: Duration::from_millis(timeout_ms),
+                ..CoverWorker::new("/bin/sh", ["-c", script])
+            };
+            let pool = Arc::new(runtime::ThreadPool);
+            let pictures = Pictures::new(worker, &UploadOptions::default(), pool);
+            let file = Path::new("/dev/null");
+            let made = pictures.make_avatar(file, file, None).await;
+            assert_eq!(made.unwrap_err().code, code, "{script}");
+        }
     }
 }

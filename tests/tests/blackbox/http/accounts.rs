@@ -154,7 +154,7 @@ async fn download_avatar(node: &Node, token: &str) -> Vec<u8> {
 /// Uploads an avatar, and restores a backup into an empty bucket.
 async fn restores_the_avatar(cluster: &Cluster, token: &str) {
     let (node, dir) = (&cluster.nodes[0], cluster.dir.path());
-    let image = &include_bytes!("../../../../docs/images/app-phone.jpg")[..];
+    let image = &include_bytes!("../../../../api/web/icons/icon-180.png")[..];
     let upload = node.client().raw(Method::PUT, "/v1/me/avatar");
     let response = upload.bearer_auth(token).body(image).send().await;
     assert_eq!(response.expect("a response").status(), 200);
