@@ -20,6 +20,10 @@ spool_reserve_bytes = 33554432
 log_segment_bytes = 8388608
 ";
 
+/// Concurrent tests can delay an idle node by more than the default threshold of load shedding. The long tier, which
+/// runs one test at a time and measures floods, keeps the default.
+const SHEDDING_CONFIG: &str = "[api]\noverload_wait_ms = 10_000\n";
+
 /// What the servers of a test log.
 const LOG: (&str, &str) = ("YIN_LOG", "info,openraft=warn");
 
@@ -187,6 +191,13 @@ impl Cluster {
         // TOML allows each table only once.
         let (lines, upload) = lines.split_once("[api.upload]\n").unwrap_or((lines, ""));
         let text = format!("{UPLOAD_CONFIG}{upload}{STORAGE_CONFIG}{lines}");
+        let text = if harness::tier::is_long() {
+            text
+        } else if text.contains("[api]\n") {
+            text.replacen("[api]\n", SHEDDING_CONFIG, 1)
+        } else {
+            format!("{SHEDDING_CONFIG}{text}")
+        };
         std::fs::write(self.dir.path().join("yin.toml"), text).expect("written");
     }
 

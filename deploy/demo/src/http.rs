@@ -15,7 +15,7 @@ use crate::layout::{Layout, NODES};
 /// A phone waits five seconds. This is longer, because the machine may be busy with a build.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often a request is repeated after "try again later" (429, 503).
-const TRIES_MAX: u32 = 5;
+const TRIES_MAX: u32 = 15;
 
 pub(crate) fn client() -> anyhow::Result<Client> {
     Client::builder()

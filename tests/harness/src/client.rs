@@ -162,7 +162,7 @@ impl Client {
     /// When there is no JSON response with HTTP 200.
     pub async fn get(&self, path: &str, parameters: &[(&str, &str)]) -> Value {
         let request = || self.http.get(self.url(path)).query(parameters);
-        self.read(path, request).await
+        self.retry(path, request, "").await
     }
 
     /// As [`Client::get`], with everything that is committed. With its token alone, a client only sees at once
@@ -175,15 +175,18 @@ impl Client {
             let request = self.http.get(self.url(path)).query(parameters);
             request.header("X-Yin-Consistency", "linearizable")
         };
-        self.read(path, request).await
+        self.retry(path, request, "").await
     }
 
-    async fn read(&self, path: &str, request: impl Fn() -> RequestBuilder) -> Value {
+    /// Repeats a request for at most [`TIMEOUT`] while it gets a 503 that contains `cause`.
+    async fn retry(&self, path: &str, request: impl Fn() -> RequestBuilder, cause: &str) -> Value {
         let begun = Instant::now();
         loop {
             match self.send(request()).await {
                 Outcome::NotApplied(reason) | Outcome::Unknown(reason)
-                    if reason.starts_with("503") && begun.elapsed() < TIMEOUT =>
+                    if reason.starts_with("503")
+                        && reason.contains(cause)
+                        && begun.elapsed() < TIMEOUT =>
                 {
                     eprintln!("retrying {path}: {reason}");
                     tokio::time::sleep(PAUSE).await;
@@ -193,12 +196,13 @@ impl Client {
         }
     }
 
-    /// Sends a POST with the parameters in the query and returns the body.
+    /// Sends a POST with the parameters in the query and returns the body. Retries while the node is overloaded.
     ///
     /// # Panics
     /// When there is no JSON response with HTTP 200.
     pub async fn post(&self, path: &str, parameters: &[(&str, &str)]) -> Value {
-        expect_response(path, self.try_post(path, parameters).await)
+        let request = || self.http.post(self.url(path)).query(parameters);
+        self.retry(path, request, "overloaded").await
     }
 
     pub async fn try_post(&self, path: &str, parameters: &[(&str, &str)]) -> Outcome {

@@ -25,7 +25,7 @@ async fn start() -> (Node, String, TempDir) {
     );
     std::fs::write(
         &config,
-        format!("[media]\njobs_max = 0\n[storage]\nspool_reserve_bytes = {reserve}\n"),
+        format!("[api]\noverload_wait_ms = 10_000\n[media]\njobs_max = 0\n[storage]\nspool_reserve_bytes = {reserve}\n"),
     )
     .expect("a file");
     let mut node =

@@ -19,6 +19,8 @@ use crate::operations::up::sign_up;
 
 /// Without transcoding, videos are served as they were uploaded.
 const CONFIG: &str = "
+[api]
+overload_wait_ms = 10_000
 [media]
 jobs_max = 0
 ffmpeg = ''
