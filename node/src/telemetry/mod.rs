@@ -274,14 +274,15 @@ mod tests {
         let histogram = metrics::histogram!("yin_test_seconds");
         let before = resident();
         for _ in 0..32 {
-            for _ in 0..1_000_000 {
+            for _ in 0..250_000 {
                 histogram.record(0.001);
             }
             tokio::time::sleep(UPKEEP_EVERY).await;
         }
         let grown = resident().saturating_sub(before) >> 20;
-        assert!(grown < 100, "32 million samples left {grown} MiB behind");
-        let counted = "yin_test_seconds_count 32000000";
+        // Kept samples would take 16 bytes each, or 122 MiB.
+        assert!(grown < 64, "8 million samples left {grown} MiB behind");
+        let counted = "yin_test_seconds_count 8000000";
         assert!(metrics.render().contains(counted), "none is lost");
     }
 

@@ -122,6 +122,11 @@ impl Cluster {
         Ok(began.elapsed())
     }
 
+    /// Takes effect at the next restart.
+    pub(crate) fn disable_load_shedding(&mut self) {
+        self.more_settings += "[api]\noverload_wait_ms = 0\n";
+    }
+
     /// Restarts all nodes with production settings and returns the time until all were ready.
     pub(crate) fn restart_for_production(&mut self) -> Result<Duration> {
         self.while_stopped(|_| Ok(()))

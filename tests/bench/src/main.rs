@@ -77,7 +77,8 @@ struct Run {
     /// Duration in seconds of the run that measures disk writes. A short run misses compactions.
     #[arg(long, default_value_t = 600.0)]
     lasting: f64,
-    /// Amount of data: 1 is 10,000 users, 50,000 videos, 1,000,000 likes and 500,000 follows.
+    /// Amount of data: 1 is 10,000 users, 50,000 videos, 1,000,000 likes and 500,000 follows. 0 only tests the
+    /// benchmark, with few requests and without load shedding.
     #[arg(long, default_value_t = 1.0)]
     scale: f64,
     /// Measures only these scenarios and baselines, by name.

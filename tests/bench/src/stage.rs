@@ -74,6 +74,9 @@ impl Stage {
             "all nodes have applied the data after {:.1} s",
             cluster.complete()?.as_secs_f64()
         );
+        if run.scale <= 0.0 {
+            cluster.disable_load_shedding();
+        }
         let full = cluster.restart_for_production()?;
         let resident = cluster.pids().into_iter().filter_map(resident_bytes);
         let starts = Starts {

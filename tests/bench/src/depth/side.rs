@@ -19,6 +19,8 @@ use crate::sample::{Sample, measure};
 /// Number of likes that are measured before as many are revoked, uncounted. With 10,000 objects
 /// there are 7,500 new likes.
 const TURN: u64 = 5_000;
+/// The same with a scale of 0.
+const TURN_SHORT: u64 = 250;
 /// Upper limit, in case likes take no measurable time.
 const TURNS_MAX: usize = 10_000;
 /// Number of profiles that are checked before the measurement.
@@ -51,6 +53,7 @@ struct RosterUser {
 /// A node with the known contents of its state.
 pub(super) struct Side {
     pub(super) objects: usize,
+    turn: u64,
     cluster: Cluster,
     world: Arc<World>,
     disk: Disk,
@@ -76,16 +79,20 @@ impl Side {
         }
         let roster = dir.join("roster.json");
         let mut cluster = Cluster::start(yin, &dir, &logs, 1)?;
+        if run.scale <= 0.0 {
+            cluster.disable_load_shedding();
+        }
         cluster.while_stopped(|data| fill(&filler(run)?, data, objects, &roster))?;
         let text =
             std::fs::read(&roster).with_context(|| format!("reading {}", roster.display()))?;
         let roster: Roster = serde_json::from_slice(&text).context("what `fill` wrote")?;
-        let side = Self::with(objects, cluster, Disk::of(&dir)?, roster);
+        let turn = if run.scale > 0.0 { TURN } else { TURN_SHORT };
+        let side = Self::with(objects, turn, cluster, Disk::of(&dir)?, roster);
         side.check()?;
         Ok(side)
     }
 
-    fn with(objects: usize, cluster: Cluster, disk: Disk, roster: Roster) -> Self {
+    fn with(objects: usize, turn: u64, cluster: Cluster, disk: Disk, roster: Roster) -> Self {
         let expected = vec![
             ("follow_count", roster.follow_count),
             ("work_count", roster.work_count),
@@ -94,12 +101,13 @@ impl Side {
         let liked = Liked {
             from: roster.users.iter().map(|user| user.likes_from).collect(),
             each: roster.favorite_count,
-            turn: TURN,
+            turn,
         };
         let users: Vec<User> = roster.users.into_iter().map(User::from).collect();
         let every = users.len().div_ceil(PROBES);
         Self {
             objects,
+            turn,
             cluster,
             disk,
             probes: users.iter().step_by(every).cloned().collect(),
@@ -141,10 +149,10 @@ impl Side {
         }
         let (mut samples, mut measured) = (Vec::new(), 0.0);
         while measured < seconds && samples.len() < TURNS_MAX {
-            let likes = self.drive(case, Until::Count(TURN), 0.0, seed)?;
+            let likes = self.drive(case, Until::Count(self.turn), 0.0, seed)?;
             measured += likes.stats.seconds;
             samples.push(likes);
-            let back = self.drive(case, Until::Count(TURN), 0.0, seed)?;
+            let back = self.drive(case, Until::Count(self.turn), 0.0, seed)?;
             let errors = &back.stats.errors;
             ensure!(errors.is_empty(), "could not undo the likes: {errors:?}");
         }
