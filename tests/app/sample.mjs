@@ -61,10 +61,15 @@ export async function call(node, token, method, path, body) {
     ...(token && { Authorization: `Bearer ${token}` }),
     ...(isJson && { "Content-Type": "application/json" }),
   };
-  const response = await fetch(`${node}/v1/${path}`, { method, headers, body: isJson ? JSON.stringify(body) : body });
-  const text = await response.text();
-  if (!response.ok) throw Object.assign(new Error(`${method} ${path}: ${text}`), { status: response.status });
-  return text && JSON.parse(text);
+  for (let tries = 1; ; tries++) {
+    const response = await fetch(`${node}/v1/${path}`, { method, headers, body: isJson ? JSON.stringify(body) : body });
+    const text = await response.text();
+    if (response.ok) return text && JSON.parse(text);
+    if (response.status !== 503 || !text.includes("overloaded") || tries === 10) {
+      throw Object.assign(new Error(`${method} ${path}: ${text}`), { status: response.status });
+    }
+    await sleep(1_000 * response.headers.get("Retry-After"));
+  }
 }
 
 function clientOf(node, { user, token }) {
