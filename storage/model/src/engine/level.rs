@@ -85,14 +85,15 @@ impl RaiseLevel {
             tx.db.put(&key::Erasure {}, &progress);
         }
         let is_upgrade = !tx.has_v0_10() && self.to >= V0_10;
-        let converts_bars = !tx.has_v0_11() && self.to >= V0_11;
+        let reaches_v0_11 = !tx.has_v0_11() && self.to >= V0_11;
         if is_upgrade {
             tx.totals.level = V0_10;
             crate::moderation::upgrade(tx)?;
         }
         tx.totals.level = tx.totals.level.max(self.to);
-        if converts_bars {
+        if reaches_v0_11 {
             crate::moderation::bar::upgrade(tx)?;
+            crate::cluster::setting::limit_imports(tx)?;
         }
         Ok(Reply::Done)
     }
