@@ -19,6 +19,8 @@ pub(crate) type OwnLimits = BTreeMap<String, String>;
 /// The prefix of the rate limit settings.
 const LIMITS: &str = "api.limits.";
 const WORDS_FILE: &str = "api.words.file";
+/// Settings of earlier releases, whose stored values are ignored without a warning.
+const REMOVED: [&str; 2] = ["feed.trend_weight", "feed.half_life_similar_s"];
 /// The log filter if `YIN_LOG` is not set.
 const USUAL_LOG_FILTER: &str = "info";
 
@@ -87,7 +89,7 @@ impl ClusterOptions {
         }
         for name in stored.into_keys() {
             let (setting, _) = setting::split_node(&name);
-            if specs().all(|spec| spec.name != setting) {
+            if specs().all(|spec| spec.name != setting) && !REMOVED.contains(&setting) {
                 let reason = "this build does not know it".to_owned();
                 options.problems.insert(name, reason);
             }
@@ -380,6 +382,7 @@ pub(crate) mod tests {
             ("api.chat_messages_max", "10"),
             ("api.chat_messages_max@2", "few"),
             ("later.setting", "1"),
+            ("feed.trend_weight", "5"),
         ]);
         let expected = api::Options {
             chat_messages_max: 10,
