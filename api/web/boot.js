@@ -36,6 +36,16 @@
   // In an inline script, WebKit (GTK 2.50) resolves a relative import without the <base> of a share page.
   const folder = new URL("app/{version}/", document.baseURI);
   const importModule = (name) => import(folder + name);
+  /** A failed import is final, so this caches `names` and reloads. Only once: the network may not be the cause. */
+  const recover = async (names) => {
+    if (performance.getEntriesByType("navigation")[0]?.toJSON().type === "reload") return;
+    await new Promise((resolve) => setTimeout(resolve, TIMEOUT_MS));
+    const files = names.map((name) => fetch(folder + name).then((it) => (it.ok ? it.blob() : Promise.reject())));
+    await Promise.all(files).then(
+      () => location.reload(),
+      () => recover(names),
+    );
+  };
   let scheduler;
   const startApp = () => {
     if (modules.length === 0) return;
@@ -43,7 +53,14 @@
     const language = matchLanguage([kept("language"), ...navigator.languages]);
     const texts = fetch(`app/{version}/locales/${language}.json`).then((it) => it.ok && it.json());
     globalThis.firstTexts = { [language]: texts.catch(() => null) };
-    const loading = Promise.all(modules.splice(0).map(importModule));
+    const names = modules.splice(0);
+    const loading = Promise.all(names.map(importModule));
+    loading
+      .then((loaded) => loaded.find((it) => it.textsLoaded).textsLoaded)
+      .catch((error) => {
+        console.error(error);
+        return recover([...names, `locales/${language}.json`]);
+      });
     scheduler?.shareLink(loading);
     if (isFeed) globalThis.firstRequest ??= requestFirst();
   };

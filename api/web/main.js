@@ -139,6 +139,13 @@ function skipToMain(event) {
   document.getElementById("main").focus();
 }
 
+// Browsers do not request a failed image again.
+addEventListener("online", () => {
+  for (const image of document.querySelectorAll("img")) {
+    if (image.src && image.complete && !image.naturalWidth) image.setAttribute("src", image.src);
+  }
+});
+
 textsLoaded.then(() => render(html`<${App} />`, document.getElementById("app")));
 
 setTimeout(

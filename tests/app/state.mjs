@@ -1,7 +1,7 @@
 // The stories about what remains when an account leaves, and about code that fails.
 import { strict as assert } from "node:assert";
 
-import { PASSWORD, PHONE, arrivePaused } from "./people.mjs";
+import { PASSWORD, PHONE, Person, arrivePaused } from "./people.mjs";
 import { call, register, until } from "./sample.mjs";
 import { lookAt } from "./screens.mjs";
 
@@ -140,4 +140,12 @@ export async function failingCodeStory({ browser, home, out, step }) {
     await guest.sees("What did you wish for?");
   });
   await guest.context.close();
+
+  await step("the app starts although one of its files fails once", async () => {
+    let requests = 0;
+    const failOnce = (context) => context.route("**/main.js", (it) => (requests++ ? it.fallback() : it.abort()));
+    const visitor = await Person.arrive(browser, `${home.url}/#/about`, PHONE, failOnce);
+    await visitor.menu("Home").waitFor();
+    await visitor.context.close();
+  });
 }

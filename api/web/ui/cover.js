@@ -1,5 +1,5 @@
 // The cover image of a video.
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 
 import { html } from "./html.js";
 import { reachable } from "../lib/server.js";
@@ -7,11 +7,17 @@ import { isWithheld, reloadVideo } from "../lib/video.js";
 
 /**
  * If the image fails to load, its URL may have expired, so the video is reloaded. A placeholder is shown until the
- * URL changes; the parent must call `useRecords` to notice that.
+ * network returns or the URL changes; the parent must call `useRecords` to notice the latter.
  * @param {Props} props
  */
 export function Cover({ video, alt = "", isLarge = false, ...image }) {
   const [failed, setFailed] = useState(null);
+  useEffect(() => {
+    if (!failed) return;
+    const retry = () => setFailed(null);
+    addEventListener("online", retry);
+    return () => removeEventListener("online", retry);
+  }, [failed]);
   const src = reachable((!isLarge && video.thumbnail_url) || video.cover_url);
   if (src === failed || isWithheld(video)) {
     return html`<div class="no-cover"><small class="off-screen">${alt}</small></div>`;
