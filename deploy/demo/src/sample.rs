@@ -97,11 +97,15 @@ pub(crate) async fn seed(api: &Api, clips: &[Clip], progress: &Progress) -> anyh
         progress.step();
     }
     progress.begin("uploading clips", clips.len());
-    for clip in clips {
-        let added = add_video(api, &people, clip).await;
-        added.with_context(|| format!("adding {}", clip.file.display()))?;
-        progress.step();
-    }
+    // Imports are ordered by their dates, so they can be added concurrently. New uploads are ordered by arrival.
+    let (imports, uploads): (Vec<&Clip>, Vec<&Clip>) =
+        clips.iter().partition(|clip| clip.days_ago.is_some());
+    let (older, newer) = imports.split_at(imports.len() / 2);
+    tokio::try_join!(
+        Box::pin(add_videos(api, &people, older, progress)),
+        Box::pin(add_videos(api, &people, newer, progress)),
+    )?;
+    add_videos(api, &people, &uploads, progress).await?;
     progress.begin("people chat", MESSAGES.len());
     for (from, to, text) in MESSAGES {
         send(api, &people[from], &people[to], text).await?;
@@ -123,6 +127,20 @@ pub(crate) async fn seed(api: &Api, clips: &[Clip], progress: &Progress) -> anyh
         let cover = api.download(text(newest, "cover_url")).await?;
         api.send(Method::PUT, "/v1/me/avatar", Some(&people[0].token), &cover)
             .await?;
+    }
+    Ok(())
+}
+
+async fn add_videos(
+    api: &Api,
+    people: &[Person],
+    clips: &[&Clip],
+    progress: &Progress,
+) -> anyhow::Result<()> {
+    for clip in clips {
+        let added = add_video(api, people, clip).await;
+        added.with_context(|| format!("adding {}", clip.file.display()))?;
+        progress.step();
     }
     Ok(())
 }
