@@ -47,18 +47,21 @@ pub(super) struct Endpoint {
     tag: Option<Tag>,
     method: Method,
     path: String,
-    item: PathItem,
+    item: Box<PathItem>,
     schemas: Vec<(String, RefOr<Schema>)>,
     handler: MethodRouter<V1>,
 }
 
-/// Returns the row for `routes!(handler)`, with a single handler.
+/// Returns the row for `|| routes!(handler)`, with a single handler.
+///
+/// The closure gives each row its own stack frame. Without optimisation, one frame for all rows takes 1.5 MB.
 pub(super) fn endpoint(
     class: RouteClass,
     auth: Auth,
     access: Access,
-    (schemas, mut paths, handler): UtoipaMethodRouter<V1>,
+    routes: fn() -> UtoipaMethodRouter<V1>,
 ) -> Endpoint {
+    let (schemas, mut paths, handler) = routes();
     let (path, mut item) = paths.paths.pop_first().expect("a handler has a path");
     let operations = [
         (Method::GET, &mut item.get),
@@ -80,7 +83,7 @@ pub(super) fn endpoint(
         tag: None,
         method,
         path,
-        item,
+        item: Box::new(item),
         schemas,
         handler,
     }
@@ -181,7 +184,7 @@ fn document() -> OpenApi {
     schemas.push((Event::name().into_owned(), Event::schema()));
     for endpoint in &*ENDPOINTS {
         let item = paths.paths.entry(endpoint.path.clone()).or_default();
-        item.merge_operations(endpoint.item.clone());
+        item.merge_operations(PathItem::clone(&endpoint.item));
         schemas.extend(endpoint.schemas.iter().cloned());
     }
     let components = openapi::ComponentsBuilder::new()
