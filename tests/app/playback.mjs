@@ -15,6 +15,8 @@ export async function publishLadder(author, out, fields) {
   return until(
     () => author.call("GET", `videos/${id}`),
     (video) => video.sources.length >= 3,
+    // These transcodes have the lowest priority.
+    300,
   );
 }
 
