@@ -37,13 +37,15 @@
   const folder = new URL("app/{version}/", document.baseURI);
   const importModule = (name) => import(folder + name);
   /** A failed import is final, so this caches `names` and reloads. Only once: the network may not be the cause. */
-  const recover = async (names) => {
-    if (performance.getEntriesByType("navigation")[0]?.toJSON().type === "reload") return;
+  const recover = async (names, tries = 100) => {
+    if (!tries || performance.getEntriesByType("navigation")[0]?.toJSON().type === "reload") return;
     await new Promise((resolve) => setTimeout(resolve, TIMEOUT_MS));
-    const files = names.map((name) => fetch(folder + name).then((it) => (it.ok ? it.blob() : Promise.reject())));
+    const files = names.map((name) =>
+      fetch(folder + name).then((it) => (it.status < 500 ? it.blob() : Promise.reject())),
+    );
     await Promise.all(files).then(
       () => location.reload(),
-      () => recover(names),
+      () => recover(names, tries - 1),
     );
   };
   let scheduler;
