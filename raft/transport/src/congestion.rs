@@ -7,6 +7,9 @@
 //! Here a loss counts only if the link appears congested: more than 2 % of packets are lost, or latency is
 //! higher than on the idle link. With the other losses ignored, Cubic reaches 9 MB/s in the same simulation.
 //!
+//! Under heavier loss, Cubic's window shrinks to a few packets, which is too little for the log of even a quiet
+//! site. So the window has a [lower limit](PathStats::window_min) while no queue forms.
+//!
 //! quinn's BBR has the same goal, but its window grows without limit on a mostly idle connection such as ours.
 //! A snapshot transfer would then start with a large burst.
 use std::any::Any;
@@ -25,6 +28,10 @@ const MEMORY_BYTES: u64 = 1_450_000;
 /// The shortest round trip is that of the current period and the one before. A route can get longer while a
 /// connection stays open, for example after a cable broke. That must not count as a queue forever.
 const PERIOD: Duration = Duration::from_secs(15);
+/// The rate that the lower limit of the window allows: about 1 Mbit/s.
+const BYTES_PER_SECOND_MIN: u64 = 128_000;
+/// A longer round trip does not raise that limit, because it may include a queue.
+const ROUND_TRIP_MAX: Duration = Duration::from_millis(250);
 
 /// Makes the controllers of new connections.
 pub(crate) struct LossTolerantConfig;
@@ -53,6 +60,8 @@ struct PathStats {
     round_trip: Duration,
     /// The shortest round trip recently: without a queue.
     round_trip_min: Duration,
+    /// The shortest round trip of the whole connection, which a lasting queue cannot raise.
+    propagation: Duration,
     /// When the current period began, and its shortest round trip.
     period: Option<(Instant, Duration)>,
 }
@@ -82,10 +91,22 @@ impl PathStats {
     fn is_full_after(&mut self, lost: u64) -> bool {
         self.lost += lost;
         let is_short = self.round_trip_min < ROUND_TRIP_MIN;
-        let has_queue = self.round_trip > self.round_trip_min + self.round_trip_min / 4;
         // Until enough was sent, a few losses say little.
         let sent = self.sent.max(MEMORY_BYTES / 2);
-        is_short || has_queue || self.lost * LOST_ONE_IN > sent
+        is_short || self.has_queue() || self.lost * LOST_ONE_IN > sent
+    }
+
+    fn has_queue(&self) -> bool {
+        self.round_trip > self.round_trip_min + self.round_trip_min / 4
+    }
+
+    /// Returns the bytes that may be in flight regardless of losses.
+    fn window_min(&self) -> u64 {
+        if self.has_queue() {
+            return 0;
+        }
+        let round_trip_ms = self.propagation.min(ROUND_TRIP_MAX).subsec_millis();
+        BYTES_PER_SECOND_MIN * u64::from(round_trip_ms) / 1_000
     }
 }
 
@@ -106,6 +127,7 @@ impl Controller for LossTolerant {
         self.line.note_round_trip(now, rtt.get());
         // Before its first measurement quinn has only a guess, which may be too short.
         self.line.round_trip_min = self.line.round_trip_min.max(rtt.min());
+        self.line.propagation = rtt.min();
         self.cubic.on_ack(now, sent, bytes, app_limited, rtt);
     }
 
@@ -140,7 +162,7 @@ impl Controller for LossTolerant {
     }
 
     fn window(&self) -> u64 {
-        self.cubic.window()
+        self.cubic.window().max(self.line.window_min())
     }
 
     fn metrics(&self) -> ControllerMetrics {
@@ -213,6 +235,26 @@ mod tests {
         assert_eq!(pass(114..131, 180), 0);
         assert_eq!(pass(131..132, 80), 0);
         assert_eq!(pass(132..133, 180), 100);
+    }
+
+    #[test]
+    fn heavy_loss_leaves_a_usable_window_unless_a_queue_forms() {
+        let window = |mut line: PathStats, propagation_ms| {
+            line.propagation = Duration::from_millis(propagation_ms);
+            let start = Instant::now();
+            let cubic = Arc::new(CubicConfig::default()).build(start, 1_450);
+            let mut controller = LossTolerant { cubic, line };
+            for second in 1..50 {
+                let now = start + Duration::from_secs(second);
+                controller.on_congestion_event(now, now, false, PACKET);
+            }
+            controller.window()
+        };
+        assert_eq!(window(line(185, 180), 180), 23_040);
+        assert_eq!(window(line(240, 180), 180), 2 * PACKET);
+        // Queues that never drain: one formed after the handshake, and one before it.
+        assert_eq!(window(line(900, 900), 1), 2 * PACKET);
+        assert_eq!(window(line(900, 900), 900), 32_000);
     }
 
     #[test]
