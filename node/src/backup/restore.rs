@@ -225,7 +225,13 @@ async fn repeat(
         }
         anyhow::Ok(last.chain.shortfall)
     };
-    if let Some(reason) = building.await.unwrap_or_else(|it| Some(format!("{it:#}"))) {
+    let shortfall = match building.await {
+        Err(error) if disk_space::is_full(&error) && !order.allow_incomplete => bail!(
+            "{error:#}. Nothing was restored. Free space for a second, temporary copy of the state, and retry"
+        ),
+        result => result.unwrap_or_else(|it| Some(format!("{it:#}"))),
+    };
+    if let Some(reason) = shortfall {
         warnings.push(order.tolerate(format!(
             "the latest state cannot be rebuilt ({reason}), so revoked credentials may work again, and restricted \
              content may be visible"

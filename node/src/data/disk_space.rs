@@ -22,6 +22,7 @@ use crate::data::bucket::local;
 const ESSENTIAL_BYTES_MIN: u64 = 4 << 20;
 const BALLAST: &str = "reserved-space";
 const BALLAST_BYTES: u64 = 32 << 20;
+const TOO_LITTLE: &str = "too little free space";
 
 /// Checks the disk. A disk that does not respond counts as full, because writing to it would stop
 /// the node.
@@ -174,13 +175,21 @@ pub(crate) fn check_space(path: &Path, bytes: u64, spare_bytes: u64) -> Result<(
     let free = free.with_context(|| format!("reading the free space of {}", path.display()))?;
     ensure!(
         free >= bytes.saturating_add(spare_bytes),
-        "the disk of {} has too little free space: {} MiB are free, {} MiB are needed, and {} MiB are reserved",
+        "the disk of {} has {TOO_LITTLE}: {} MiB are free, {} MiB are needed, and {} MiB are reserved",
         path.display(),
         free >> 20,
         bytes.div_ceil(1 << 20),
         spare_bytes >> 20
     );
     Ok(())
+}
+
+/// Returns whether `error` is from [`check_space`], or from a write to a full disk. RocksDB reports the latter only as
+/// text: no space, no inodes, or a quota reached.
+pub(crate) fn is_full(error: &anyhow::Error) -> bool {
+    let text = format!("{error:#}");
+    let causes = ["No space left on device", "Disk quota exceeded", TOO_LITTLE];
+    causes.iter().any(|cause| text.contains(cause))
 }
 
 /// Returns whether two paths are on the same disk. Neither has to exist yet.
@@ -209,6 +218,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_full_disk_is_recognised_by_its_words() {
+        let error = anyhow::anyhow!("IO error: No space left on device: While appending to file");
+        assert!(is_full(&error.context("creating the state")));
+        let errors = [Errno::NOSPC, Errno::DQUOT, Errno::ACCESS].map(std::io::Error::from);
+        assert_eq!(
+            errors.map(|error| is_full(&error.into())),
+            [true, true, false]
+        );
+    }
+
+    #[test]
     fn a_file_must_leave_the_reserve_free() {
         let dir = tempfile::tempdir().unwrap();
         let new = dir.path().join("not/there/yet");
@@ -219,6 +239,7 @@ mod tests {
         }
         for (bytes, spare_bytes) in [(u64::MAX, 0), (0, u64::MAX), (u64::MAX, u64::MAX)] {
             let reason = check_space(&new, bytes, spare_bytes).unwrap_err();
+            assert!(is_full(&reason));
             assert!(
                 reason.to_string().contains("too little free space"),
                 "{reason}"

@@ -106,7 +106,9 @@ impl Startup {
                 return Some(obstacle);
             }
             match work() {
-                Err(error) if is_full(&error) => Some(format!("{error:#}: free up disk space")),
+                Err(error) if disk_space::is_full(&error) => {
+                    Some(format!("{error:#}: free up disk space"))
+                }
                 result => {
                     done = Some(result);
                     None
@@ -175,29 +177,4 @@ fn lack_of_space(data: &Path) -> Option<String> {
             FREE_BYTES_MIN >> 10
         )
     })
-}
-
-/// RocksDB reports a full disk only as text: no space, no inodes, or a quota reached.
-fn is_full(error: &anyhow::Error) -> bool {
-    let words = format!("{error:#}");
-    let full = ["No space left on device", "Disk quota exceeded"];
-    full.iter().any(|full| words.contains(full))
-}
-
-#[cfg(test)]
-mod tests {
-    use rustix::io::Errno;
-
-    use super::*;
-
-    #[test]
-    fn a_full_disk_is_recognised_by_its_words() {
-        let error = anyhow::anyhow!("IO error: No space left on device: While appending to file");
-        assert!(is_full(&error.context("creating the state")));
-        let errors = [Errno::NOSPC, Errno::DQUOT, Errno::ACCESS].map(std::io::Error::from);
-        assert_eq!(
-            errors.map(|error| is_full(&error.into())),
-            [true, true, false]
-        );
-    }
 }
