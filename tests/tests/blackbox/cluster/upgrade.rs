@@ -25,7 +25,7 @@ use crate::load::Load;
 /// The kinds of keys that a restore or a repair changes.
 const VOLATILE: &str = "ClusterIdentity CurrentTimeline Member Watermarks Erasure Backups Expiry Joining UploadOf UploadExpiry";
 
-/// Returns release 0.9.0, which `make test-long` compiles (`tests/scripts/old-yin.sh`).
+/// Returns the previous release, which `make test-long` compiles (`tests/scripts/old-yin.sh`).
 fn old_yin() -> PathBuf {
     let old = std::env::var_os("YIN_OLD");
     old.expect("set YIN_OLD=$(tests/scripts/old-yin.sh)").into()
@@ -51,7 +51,7 @@ async fn level_when(node: &Node, what: &str, is_expected: impl Fn(&Value) -> boo
 }
 
 #[tokio::test]
-#[ignore = "long: needs release 0.9.0 in YIN_OLD"]
+#[ignore = "long: needs the previous release in YIN_OLD"]
 async fn the_douyin_contract_holds_at_every_step_of_an_upgrade() {
     let old = old_yin();
     let mut cluster = Cluster::start_with(3, |_, node| node.program = Some(old.clone())).await;
