@@ -18,6 +18,7 @@
 //! The process must install a TLS provider (`rustls` with ring) before it creates the first `S3Bucket`,
 //! also for plain HTTP. For the rationale, see `docs/decisions/0016-bucket-client-assumes-little-of-s3-server.md`.
 pub mod bucket;
+pub mod buffer;
 mod check;
 pub mod config;
 pub mod credentials;

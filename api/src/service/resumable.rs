@@ -9,6 +9,7 @@ use futures_util::StreamExt as _;
 use model::video::import::Source;
 use model::video::upload::{self, AppendUpload, EndUpload, Piece, Upload};
 use raft::interface::Consistency;
+use storage::blob::buffer::Buffer;
 use storage::state::SharedView;
 use tokio::time;
 
@@ -20,7 +21,7 @@ use crate::service::call::Call;
 use crate::service::session::Caller;
 use crate::upload::body::{UploadBody, UploadBodyError};
 use crate::upload::picture::{SNIFF_BYTES, sniff};
-use crate::upload::pieces::{self, Buffer, Pieces};
+use crate::upload::pieces::{self, Pieces};
 use crate::upload::video::{IncomingVideo, ReceivedVideo};
 
 /// Received bytes are stored when there are this many. It bounds a request's memory, and the loss if its node dies.
@@ -104,9 +105,9 @@ impl<'a> Resumable<'a> {
             };
             match next {
                 Some(Ok(mut chunk)) => {
-                    self.check_size(self.state.length, (buffer.len + chunk.len()) as u64)?;
+                    self.check_size(self.state.length, (buffer.filled() + chunk.len()) as u64)?;
                     while !chunk.is_empty() {
-                        if buffer.len == PIECE_BYTES {
+                        if buffer.filled() == PIECE_BYTES {
                             self.store(&mut buffer).await?;
                         }
                         chunk = buffer.fill(chunk);
@@ -202,7 +203,7 @@ impl<'a> Resumable<'a> {
 
     /// Makes the bytes in `buffer` a part of the upload, and empties it.
     async fn store(&mut self, buffer: &mut Buffer) -> Result<(), ApiError> {
-        if buffer.len == 0 {
+        if buffer.filled() == 0 {
             return Ok(());
         }
         let mut bytes = std::mem::replace(buffer, Buffer::new(PIECE_BYTES)?).freeze();

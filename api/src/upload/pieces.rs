@@ -1,17 +1,16 @@
 //! The pieces of resumable uploads in the bucket, under `{cluster}/u/{user}/{upload}/{tag}`.
 //!
 //! They are the client's own bytes, with all private metadata. No route serves them, and no backup copies them.
-use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
-use memmap2::MmapMut;
 use model::id::UserId;
 use model::video::upload::Piece;
 use sha2::{Digest as _, Sha256};
+use storage::blob::buffer::Buffer;
 use storage::blob::{self, ByteRange};
 
 use crate::http::error::ApiError;
@@ -25,31 +24,6 @@ use crate::upload::{Uploads, video};
 pub(crate) struct Pieces<'a> {
     uploads: &'a Uploads,
     folder: String,
-}
-
-/// Memory for a piece, in pages of its own. An allocator would keep such large blocks after their use.
-pub(crate) struct Buffer {
-    pages: MmapMut,
-    pub(crate) len: usize,
-}
-
-impl Buffer {
-    pub(crate) fn new(capacity: usize) -> io::Result<Self> {
-        MmapMut::map_anon(capacity).map(|pages| Self { pages, len: 0 })
-    }
-
-    /// Appends as much as fits, and returns the rest.
-    pub(crate) fn fill(&mut self, mut bytes: Bytes) -> Bytes {
-        let free = &mut self.pages[self.len..];
-        let count = free.len().min(bytes.len());
-        free[..count].copy_from_slice(&bytes[..count]);
-        self.len += count;
-        bytes.split_off(count)
-    }
-
-    pub(crate) fn freeze(self) -> Bytes {
-        Bytes::from_owner(self.pages).slice(..self.len)
-    }
 }
 
 /// Returns the user and the upload that the key of a piece names.

@@ -5,18 +5,17 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use object_store::path::Path;
-use object_store::{MultipartUpload, ObjectStore, PutMultipartOptions, PutPayloadMut};
+use object_store::{MultipartUpload, ObjectStore, PutMultipartOptions, PutPayload};
 use tokio::runtime::Handle;
 use tokio::task::{JoinError, JoinSet};
 
 use super::bucket::{PUT, S3Bucket, attributes};
+use super::buffer::Buffer;
 use super::failure::not_missing;
 use super::trace_context::inherited;
 use super::transport::COMPLETE_TIMEOUT;
 use super::{Error, Writer};
 
-/// Memory for a part is allocated in steps of this size.
-const BLOCK_BYTES: usize = 256 << 10;
 /// The pauses between the tries to abort an upload.
 const ABORT_WAITS_S: [u64; 3] = [5, 15, 45];
 /// The slowest speed at which a store may copy the parts of an upload into one blob.
@@ -27,8 +26,8 @@ pub(super) struct BucketUpload {
     key: String,
     path: Path,
     content_type: String,
-    /// The part that is being filled.
-    filling: PutPayloadMut,
+    /// The part that is being filled. It is never empty.
+    filling: Option<Buffer>,
     sent_bytes: u64,
     /// `None` before the first part is sent, and after the upload was completed or aborted.
     parts: Option<PartsInFlight>,
@@ -48,7 +47,7 @@ impl BucketUpload {
             key: key.into(),
             path,
             content_type: content_type.into(),
-            filling: filling(),
+            filling: None,
             sent_bytes: 0,
             parts: None,
             failed: None,
@@ -63,12 +62,17 @@ impl BucketUpload {
             if let Some(parts) = &mut self.parts {
                 parts.wait_until_at_most(places - 1).await?;
             }
-            let space = part_bytes - self.filling.content_length();
+            let part = match self.filling.take() {
+                Some(part) => part,
+                None => Buffer::new(part_bytes).map_err(|error| {
+                    Error::unavailable(format!("cannot allocate memory for an upload: {error}"))
+                })?,
+            };
+            let part = self.filling.insert(part);
             // Copied, since a chunk may be a small piece of a large buffer and would keep that in
             // memory.
-            self.filling
-                .extend_from_slice(&chunk.split_to(space.min(chunk.len())));
-            if self.filling.content_length() == part_bytes {
+            chunk = part.fill(chunk);
+            if part.filled() == part_bytes {
                 self.send().await?;
             }
         }
@@ -83,7 +87,7 @@ impl BucketUpload {
         let Some(parts) = &mut self.parts else {
             return Ok(());
         };
-        let payload = std::mem::replace(&mut self.filling, filling()).freeze();
+        let payload = payload_of(self.filling.take());
         let bytes = payload.content_length() as u64;
         self.sent_bytes += bytes;
         let (bucket, key, part) = (
@@ -116,13 +120,13 @@ impl BucketUpload {
 
     async fn complete(&mut self) -> Result<(), Error> {
         if self.parts.is_none() {
-            let payload = std::mem::take(&mut self.filling).freeze();
+            let payload = payload_of(self.filling.take());
             return self
                 .bucket
                 .put_payload(&self.key, &self.path, &self.content_type, payload)
                 .await;
         }
-        if !self.filling.is_empty() {
+        if self.filling.is_some() {
             self.send().await?;
         }
         let Some(parts) = &mut self.parts else {
@@ -233,8 +237,8 @@ impl Drop for BucketUpload {
     }
 }
 
-fn filling() -> PutPayloadMut {
-    PutPayloadMut::new().with_block_size(BLOCK_BYTES)
+fn payload_of(part: Option<Buffer>) -> PutPayload {
+    part.map(Buffer::freeze).into_iter().collect()
 }
 
 /// Some stores keep unfinished uploads only in memory, and have forgotten them after a restart. The caller can
