@@ -2,7 +2,8 @@
 //!
 //! A path that responds is never probed. When requests get no response, a task pings the peer on the current path,
 //! and then on all others. It changes the path only if another one responds twice while the current one stays silent,
-//! so a dead or stalled peer keeps its direct path. While a relay is in use, the task also probes the direct link.
+//! so a dead or stalled peer keeps its direct path. The two responses may belong to consecutive stalls of a flapping
+//! link. While a relay is in use, the task also probes the direct link.
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -25,6 +26,10 @@ const SILENT_ROUND_TRIPS: u32 = 3;
 const PING_TIMEOUT_FACTOR: u32 = 4;
 /// A link is reported after this many failed probes. A peer that restarts may cause one or two.
 const FAILURES_REPORTED: u32 = 4;
+/// Two stalls of a link within this many round trips show that it is flapping.
+const FLAPPING_ROUND_TRIPS: u32 = 20;
+/// A flapping link often passes a single probe.
+const SUCCESSES_MIN: u32 = 3;
 /// Each failed probe requires two more consecutive successes before the link is used again, up to this number.
 const SUCCESSES_MAX: u32 = 10;
 /// A relay is given up after this time without requests.
@@ -48,6 +53,8 @@ struct RouteState {
     path: Path,
     last_request: Instant,
     last_response: Option<Instant>,
+    /// When another path last responded before the current one.
+    last_stall: Option<Instant>,
     /// The duration of the latest relayed ping.
     round_trip: Duration,
     is_reported: bool,
@@ -66,6 +73,7 @@ impl Route {
                 path: Path::Direct,
                 last_request: Instant::now(),
                 last_response: None,
+                last_stall: None,
                 round_trip: Duration::ZERO,
                 is_reported: false,
                 monitor: None,
@@ -171,7 +179,8 @@ impl RelayNetwork {
                 (true, ..) => successes += 1,
                 (false, ..) => (failures, successes) = (SUCCESSES_MAX.min(failures + 1), 0),
             }
-            if route.is_idle() || successes >= SUCCESSES_MAX.min(1 + 2 * failures) {
+            let required = (1 + 2 * failures).clamp(SUCCESSES_MIN, SUCCESSES_MAX);
+            if route.is_idle() || successes >= required {
                 // The relay still works, so its requests finish there.
                 route.state.lock().path = Path::Direct;
             }
@@ -203,10 +212,11 @@ impl RelayNetwork {
         let (trust, me) = (self.trust(), self.direct.me());
         let relays = trust.voters.iter().copied();
         let relays = relays.filter(|it| *it != me && trust.allows(*it, route.peer));
+        let is_flapping = current == Path::Direct && self.has_stalled_recently(route);
         let mut trials = FuturesUnordered::new();
         for path in relays.map(Path::Via).chain([Path::Direct]) {
             if path != current {
-                trials.push(self.responds_twice(route, path));
+                trials.push(self.responds_twice(route, path, is_flapping));
             }
         }
         loop {
@@ -216,10 +226,21 @@ impl RelayNetwork {
         }
     }
 
-    async fn responds_twice(&self, route: &Route, path: Path) -> Option<Path> {
+    /// A link that is always slow does not count: it would pass its probes, and the path would keep changing.
+    fn has_stalled_recently(&self, route: &Route) -> bool {
+        let is_recent = |time: Instant| time.elapsed() < self.round_trip_max * FLAPPING_ROUND_TRIPS;
+        self.response_time(route.peer) <= self.silence_max()
+            && route.state.lock().last_stall.is_some_and(is_recent)
+    }
+
+    async fn responds_twice(&self, route: &Route, path: Path, is_flapping: bool) -> Option<Path> {
         let timeout = self.ping_timeout(route, path);
         if !self.ping(route, path, timeout).await {
             return None;
+        }
+        route.state.lock().last_stall = Some(Instant::now());
+        if is_flapping {
+            return Some(path);
         }
         // The peer is running, so the current path has this long to respond too.
         sleep(self.response_time(route.peer)).await;

@@ -185,6 +185,27 @@ async fn a_flapping_link_is_not_used() {
     }
 }
 
+/// QUIC hides a flapping link as stalls: no request fails, and all responses arrive together.
+#[tokio::test(start_paused = true)]
+async fn a_link_that_stalls_repeatedly_is_bypassed() {
+    let mesh = Mesh::new(&echo());
+    mesh.call(FORWARD, "").await.unwrap();
+    let mut stalled = 0;
+    for _ in 0..5 {
+        let began = Instant::now();
+        let stall = async {
+            // The request, and the ping that follows it after 300 ms, arrive at the end.
+            for delay_ms in [600, 300, 0] {
+                mesh.set_link(1, 2, LinkFault::None, delay_ms);
+                sleep(ROUND_TRIP * 2).await;
+            }
+        };
+        let call = async { mesh.call(FORWARD, "").await.is_err() || began.elapsed() > ROUND_TRIP };
+        stalled += u32::from(join(stall, call).await.1);
+    }
+    assert_eq!(stalled, 2);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_slow_link_or_handler_keeps_its_path() {
     let mesh = Mesh::new(&identify());
