@@ -6,7 +6,9 @@ use bytes::Bytes;
 use model::account::token::TokenHash;
 use model::engine::command::{Operation, Reply, RequestId};
 use model::time::Timestamp;
-use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteRequest, VoteResponse};
+use openraft::raft::{
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, VoteRequest, VoteResponse,
+};
 use serde::{Deserialize, Serialize};
 use transport::network::{Service, TrafficClass};
 
@@ -167,14 +169,17 @@ pub(crate) enum Appended {
     UpTo(Option<WireLogId>),
     Conflict,
     HigherVote(WireVote),
+    /// A conflict with a [`ConflictHint`], which saves the leader a binary search. From level 12 on.
+    HintedConflict(Vec<WireLogId>),
 }
 
 impl From<AppendResult<Types>> for Appended {
     fn from(result: AppendResult<Types>) -> Self {
         match result {
             Ok(_) => Self::All,
-            // Nodes of 0.10.0 could not decode the hint.
-            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::Conflict { hint, .. }) => hint.map_or(Self::Conflict, |hint| {
+                Self::HintedConflict(hint.log_ids.into_iter().map(WireLogId::from).collect())
+            }),
             Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote.into()),
         }
     }
@@ -194,6 +199,12 @@ impl Appended {
             Self::Conflict => Err(AppendError::Conflict {
                 log_id: previous?,
                 hint: None,
+            }),
+            Self::HintedConflict(ids) => Err(AppendError::Conflict {
+                log_id: previous?,
+                hint: Some(ConflictHint::new(
+                    ids.into_iter().map(LogId::from).collect(),
+                )),
             }),
             Self::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
         })

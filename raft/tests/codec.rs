@@ -138,6 +138,10 @@ fn votes_and_appends_keep_their_bytes() {
         (codec::encode(&Appended::All), "0100".to_owned()),
         (codec::encode(&Appended::Conflict), "0102".to_owned()),
         (
+            codec::encode(&Appended::HintedConflict(vec![log_id(1, 9).into()])),
+            "0104010109".to_owned(),
+        ),
+        (
             codec::encode(&Appended::HigherVote(vote.into())),
             "0103020301".to_owned(),
         ),

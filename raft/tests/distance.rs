@@ -97,6 +97,33 @@ async fn far_writes_do_not_wait_for_each_other_with_the_profile_lan() {
     assert!(longest < FAR * 5 / 2, "{longest:?}");
 }
 
+/// A binary search for the end of its log would take up to two round trips for each bit of the log's length.
+#[tokio::test(start_paused = true)]
+async fn a_far_node_that_is_behind_catches_up_with_a_new_leader_in_a_few_round_trips() {
+    let cluster = Cluster::raised(3).await;
+    let old = cluster.leader().await;
+    let others = Vec::from_iter(cluster.others(old));
+    let (next, far) = (others[0], others[1]);
+    for number in 0..1_000 {
+        if number == 300 {
+            cluster.unplug(far);
+        }
+        cluster.send_message(old, "before").await.unwrap();
+    }
+    let replica = &cluster.node(old).replica;
+    replica.transfer_leader(Some(NodeId(next))).await.unwrap();
+    cluster.send_message(next, "after").await.unwrap();
+    let applied = cluster.node(next).replica.status().applied_index;
+    spread(&cluster, FAR);
+    let began = Instant::now();
+    let replica = &cluster.node(far).replica;
+    until("the latest entry", replica, |it| {
+        it.applied_index >= applied
+    })
+    .await;
+    assert!(began.elapsed() < FAR * 2 * 7, "{:?}", began.elapsed());
+}
+
 /// A read shares no request that left before the read began. But it need not wait for the response to that one.
 #[tokio::test(start_paused = true)]
 async fn far_reads_do_not_wait_for_each_other() {
