@@ -26,8 +26,9 @@ const SILENT_ROUND_TRIPS: u32 = 3;
 const PING_TIMEOUT_FACTOR: u32 = 4;
 /// A link is reported after this many failed probes. A peer that restarts may cause one or two.
 const FAILURES_REPORTED: u32 = 4;
-/// Two stalls of a link within this many round trips show that it is flapping.
-const FLAPPING_ROUND_TRIPS: u32 = 20;
+/// Two stalls of a link within this many round trips show that it is flapping. This outlasts the shortest use of a
+/// relay.
+const FLAPPING_ROUND_TRIPS: u32 = 40;
 /// A flapping link often passes a single probe.
 const SUCCESSES_MIN: u32 = 3;
 /// Each failed probe requires two more consecutive successes before the link is used again, up to this number.
