@@ -166,6 +166,7 @@ pub(crate) fn decode_append(bytes: &Bytes) -> Result<Append, Malformed> {
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Appended {
     All,
+    /// No release sends this.
     UpTo(Option<WireLogId>),
     Conflict,
     HigherVote(WireVote),
@@ -186,8 +187,8 @@ impl From<AppendResult<Types>> for Appended {
 }
 
 impl Appended {
-    /// Returns the result of appending the entries after `previous` up to `last`; `None` for a conflict before the
-    /// first entry, which is invalid.
+    /// Returns the result of appending the entries after `previous` up to `last`; `None` if the response is invalid.
+    /// openraft trusts the positions in it, so those that do not fit the request are not passed on.
     pub(crate) fn into_result(
         self,
         previous: Option<LogId>,
@@ -195,17 +196,17 @@ impl Appended {
     ) -> Option<AppendResult<Types>> {
         Some(match self {
             Self::All => Ok(last),
-            Self::UpTo(id) => Ok(id.map(LogId::from)),
+            Self::UpTo(_) => return None,
             Self::Conflict => Err(AppendError::Conflict {
                 log_id: previous?,
                 hint: None,
             }),
-            Self::HintedConflict(ids) => Err(AppendError::Conflict {
-                log_id: previous?,
-                hint: Some(ConflictHint::new(
-                    ids.into_iter().map(LogId::from).collect(),
-                )),
-            }),
+            Self::HintedConflict(ids) => {
+                let (log_id, ids) = (previous?, Vec::from_iter(ids.into_iter().map(LogId::from)));
+                let is_valid = ids.iter().all(|it| it.index < log_id.index);
+                let hint = is_valid.then(|| ConflictHint::new(ids));
+                Err(AppendError::Conflict { log_id, hint })
+            }
             Self::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
         })
     }

@@ -218,7 +218,7 @@ impl Peer {
         let appended: Appended = self.call_service(service, body, timeout).await?;
         appended.into_result(previous, last).ok_or_else(|| {
             let reason = format!(
-                "node {} reports a conflict before the first entry",
+                "node {} sent an invalid response to an append request",
                 self.peer
             );
             RPCError::Network(NetworkError::from_string(reason))

@@ -353,6 +353,15 @@ fn appends_come_back() {
 }
 
 #[test]
+fn positions_that_do_not_fit_an_append_are_not_passed_on() {
+    let result = |response: Appended| response.into_result(Some(log_id(1, 2)), Some(log_id(1, 5)));
+    let hinted = |index| result(Appended::HintedConflict(vec![log_id(1, index).into()]));
+    assert_ne!(hinted(1), result(Appended::Conflict));
+    assert_eq!(hinted(2), result(Appended::Conflict));
+    assert_eq!(result(Appended::UpTo(Some(log_id(1, 6).into()))), None);
+}
+
+#[test]
 fn invalid_bytes_are_rejected_with_a_reason() {
     let newer = Bytes::from_static(&[2, 0, 0, 0]);
     let what = codec::decode_entry(&newer).unwrap_err();
