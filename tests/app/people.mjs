@@ -55,6 +55,12 @@ function recordNotices() {
   }).observe(document, { subtree: true, childList: true, characterData: true });
 }
 
+/** Runs in the page. Playwright ignores its option `reducedMotion` in Firefox. */
+function emulateReducedMotion() {
+  const match = matchMedia;
+  globalThis.matchMedia = (query) => match(query === "(prefers-reduced-motion: reduce)" ? "all" : query);
+}
+
 export class Person {
   static all = [];
   static isTraced = false;
@@ -66,6 +72,9 @@ export class Person {
     const person = new Person();
     person.context = await browser.newContext({ locale: "en-US", ...options });
     if (Person.isTraced && !person.usesFirefox) await person.context.tracing.start({ snapshots: true });
+    if (person.usesFirefox && options?.reducedMotion === "reduce") {
+      await person.context.addInitScript(emulateReducedMotion);
+    }
     person.page = await person.context.newPage();
     Person.all.push(person);
     // Enough for a busy machine.
