@@ -345,7 +345,8 @@ impl BreakerState {
             Gate::Closed(counts) => {
                 let (calls, slow) = counts.add(&self.rules, is_slow, now);
                 let is_enough = self.rules.calls_min > 0 && calls >= self.rules.calls_min;
-                is_enough && slow * 100 >= calls * self.rules.slow_percent
+                // A fast call may be the first after a stall, so it never opens the breaker.
+                is_slow && is_enough && slow * 100 >= calls * self.rules.slow_percent
             }
             Gate::HalfOpen => is_slow,
             Gate::Open { .. } => return,
@@ -464,9 +465,9 @@ mod tests {
     #[test]
     fn opens_at_half_of_enough_calls_rests_tries_and_closes() {
         let mut breaker = breaker(RULES);
-        call(&mut breaker, 0, &[true, true, false]);
+        call(&mut breaker, 0, &[true, false, false]);
         assert_eq!(breaker.admit(ms(1)), Ok(0), "too few calls");
-        call(&mut breaker, 2, &[false]);
+        call(&mut breaker, 2, &[true]);
         assert_eq!(breaker.admit(ms(52)), Err(ms(50)));
         let trial = breaker.admit(ms(102)).unwrap();
         assert_eq!(breaker.admit(ms(103)), Err(ms(0)), "one at a time");
@@ -487,6 +488,13 @@ mod tests {
         assert!(breaker.admit(ms(1_001)).is_ok(), "3 calls in the window");
         call(&mut breaker, 1_002, &[true]);
         assert!(breaker.admit(ms(1_003)).is_err());
+    }
+
+    #[test]
+    fn it_does_not_open_after_a_stall_has_ended() {
+        let mut breaker = breaker(RULES);
+        call(&mut breaker, 0, &[true, true, true, false]);
+        assert!(breaker.admit(ms(1)).is_ok());
     }
 
     #[test]
