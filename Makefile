@@ -145,7 +145,7 @@ check: check-web rocksdb lint ## for the edit loop: runs check-web, rustfmt, cli
 test: test-deps rocksdb ## runs the tests; ends with "N passed, N failed" (ALL=1: also the slow ones, as in CI; YIN_SEED=)
 	@$(HUGE_PAGES) tests/scripts/test.sh $(if $(filter 1,$(ALL)),,--quick)
 
-test-long: long-deps release ## runs all tests, all chaos profiles and the timing assertions (three hours or more)
+test-long: long-deps docs release ## runs all tests, all chaos profiles and the timing assertions (three hours or more)
 	@$(RELEASE_ENV); YIN_LONG=1 YIN_RELEASE="$$CARGO_TARGET_DIR/release/yin" YIN_FEATURES=node/jemalloc \
 		YIN_WHISPER="$$(tests/scripts/whisper.sh)" \
 		TEST_TIMEOUT=$${TEST_TIMEOUT:-14400} tests/scripts/test.sh
@@ -196,7 +196,7 @@ chaos: test-deps build ## injects faults into a real cluster for ten minutes; ne
 	@$(ENV); exec $(JEPSEN) chaos $(CHAOS_FLAGS) --profile $(or $(PROFILE),all) --seconds $(CHAOS_SECONDS) \
 		$(if $(SEED),--seed $(SEED))
 
-chaos-profiles: test-deps build ## runs eight chaos profiles for one minute each; needs root (SHORT=1: three, as in CI; SEED=)
+chaos-profiles: test-deps build ## runs eight chaos profiles for one minute each; needs root (SHORT=1: only `all`, as in CI; SEED=)
 	@$(ENV); $(if $(SEED),YIN_SEED=$(SEED)) tests/scripts/chaos-profiles.sh $(if $(filter 1,$(SHORT)),--short) $(JEPSEN) $(CHAOS_FLAGS)
 
 chaos-selftest: test-deps build ## checks that each fault takes effect and can be healed

@@ -11,7 +11,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test, test-long, mutants, explore MINUTES=120]
+        # `test-long` includes the last three. They also run alone, so that an earlier failure does not hide theirs.
+        target: [test, test-long, mutants, explore MINUTES=120, docs, chaos-profiles, stores ONLY=versitygw]
         runner: [ubuntu-24.04]
         include:
           # This runner has no Chrome, so it may skip tests.

@@ -4,7 +4,7 @@
 #
 #   tests/scripts/chaos-profiles.sh [--short] JEPSEN [flags of `jepsen chaos` except --profile, --seconds and --seed]
 #
-# By default, all eight profiles run. With --short, three do: `all`, `power` and `partition`.
+# By default, all eight profiles run. With --short, only the profile `all` does.
 #
 # Exit status: 1 if a run found a violation, otherwise 3 if the harness failed, otherwise 2 if a profile remained
 # inconclusive, otherwise 0. With CHAOS_UNKNOWN_PASSES=1, an inconclusive profile counts as 0; make cannot pass on
@@ -14,8 +14,8 @@ set -uo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh" || exit 3
 source "$YIN_ROOT/tests/scripts/seed.sh" || exit 3
 
-profiles=(all power partition)
-if [ "${1:-}" = --short ]; then shift; else profiles+=(none kill links operator grey); fi
+profiles=(all)
+if [ "${1:-}" = --short ]; then shift; else profiles+=(power partition none kill links operator grey); fi
 
 if [ $# -lt 1 ] || [ ! -x "$1" ]; then
     echo "usage: tests/scripts/chaos-profiles.sh [--short] PATH_OF_JEPSEN [flags]; \`make build\` builds jepsen" >&2
