@@ -30,10 +30,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use async_trait::async_trait;
 use checkers::history::{self, Call, Event, Outcome};
 use checkers::rejections;
 use checkers::verdict::Verdict;
+use futures_util::future::BoxFuture;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -63,13 +63,12 @@ pub(crate) struct Options {
 }
 
 /// A promise that is tested. All clients of the workload share it and its [`Recorder`].
-#[async_trait]
 trait Workload: Send + Sync + 'static {
     /// Does one operation of one client, or a few in a row.
-    async fn step(&self, client: &mut Client);
+    fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()>;
 
     /// Reads everything at the client's node. Returns whether the node responded to it all.
-    async fn last_reads(&self, client: &mut Client) -> bool;
+    fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool>;
 }
 
 /// Creates a workload with its own users and videos.

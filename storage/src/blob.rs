@@ -36,8 +36,8 @@ mod upload;
 
 use std::ops::Range;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 
 /// Why a request to the bucket failed.
@@ -78,26 +78,37 @@ pub enum ByteRange {
 }
 
 /// A blob that is being written. Dropping it before `finish` aborts the upload.
-#[async_trait]
 pub trait Writer: Send {
     /// Sends the next bytes. Waits while too many bytes are in flight.
-    async fn write(&mut self, chunk: Bytes) -> Result<(), Error>;
+    fn write(&mut self, chunk: Bytes) -> BoxFuture<'_, Result<(), Error>>;
     /// Completes the blob. Returns when it is complete and durable in the bucket.
-    async fn finish(self: Box<Self>) -> Result<(), Error>;
+    fn finish(self: Box<Self>) -> BoxFuture<'static, Result<(), Error>>;
     /// Stops the upload and removes its parts.
-    async fn abort(self: Box<Self>) -> Result<(), Error>;
+    fn abort(self: Box<Self>) -> BoxFuture<'static, Result<(), Error>>;
 }
 
 /// A bucket. Each key is written only once.
-#[async_trait]
 pub trait Blobs: Send + Sync + 'static {
-    async fn create(&self, key: &str, content_type: &str) -> Result<Box<dyn Writer>, Error>;
-    async fn put(&self, key: &str, content_type: &str, body: Bytes) -> Result<(), Error>;
-    async fn read(&self, key: &str, wanted: ByteRange) -> Result<Download, Error>;
+    fn create<'a>(
+        &'a self,
+        key: &'a str,
+        content_type: &'a str,
+    ) -> BoxFuture<'a, Result<Box<dyn Writer>, Error>>;
+    fn put<'a>(
+        &'a self,
+        key: &'a str,
+        content_type: &'a str,
+        body: Bytes,
+    ) -> BoxFuture<'a, Result<(), Error>>;
+    fn read<'a>(
+        &'a self,
+        key: &'a str,
+        wanted: ByteRange,
+    ) -> BoxFuture<'a, Result<Download, Error>>;
     /// Returns the size in bytes.
-    async fn size(&self, key: &str) -> Result<u64, Error>;
+    fn size<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<u64, Error>>;
     /// Deletes a blob. A missing blob is not an error.
-    async fn delete(&self, key: &str) -> Result<(), Error>;
+    fn delete<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<(), Error>>;
     /// Lists all keys with a prefix, with their age in seconds.
     fn list(&self, prefix: &str) -> BoxStream<'static, Result<(String, u64), Error>>;
     /// Returns the directory that holds all blobs, if they are on this node's disk and are not moving to a bucket.

@@ -2,9 +2,10 @@
 use std::io;
 use std::ops::Range;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 
+mod create;
 mod frame;
 mod index;
 mod lock;
@@ -59,7 +60,6 @@ pub enum LogOpenError {
 }
 
 /// The log of one node. Clones share it. Calls take effect one after another.
-#[async_trait]
 pub trait LogStore: Send + Sync + 'static {
     /// Describes the corruption, if a read has found any since the log was opened.
     fn corruption(&self) -> Option<String> {
@@ -74,19 +74,23 @@ pub trait LogStore: Send + Sync + 'static {
 
     /// Appends contiguous entries. They are readable when this returns; `done` is called when they are
     /// synced. Waits while too much is unsynced.
-    async fn append(&self, entries: Vec<(u64, Bytes)>, done: SyncCallback) -> io::Result<()>;
+    fn append(
+        &self,
+        entries: Vec<(u64, Bytes)>,
+        done: SyncCallback,
+    ) -> BoxFuture<'_, io::Result<()>>;
 
     /// Replaces the vote. Returns when it is synced.
-    async fn save_vote(&self, vote: Bytes) -> io::Result<()>;
+    fn save_vote(&self, vote: Bytes) -> BoxFuture<'_, io::Result<()>>;
 
     /// Records what is committed, without a sync of its own.
-    async fn save_committed(&self, committed: Bytes) -> io::Result<()>;
+    fn save_committed(&self, committed: Bytes) -> BoxFuture<'_, io::Result<()>>;
 
     /// Removes all entries from `index` on.
-    async fn truncate_from(&self, index: u64) -> io::Result<()>;
+    fn truncate_from(&self, index: u64) -> BoxFuture<'_, io::Result<()>>;
 
     /// Removes all entries up to and including `index`, and stores `marker`.
-    async fn purge_to(&self, index: u64, marker: Bytes) -> io::Result<()>;
+    fn purge_to(&self, index: u64, marker: Bytes) -> BoxFuture<'_, io::Result<()>>;
 
     /// Returns the entries in `range`, oldest first, up to about `bytes_max`, but at least one. Stops
     /// at the first missing index.

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _, future};
 use harness::rng::Rng;
@@ -36,28 +36,42 @@ struct Bucket {
     chunks_max: AtomicU64,
 }
 
-#[async_trait]
 impl Blobs for Bucket {
-    async fn read(&self, key: &str, wanted: ByteRange) -> Result<Download, Error> {
-        let found = self.blobs.read(key, wanted).await?;
-        let Range { start, end } = found.range;
-        self.requested.fetch_add(end - start, Relaxed);
-        let chunks_max = usize::try_from(self.chunks_max.load(Relaxed)).unwrap();
-        let broken = stream::iter([Err(super::fetch::unavailable("reset"))]);
-        let stream = found.stream.take(chunks_max).chain(broken).boxed();
-        Ok(Download { stream, ..found })
+    fn read<'a>(
+        &'a self,
+        key: &'a str,
+        wanted: ByteRange,
+    ) -> BoxFuture<'a, Result<Download, Error>> {
+        Box::pin(async move {
+            let found = self.blobs.read(key, wanted).await?;
+            let Range { start, end } = found.range;
+            self.requested.fetch_add(end - start, Relaxed);
+            let chunks_max = usize::try_from(self.chunks_max.load(Relaxed)).unwrap();
+            let broken = stream::iter([Err(super::fetch::unavailable("reset"))]);
+            let stream = found.stream.take(chunks_max).chain(broken).boxed();
+            Ok(Download { stream, ..found })
+        })
     }
-    async fn create(&self, key: &str, kind: &str) -> Result<Box<dyn Writer>, Error> {
-        self.blobs.create(key, kind).await
+    fn create<'a>(
+        &'a self,
+        key: &'a str,
+        kind: &'a str,
+    ) -> BoxFuture<'a, Result<Box<dyn Writer>, Error>> {
+        Box::pin(self.blobs.create(key, kind))
     }
-    async fn put(&self, key: &str, kind: &str, body: Bytes) -> Result<(), Error> {
-        self.blobs.put(key, kind, body).await
+    fn put<'a>(
+        &'a self,
+        key: &'a str,
+        kind: &'a str,
+        body: Bytes,
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(self.blobs.put(key, kind, body))
     }
-    async fn size(&self, key: &str) -> Result<u64, Error> {
-        self.blobs.size(key).await
+    fn size<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<u64, Error>> {
+        Box::pin(self.blobs.size(key))
     }
-    async fn delete(&self, key: &str) -> Result<(), Error> {
-        self.blobs.delete(key).await
+    fn delete<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(self.blobs.delete(key))
     }
     fn list(&self, prefix: &str) -> BoxStream<'static, Result<(String, u64), Error>> {
         self.blobs.list(prefix)

@@ -3,7 +3,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use activitypub::MAX_DOCUMENT_BYTES;
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use http::HeaderName;
 use http::header::{CONTENT_TYPE, LOCATION, RETRY_AFTER};
 use model::cluster::setting::{SettingKind, SettingSpec};
@@ -32,14 +32,13 @@ const LOOKUPS_MAX: usize = 128;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends requests to other servers.
-#[async_trait]
 pub trait HttpClient: Send + Sync + 'static {
     /// Sends one request. Signatures, the domain policy, concurrency limits, redirects and retries are left to the
     /// caller.
     ///
     /// # Errors
     /// [`SendError`] if there is no complete response. An error status is a response.
-    async fn send(&self, request: Request) -> Result<Response, SendError>;
+    fn send(&self, request: Request) -> BoxFuture<'_, Result<Response, SendError>>;
 }
 
 /// A `POST` if it has a body, and otherwise a `GET`.
@@ -115,38 +114,39 @@ pub fn parse_url(text: &str, allow_private: bool) -> Result<Url, SendError> {
     url.ok_or_else(|| SendError::Rejected(reason.to_owned()))
 }
 
-#[async_trait]
 impl HttpClient for PublicClient {
-    async fn send(&self, request: Request) -> Result<Response, SendError> {
-        let url = parse_url(&request.url, request.allow_private)?;
-        let client = self.client(request.allow_private)?;
-        let is_get = request.body.is_none();
-        let mut builder = match request.body {
-            Some(body) => client.post(url).body(body),
-            None => client.get(url),
-        };
-        for (name, value) in request.headers {
-            builder = builder.header(name, value);
-        }
-        let mut received = builder.send().await.map_err(failed)?;
-        let mut body = Vec::new();
-        while is_get
-            && received.status() == 200
-            && let Some(chunk) = received.chunk().await.map_err(failed)?
-        {
-            if body.len() + chunk.len() > MAX_DOCUMENT_BYTES {
-                return Err(SendError::Rejected("the response is too large".to_owned()));
+    fn send(&self, request: Request) -> BoxFuture<'_, Result<Response, SendError>> {
+        Box::pin(async move {
+            let url = parse_url(&request.url, request.allow_private)?;
+            let client = self.client(request.allow_private)?;
+            let is_get = request.body.is_none();
+            let mut builder = match request.body {
+                Some(body) => client.post(url).body(body),
+                None => client.get(url),
+            };
+            for (name, value) in request.headers {
+                builder = builder.header(name, value);
             }
-            body.extend_from_slice(&chunk);
-        }
-        let header = |name: HeaderName| received.headers().get(name)?.to_str().ok();
-        let retry_after_s = header(RETRY_AFTER).and_then(|it| it.parse().ok());
-        Ok(Response {
-            status: received.status().as_u16(),
-            content_type: header(CONTENT_TYPE).unwrap_or_default().to_owned(),
-            location: header(LOCATION).map(str::to_owned),
-            retry_after: retry_after_s.map(Duration::from_secs),
-            body,
+            let mut received = builder.send().await.map_err(failed)?;
+            let mut body = Vec::new();
+            while is_get
+                && received.status() == 200
+                && let Some(chunk) = received.chunk().await.map_err(failed)?
+            {
+                if body.len() + chunk.len() > MAX_DOCUMENT_BYTES {
+                    return Err(SendError::Rejected("the response is too large".to_owned()));
+                }
+                body.extend_from_slice(&chunk);
+            }
+            let header = |name: HeaderName| received.headers().get(name)?.to_str().ok();
+            let retry_after_s = header(RETRY_AFTER).and_then(|it| it.parse().ok());
+            Ok(Response {
+                status: received.status().as_u16(),
+                content_type: header(CONTENT_TYPE).unwrap_or_default().to_owned(),
+                location: header(LOCATION).map(str::to_owned),
+                retry_after: retry_after_s.map(Duration::from_secs),
+                body,
+            })
         })
     }
 }

@@ -1,7 +1,7 @@
 //! What the admin area needs from the node that runs this API.
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use model::cluster::setting::SettingSpec;
 use model::time::Timestamp;
 
@@ -9,12 +9,11 @@ use crate::http::error::{ApiError, Code};
 use crate::service::app::App;
 
 /// The node's knowledge about its cluster.
-#[async_trait]
 pub trait Operator: Send + Sync + 'static {
     /// Returns the settings that admins may read and change, in the order in which they are shown.
     fn settings(&self) -> Vec<CommunitySetting>;
     /// Queries all nodes. Takes a few seconds if one does not respond.
-    async fn health(&self) -> SiteHealth;
+    fn health(&self) -> BoxFuture<'_, SiteHealth>;
 }
 
 /// A cluster setting that admins may change. Every value that its kind allows must be usable.

@@ -1,14 +1,16 @@
 //! The work of media jobs: downloads a video from the bucket, cleans or transcodes it, and stores the result.
 //! The `jobs` crate decides what runs when.
+mod error;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures_util::TryStreamExt;
+use futures_util::future::BoxFuture;
 pub use media::pausable;
-use media::{Cleaned, Codec, Container, Input, InvalidVideo, Target, TranscodeError, Transcoder};
+use media::{Cleaned, Codec, Container, Input, InvalidVideo, Target, Transcoder};
 use model::engine::key;
 use model::engine::read::Read as _;
 use model::engine::record::Video;
@@ -18,9 +20,10 @@ use model::video::details::Captions;
 use model::video::ladder::Transcoded;
 use model::video::media::{Fragments, Media, Need, Properties, Rendition, Status};
 use raft::interface::Consistency;
-use storage::blob::{self, ByteRange};
+use storage::blob::ByteRange;
 use tempfile::TempPath;
 
+pub use self::error::ProcessError;
 use crate::captions::{self, speech};
 use crate::delivery::slice::MediaFile;
 use crate::http::error::ApiError;
@@ -29,17 +32,6 @@ use crate::service::app::App;
 use crate::service::details;
 use crate::upload::picture::read_cover;
 use crate::upload::video::{self, properties};
-
-/// Why a video could not be processed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ProcessError {
-    /// A retry would fail too. The text is shown to the author.
-    #[error("{0}")]
-    Permanent(String),
-    /// A retry, perhaps on another node, may succeed.
-    #[error("{0}")]
-    Transient(String),
-}
 
 /// Which work a node's storage allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +45,6 @@ pub enum Capacity {
 
 /// Processes stored videos; the simulator replaces it. Returned files are durable in the bucket. Dropping a
 /// future cancels its work.
-#[async_trait]
 pub trait Processor: Send + Sync + 'static {
     fn capacity(&self) -> Capacity;
 
@@ -62,31 +53,50 @@ pub trait Processor: Send + Sync + 'static {
     fn transcribes(&self) -> bool;
 
     /// Removes private metadata. Returns a copy with the same samples, or `None` if the file is already clean.
-    async fn clean(&self, video: &Video) -> Result<(Option<BlobRef>, Properties), ProcessError>;
+    fn clean<'a>(
+        &'a self,
+        video: &'a Video,
+    ) -> BoxFuture<'a, Result<(Option<BlobRef>, Properties), ProcessError>>;
 
     /// Examines the upload, makes the largest rendition if it needs one, and keeps `percent` current.
-    async fn transcode(
-        &self,
-        video: &Video,
-        percent: &AtomicU8,
-    ) -> Result<Transcoded, ProcessError>;
+    fn transcode<'a>(
+        &'a self,
+        video: &'a Video,
+        percent: &'a AtomicU8,
+    ) -> BoxFuture<'a, Result<Transcoded, ProcessError>>;
 
     /// Returns the smaller renditions, the largest first.
-    async fn downscale(&self, video: &Video) -> Result<Vec<Rendition>, ProcessError>;
+    fn downscale<'a>(
+        &'a self,
+        video: &'a Video,
+    ) -> BoxFuture<'a, Result<Vec<Rendition>, ProcessError>>;
 
-    async fn encode_av1(&self, video: &Video) -> Result<Rendition, ProcessError>;
+    fn encode_av1<'a>(&'a self, video: &'a Video)
+    -> BoxFuture<'a, Result<Rendition, ProcessError>>;
 
     /// Returns automatic captions, without cues if nobody speaks. `language` is a BCP 47 tag, or empty if it is unknown.
-    async fn transcribe(&self, video: &Video, language: &str) -> Result<Captions, ProcessError>;
+    fn transcribe<'a>(
+        &'a self,
+        video: &'a Video,
+        language: &'a str,
+    ) -> BoxFuture<'a, Result<Captions, ProcessError>>;
 
     /// Returns a small copy of the cover.
-    async fn thumbnail(&self, video: &Video) -> Result<BlobRef, ProcessError>;
+    fn thumbnail<'a>(&'a self, video: &'a Video) -> BoxFuture<'a, Result<BlobRef, ProcessError>>;
 
     /// Returns a cover from the frame at `time_ms`, or else from the first bright frame.
-    async fn cover(&self, video: &Video, time_ms: Option<u64>) -> Result<BlobRef, ProcessError>;
+    fn cover<'a>(
+        &'a self,
+        video: &'a Video,
+        time_ms: Option<u64>,
+    ) -> BoxFuture<'a, Result<BlobRef, ProcessError>>;
 
     /// Returns the perceptual hashes of `rate` frames per second, as viewers see them.
-    async fn frame_hashes(&self, video: &Video, rate: u32) -> Result<Vec<FrameHash>, ProcessError>;
+    fn frame_hashes<'a>(
+        &'a self,
+        video: &'a Video,
+        rate: u32,
+    ) -> BoxFuture<'a, Result<Vec<FrameHash>, ProcessError>>;
 }
 
 /// The [`Processor`] of a node.
@@ -245,7 +255,6 @@ fn smaller_heights(largest: &Rendition, duration_ms: u64) -> Vec<u32> {
     )
 }
 
-#[async_trait]
 impl Processor for MediaProcessor {
     fn capacity(&self) -> Capacity {
         let space = (self.0.parts.space)();
@@ -267,205 +276,207 @@ impl Processor for MediaProcessor {
         self.0.parts.cover_worker.whisper.is_ok()
     }
 
-    async fn clean(&self, video: &Video) -> Result<(Option<BlobRef>, Properties), ProcessError> {
-        let old = self.download(&video.video).await?;
-        let new = self.0.uploads.spool.scratch()?;
-        let (clip, new) = in_background(move || match media::clean_file(&old, &new)? {
-            Cleaned::Already => Ok((media::inspect(&old)?, None)),
-            Cleaned::Written => {
-                media::compare_samples(&old, &new)?;
-                Ok((media::inspect(&new)?, Some(new)))
-            }
+    fn clean<'a>(
+        &'a self,
+        video: &'a Video,
+    ) -> BoxFuture<'a, Result<(Option<BlobRef>, Properties), ProcessError>> {
+        Box::pin(async move {
+            let old = self.download(&video.video).await?;
+            let new = self.0.uploads.spool.scratch()?;
+            let (clip, new) = in_background(move || match media::clean_file(&old, &new)? {
+                Cleaned::Already => Ok((media::inspect(&old)?, None)),
+                Cleaned::Written => {
+                    media::compare_samples(&old, &new)?;
+                    Ok((media::inspect(&new)?, Some(new)))
+                }
+            })
+            .await?;
+            let cleaned = match new {
+                Some(new) => Some(self.store(&new, clip.kind).await?),
+                None => None,
+            };
+            let bytes = cleaned.as_ref().unwrap_or(&video.video).bytes;
+            let height_max = self.0.options().upload.rendition_height_max;
+            Ok((cleaned, properties(&clip, bytes, height_max)))
         })
-        .await?;
-        let cleaned = match new {
-            Some(new) => Some(self.store(&new, clip.kind).await?),
-            None => None,
-        };
-        let bytes = cleaned.as_ref().unwrap_or(&video.video).bytes;
-        let height_max = self.0.options().upload.rendition_height_max;
-        Ok((cleaned, properties(&clip, bytes, height_max)))
     }
 
-    async fn transcode(
-        &self,
-        video: &Video,
-        percent: &AtomicU8,
-    ) -> Result<Transcoded, ProcessError> {
-        let (transcoder, media) = (self.transcoder()?, media_of(video)?);
-        let (input, options) = (
-            self.download(&video.video).await?,
-            self.0.options().upload.clone(),
-        );
-        let path = input.to_path_buf();
-        let found = in_background(move || Input::inspect(&path)).await?;
-        let is_matroska = found.kind().is_matroska();
-        // An earlier release may have examined the file.
-        let need = match found {
-            Input::Parsed(clip) if !media.is_withheld() && !clip.has_hidden_content => {
-                let properties = properties(&clip, video.video.bytes, options.rendition_height_max);
-                if properties.need == Need::Nothing {
-                    return Ok(Transcoded {
-                        properties,
-                        ..Transcoded::default()
-                    });
+    fn transcode<'a>(
+        &'a self,
+        video: &'a Video,
+        percent: &'a AtomicU8,
+    ) -> BoxFuture<'a, Result<Transcoded, ProcessError>> {
+        Box::pin(async move {
+            let (transcoder, media) = (self.transcoder()?, media_of(video)?);
+            let (input, options) = (
+                self.download(&video.video).await?,
+                self.0.options().upload.clone(),
+            );
+            let path = input.to_path_buf();
+            let found = in_background(move || Input::inspect(&path)).await?;
+            let is_matroska = found.kind().is_matroska();
+            // An earlier release may have examined the file.
+            let need = match found {
+                Input::Parsed(clip) if !media.is_withheld() && !clip.has_hidden_content => {
+                    let properties =
+                        properties(&clip, video.video.bytes, options.rendition_height_max);
+                    if properties.need == Need::Nothing {
+                        return Ok(Transcoded {
+                            properties,
+                            ..Transcoded::default()
+                        });
+                    }
+                    properties.need
                 }
-                properties.need
+                _ => Need::Withheld,
+            };
+            // The entry node had no ffmpeg, or has relied on what a header claims.
+            if media.status == Status::Processing
+                && options.duration_s_max > 0
+                && (media.original.duration_ms == 0 || is_matroska)
+            {
+                let duration_ms = transcoder.examine(&input).await?.duration_ms;
+                let checked = video::published_ms(duration_ms, media.trim, options.duration_s_max);
+                checked.map_err(|error| ProcessError::Permanent(error.message))?;
             }
-            _ => Need::Withheld,
-        };
-        // The entry node had no ffmpeg, or has relied on what a header claims.
-        if media.status == Status::Processing
-            && options.duration_s_max > 0
-            && (media.original.duration_ms == 0 || is_matroska)
-        {
-            let duration_ms = transcoder.examine(&input).await?.duration_ms;
-            let checked = video::published_ms(duration_ms, media.trim, options.duration_s_max);
-            checked.map_err(|error| ProcessError::Permanent(error.message))?;
-        }
-        let (target, output) = (
-            self.target(media, need, Codec::H264),
-            self.0.uploads.spool.scratch()?,
-        );
-        let report = |done| percent.store(done, Ordering::Relaxed);
-        let made = transcoder
-            .transcode(&input, &target, &output, &report)
-            .await?;
-        let media::Dimensions {
-            width,
-            height,
-            duration_ms,
-        } = made.source;
-        let cover = match media.is_unavailable() {
-            true => Some(self.cover_of(&output, None).await?),
-            false => None,
-        };
-        let largest = self.store_rendition(&output, made).await?;
-        Ok(Transcoded {
-            properties: Properties {
+            let (target, output) = (
+                self.target(media, need, Codec::H264),
+                self.0.uploads.spool.scratch()?,
+            );
+            let report = |done| percent.store(done, Ordering::Relaxed);
+            let made = transcoder
+                .transcode(&input, &target, &output, &report)
+                .await?;
+            let media::Dimensions {
                 width,
                 height,
                 duration_ms,
-                need,
-            },
-            needs_smaller: !smaller_heights(&largest, duration_ms).is_empty(),
-            largest: Some(largest),
-            cover,
+            } = made.source;
+            let cover = match media.is_unavailable() {
+                true => Some(self.cover_of(&output, None).await?),
+                false => None,
+            };
+            let largest = self.store_rendition(&output, made).await?;
+            Ok(Transcoded {
+                properties: Properties {
+                    width,
+                    height,
+                    duration_ms,
+                    need,
+                },
+                needs_smaller: !smaller_heights(&largest, duration_ms).is_empty(),
+                largest: Some(largest),
+                cover,
+            })
         })
     }
 
-    async fn downscale(&self, video: &Video) -> Result<Vec<Rendition>, ProcessError> {
-        let (transcoder, media) = (self.transcoder()?, media_of(video)?);
-        let (largest, mut renditions) = (largest(media)?, Vec::new());
-        let has_sound = largest
-            .fragments
-            .as_ref()
-            .is_some_and(|it| it.codecs.contains("mp4a"));
-        let mut input = self.download(&largest.file).await?;
-        for height in smaller_heights(largest, media.original.duration_ms) {
-            let output = self.0.uploads.spool.scratch()?;
-            let made = transcoder
-                .downscale(&input, has_sound, height, &output)
-                .await?;
-            renditions.push(self.store_rendition(&output, made).await?);
-            // This one is cheaper to decode and scale, and good enough as a source for the rest.
-            if renditions.len() == 1 {
-                input = output;
+    fn downscale<'a>(
+        &'a self,
+        video: &'a Video,
+    ) -> BoxFuture<'a, Result<Vec<Rendition>, ProcessError>> {
+        Box::pin(async move {
+            let (transcoder, media) = (self.transcoder()?, media_of(video)?);
+            let (largest, mut renditions) = (largest(media)?, Vec::new());
+            let has_sound = largest
+                .fragments
+                .as_ref()
+                .is_some_and(|it| it.codecs.contains("mp4a"));
+            let mut input = self.download(&largest.file).await?;
+            for height in smaller_heights(largest, media.original.duration_ms) {
+                let output = self.0.uploads.spool.scratch()?;
+                let made = transcoder
+                    .downscale(&input, has_sound, height, &output)
+                    .await?;
+                renditions.push(self.store_rendition(&output, made).await?);
+                // This one is cheaper to decode and scale, and good enough as a source for the rest.
+                if renditions.len() == 1 {
+                    input = output;
+                }
             }
-        }
-        Ok(renditions)
+            Ok(renditions)
+        })
     }
 
-    async fn encode_av1(&self, video: &Video) -> Result<Rendition, ProcessError> {
-        let (transcoder, media) = (self.transcoder()?, media_of(video)?);
-        let (input, output) = (
-            self.download(&video.video).await?,
-            self.0.uploads.spool.scratch()?,
-        );
-        let target = self.target(media, media.original.need, Codec::Av1);
-        let made = transcoder
-            .transcode(&input, &target, &output, &|_| {})
-            .await?;
-        self.store_rendition(&output, made).await
+    fn encode_av1<'a>(
+        &'a self,
+        video: &'a Video,
+    ) -> BoxFuture<'a, Result<Rendition, ProcessError>> {
+        Box::pin(async move {
+            let (transcoder, media) = (self.transcoder()?, media_of(video)?);
+            let (input, output) = (
+                self.download(&video.video).await?,
+                self.0.uploads.spool.scratch()?,
+            );
+            let target = self.target(media, media.original.need, Codec::Av1);
+            let made = transcoder
+                .transcode(&input, &target, &output, &|_| {})
+                .await?;
+            self.store_rendition(&output, made).await
+        })
     }
 
-    async fn transcribe(&self, video: &Video, language: &str) -> Result<Captions, ProcessError> {
-        let whisper = self.0.parts.cover_worker.whisper.clone();
-        let (whisper, media) = (whisper.map_err(ProcessError::Transient)?, media_of(video)?);
-        // A rendition is trimmed, and has the sound that viewers hear.
-        let file = media.renditions.first().map_or(&video.video, |it| &it.file);
-        let (input, scratch) = (self.download(file).await?, self.0.uploads.spool.scratch()?);
-        let stated = speech::whisper_language(language);
-        let speech = whisper
-            .transcribe(&self.transcoder()?, [&input, &scratch], stated)
-            .await?;
-        let language = stated.map(|_| language).or(speech.detected.as_deref());
-        let language = captions::language(language.unwrap_or("und"))?;
-        let cues = speech::cues(&speech, &language, media.original.duration_ms);
-        Ok(details::masked(&self.0, Captions { language, cues })?)
+    fn transcribe<'a>(
+        &'a self,
+        video: &'a Video,
+        language: &'a str,
+    ) -> BoxFuture<'a, Result<Captions, ProcessError>> {
+        Box::pin(async move {
+            let whisper = self.0.parts.cover_worker.whisper.clone();
+            let (whisper, media) = (whisper.map_err(ProcessError::Transient)?, media_of(video)?);
+            // A rendition is trimmed, and has the sound that viewers hear.
+            let file = media.renditions.first().map_or(&video.video, |it| &it.file);
+            let (input, scratch) = (self.download(file).await?, self.0.uploads.spool.scratch()?);
+            let stated = speech::whisper_language(language);
+            let speech = whisper
+                .transcribe(&self.transcoder()?, [&input, &scratch], stated)
+                .await?;
+            let language = stated.map(|_| language).or(speech.detected.as_deref());
+            let language = captions::language(language.unwrap_or("und"))?;
+            let cues = speech::cues(&speech, &language, media.original.duration_ms);
+            Ok(details::masked(&self.0, Captions { language, cues })?)
+        })
     }
 
-    async fn thumbnail(&self, video: &Video) -> Result<BlobRef, ProcessError> {
-        let (input, output) = (
-            self.download(&video.cover).await?,
-            self.0.uploads.spool.scratch()?,
-        );
-        self.transcoder()?.thumbnail(&input, &output).await?;
-        self.store_picture(&output).await
+    fn thumbnail<'a>(&'a self, video: &'a Video) -> BoxFuture<'a, Result<BlobRef, ProcessError>> {
+        Box::pin(async move {
+            let (input, output) = (
+                self.download(&video.cover).await?,
+                self.0.uploads.spool.scratch()?,
+            );
+            self.transcoder()?.thumbnail(&input, &output).await?;
+            self.store_picture(&output).await
+        })
     }
 
-    async fn frame_hashes(&self, video: &Video, rate: u32) -> Result<Vec<FrameHash>, ProcessError> {
-        let transcoder = self.transcoder()?;
-        // The smallest rendition is the cheapest to decode, and is already tone-mapped.
-        let smallest = video.media.as_ref().and_then(|it| it.smallest());
-        let input = self
-            .download(smallest.map_or(&video.video, |it| &it.file))
-            .await?;
-        let scratch = self.0.uploads.spool.scratch()?;
-        Ok(transcoder.frame_hashes(&input, rate, &scratch).await?)
+    fn frame_hashes<'a>(
+        &'a self,
+        video: &'a Video,
+        rate: u32,
+    ) -> BoxFuture<'a, Result<Vec<FrameHash>, ProcessError>> {
+        Box::pin(async move {
+            let transcoder = self.transcoder()?;
+            // The smallest rendition is the cheapest to decode, and is already tone-mapped.
+            let smallest = video.media.as_ref().and_then(|it| it.smallest());
+            let input = self
+                .download(smallest.map_or(&video.video, |it| &it.file))
+                .await?;
+            let scratch = self.0.uploads.spool.scratch()?;
+            Ok(transcoder.frame_hashes(&input, rate, &scratch).await?)
+        })
     }
 
-    async fn cover(&self, video: &Video, time_ms: Option<u64>) -> Result<BlobRef, ProcessError> {
-        let file = match &video.media {
-            Some(media) if media.is_withheld() => &largest(media)?.file,
-            _ => &video.video,
-        };
-        self.cover_of(&self.download(file).await?, time_ms).await
-    }
-}
-
-impl From<InvalidVideo> for ProcessError {
-    fn from(error: InvalidVideo) -> Self {
-        match error {
-            InvalidVideo::Unreadable { reason } => Self::Transient(reason),
-            invalid => Self::Permanent(invalid.to_string()),
-        }
-    }
-}
-
-impl From<TranscodeError> for ProcessError {
-    fn from(error: TranscodeError) -> Self {
-        match error {
-            TranscodeError::Unsupported { reason } => Self::Permanent(reason),
-            TranscodeError::Retry { cause } => Self::Transient(cause),
-        }
-    }
-}
-
-impl From<ApiError> for ProcessError {
-    fn from(error: ApiError) -> Self {
-        Self::Transient(error.message)
-    }
-}
-
-impl From<blob::Error> for ProcessError {
-    fn from(error: blob::Error) -> Self {
-        Self::Transient(error.to_string())
-    }
-}
-
-impl From<std::io::Error> for ProcessError {
-    fn from(error: std::io::Error) -> Self {
-        Self::Transient(format!("using the spool directory: {error}"))
+    fn cover<'a>(
+        &'a self,
+        video: &'a Video,
+        time_ms: Option<u64>,
+    ) -> BoxFuture<'a, Result<BlobRef, ProcessError>> {
+        Box::pin(async move {
+            let file = match &video.media {
+                Some(media) if media.is_withheld() => &largest(media)?.file,
+                _ => &video.video,
+            };
+            self.cover_of(&self.download(file).await?, time_ms).await
+        })
     }
 }

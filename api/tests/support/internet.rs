@@ -2,7 +2,7 @@
 use std::collections::BTreeMap;
 
 use api::federation::client::{HttpClient, Request, Response, SendError};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
@@ -38,20 +38,21 @@ impl Internet {
     }
 }
 
-#[async_trait]
 impl HttpClient for Internet {
-    async fn send(&self, request: Request) -> Result<Response, SendError> {
-        assert!(request.headers.iter().any(|it| it.0 == "signature"));
-        self.requested.lock().push(request.url.clone());
-        if request.url.contains("hangs.example") {
-            self.recovered.cancelled().await;
-        }
-        // Lets concurrent requests overlap.
-        tokio::task::yield_now().await;
-        let found = self.responses.lock().get(&request.url).cloned();
-        Ok(found.unwrap_or(Response {
-            status: 404,
-            ..Response::default()
-        }))
+    fn send(&self, request: Request) -> BoxFuture<'_, Result<Response, SendError>> {
+        Box::pin(async move {
+            assert!(request.headers.iter().any(|it| it.0 == "signature"));
+            self.requested.lock().push(request.url.clone());
+            if request.url.contains("hangs.example") {
+                self.recovered.cancelled().await;
+            }
+            // Lets concurrent requests overlap.
+            tokio::task::yield_now().await;
+            let found = self.responses.lock().get(&request.url).cloned();
+            Ok(found.unwrap_or(Response {
+                status: 404,
+                ..Response::default()
+            }))
+        })
     }
 }

@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use api::operator::{CommunitySetting, Operator, SiteHealth};
+use futures_util::future::BoxFuture;
 use model::cluster::setting::ChangeSettings;
 use model::cluster::site;
 use model::privacy::visibility::Role;
@@ -13,7 +14,6 @@ use crate::support::node::Cluster;
 /// A node that allows three settings.
 struct Node;
 
-#[async_trait::async_trait]
 impl Operator for Node {
     fn settings(&self) -> Vec<CommunitySetting> {
         let row = |spec: model::cluster::setting::SettingSpec| CommunitySetting {
@@ -26,8 +26,8 @@ impl Operator for Node {
             .into()
     }
 
-    async fn health(&self) -> SiteHealth {
-        SiteHealth::default()
+    fn health(&self) -> BoxFuture<'_, SiteHealth> {
+        Box::pin(async move { SiteHealth::default() })
     }
 }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
 use transport::endpoint::Endpoint;
 use transport::network::{Error, Handlers, Network, PeerId, PeerMessage, SentCounts, Service};
@@ -18,7 +18,6 @@ pub(crate) struct FaultyNetwork {
     pub(crate) fails_once: AtomicBool,
 }
 
-#[async_trait]
 impl Network for FaultyNetwork {
     fn me(&self) -> PeerId {
         self.claims
@@ -32,26 +31,28 @@ impl Network for FaultyNetwork {
     fn address(&self, peer: PeerId) -> Option<SocketAddr> {
         self.endpoint.address(peer)
     }
-    async fn request(
+    fn request(
         &self,
         peer: PeerId,
         service: Service,
         body: Bytes,
         timeout: Duration,
-    ) -> Result<Bytes, Error> {
-        self.endpoint.request(peer, service, body, timeout).await
+    ) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(self.endpoint.request(peer, service, body, timeout))
     }
-    async fn transfer(
+    fn transfer(
         &self,
         peer: PeerId,
         service: Service,
         head: Bytes,
         chunks: mpsc::Receiver<Bytes>,
         stalled: Duration,
-    ) -> Result<Bytes, Error> {
-        self.endpoint
-            .transfer(peer, service, head, chunks, stalled)
-            .await
+    ) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(async move {
+            self.endpoint
+                .transfer(peer, service, head, chunks, stalled)
+                .await
+        })
     }
     fn message(&self, address: SocketAddr, body: Bytes) {
         let fails = self.fails_once.swap(false, Ordering::SeqCst);
@@ -70,7 +71,9 @@ impl Network for FaultyNetwork {
     fn serve(&self, handlers: Handlers) {
         self.endpoint.serve(handlers);
     }
-    async fn close(&self) {
-        self.endpoint.close().await;
+    fn close(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.endpoint.close().await;
+        })
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use harness::rng::Rng;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -23,7 +23,6 @@ struct BucketFault {
     _claim: Claim,
 }
 
-#[async_trait]
 impl Nemesis for Bucket {
     fn name(&self) -> &'static str {
         self.0
@@ -41,25 +40,26 @@ impl Nemesis for Bucket {
         Ok(())
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let claim = cx.fault_claims.claim(&[BUCKET])?;
-        let mode = (self.1)(rng);
-        let proxy = &cx.world.s3.proxy;
-        let corrupted_before = proxy.corrupted();
-        proxy.set(mode);
-        Ok(Box::new(BucketFault {
-            mode,
-            corrupted_before,
-            _claim: claim,
-        }))
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let claim = cx.fault_claims.claim(&[BUCKET])?;
+            let mode = (self.1)(rng);
+            let proxy = &cx.world.s3.proxy;
+            let corrupted_before = proxy.corrupted();
+            proxy.set(mode);
+            Ok(Box::new(BucketFault {
+                mode,
+                corrupted_before,
+                _claim: claim,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
-#[async_trait]
 impl Fault for BucketFault {
     fn targets(&self) -> Vec<String> {
         vec!["s3".into()]
@@ -77,26 +77,30 @@ impl Fault for BucketFault {
         }
     }
 
-    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
-        let corrupted = || cx.world.s3.proxy.corrupted() - self.corrupted_before;
-        if corrupted() == 0 || self.mode == ProxyMode::Down {
-            // Perhaps no client used the bucket meanwhile, so the harness sends a request itself.
-            let felt = tokio::time::timeout(Duration::from_millis(300), knock(&cx.world)).await;
-            return match felt {
-                Ok(Ok(responded)) if corrupted() == 0 && responded > 0 => None,
-                Ok(_) => Some(format!(
-                    "{} connections affected, including the probe",
-                    corrupted()
-                )),
-                Err(_) => Some("does not respond".into()),
-            };
-        }
-        Some(format!("{} connections affected", corrupted()))
+    fn effect<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let corrupted = || cx.world.s3.proxy.corrupted() - self.corrupted_before;
+            if corrupted() == 0 || self.mode == ProxyMode::Down {
+                // Perhaps no client used the bucket meanwhile, so the harness sends a request itself.
+                let felt = tokio::time::timeout(Duration::from_millis(300), knock(&cx.world)).await;
+                return match felt {
+                    Ok(Ok(responded)) if corrupted() == 0 && responded > 0 => None,
+                    Ok(_) => Some(format!(
+                        "{} connections affected, including the probe",
+                        corrupted()
+                    )),
+                    Err(_) => Some("does not respond".into()),
+                };
+            }
+            Some(format!("{} connections affected", corrupted()))
+        })
     }
 
-    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        cx.world.s3.proxy.set(ProxyMode::Up);
-        Ok("back to normal".into())
+    fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            cx.world.s3.proxy.set(ProxyMode::Up);
+            Ok("back to normal".into())
+        })
     }
 }
 

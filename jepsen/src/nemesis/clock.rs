@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use harness::rng::Rng;
 
 use super::fault_claims::Claim;
@@ -44,7 +44,6 @@ const MEASURED_MS: i64 = 3_000;
 /// Smaller jumps can't be told from that.
 const SEEN_FROM_MS: u64 = 4_000;
 
-#[async_trait]
 impl Nemesis for Clocks {
     fn name(&self) -> &'static str {
         self.0
@@ -65,50 +64,52 @@ impl Nemesis for Clocks {
         capabilities.clocks.clone()
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let (nodes, claim) = choose(cx, self.2, rng).await?;
-        let jump_ms = jump_ms(rng);
-        let mut strobe = None;
-        let (detail, is_seen) = match self.1 {
-            Kind::Jump => {
-                set(&nodes, jump_ms * 1_000_000, 0)?;
-                (format!("{jump_ms:+} ms"), true)
-            }
-            Kind::Leap => {
-                let days = i64::try_from(rng.between(1, LEAP_DAYS_MAX)).context("small")?;
-                let days = if rng.below(2) == 0 { days } else { -days };
-                set(&nodes, days * 86_400 * 1_000_000_000, 0)?;
-                (format!("{days:+} days"), false)
-            }
-            Kind::Drift => {
-                let rate_ppm = i64::try_from(rng.between(500, 100_000)).context("small")?;
-                let rate_ppm = if rng.below(2) == 0 {
-                    rate_ppm
-                } else {
-                    -rate_ppm
-                };
-                set(&nodes, 0, rate_ppm)?;
-                (format!("gains {rate_ppm} µs a second"), false)
-            }
-            Kind::Strobe => {
-                let pause = Duration::from_millis(rng.between(20, 200));
-                let task = strobe_task(nodes.clone(), jump_ms * 1_000_000, pause);
-                strobe = Some(tokio::spawn(task));
-                (format!("{jump_ms:+} ms and back, every {pause:?}"), false)
-            }
-        };
-        let seen = is_seen && jump_ms.unsigned_abs() >= SEEN_FROM_MS;
-        Ok(Box::new(SkewedClocks {
-            nodes,
-            detail,
-            seen_ms: seen.then_some(jump_ms),
-            strobe,
-            _claim: claim,
-        }))
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let (nodes, claim) = choose(cx, self.2, rng).await?;
+            let jump_ms = jump_ms(rng);
+            let mut strobe = None;
+            let (detail, is_seen) = match self.1 {
+                Kind::Jump => {
+                    set(&nodes, jump_ms * 1_000_000, 0)?;
+                    (format!("{jump_ms:+} ms"), true)
+                }
+                Kind::Leap => {
+                    let days = i64::try_from(rng.between(1, LEAP_DAYS_MAX)).context("small")?;
+                    let days = if rng.below(2) == 0 { days } else { -days };
+                    set(&nodes, days * 86_400 * 1_000_000_000, 0)?;
+                    (format!("{days:+} days"), false)
+                }
+                Kind::Drift => {
+                    let rate_ppm = i64::try_from(rng.between(500, 100_000)).context("small")?;
+                    let rate_ppm = if rng.below(2) == 0 {
+                        rate_ppm
+                    } else {
+                        -rate_ppm
+                    };
+                    set(&nodes, 0, rate_ppm)?;
+                    (format!("gains {rate_ppm} µs a second"), false)
+                }
+                Kind::Strobe => {
+                    let pause = Duration::from_millis(rng.between(20, 200));
+                    let task = strobe_task(nodes.clone(), jump_ms * 1_000_000, pause);
+                    strobe = Some(tokio::spawn(task));
+                    (format!("{jump_ms:+} ms and back, every {pause:?}"), false)
+                }
+            };
+            let seen = is_seen && jump_ms.unsigned_abs() >= SEEN_FROM_MS;
+            Ok(Box::new(SkewedClocks {
+                nodes,
+                detail,
+                seen_ms: seen.then_some(jump_ms),
+                strobe,
+                _claim: claim,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
@@ -142,7 +143,6 @@ async fn strobe_task(nodes: Vec<Arc<Node>>, offset_ns: i64, pause: Duration) {
     }
 }
 
-#[async_trait]
 impl Fault for SkewedClocks {
     fn targets(&self) -> Vec<String> {
         names(&self.nodes)
@@ -152,32 +152,36 @@ impl Fault for SkewedClocks {
         self.detail.clone()
     }
 
-    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
-        let Some(wanted) = self.seen_ms else {
-            // Too small or too fast to measure. A unit test shows that the library works, so it is
-            // enough that the process has loaded it.
-            return self.are_loaded().then(|| "applied to the process".into());
-        };
-        let right = cx.world.nodes().into_iter();
-        let right = right.filter(|node| self.nodes.iter().all(|hit| hit.name != node.name));
-        let right: Vec<String> = right.map(|node| node.url()).collect();
-        for node in &self.nodes {
-            let seen = offset_ms(node, &right).await?;
-            if (seen - wanted).abs() > MEASURED_MS {
-                return None;
+    fn effect<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let Some(wanted) = self.seen_ms else {
+                // Too small or too fast to measure. A unit test shows that the library works, so it is
+                // enough that the process has loaded it.
+                return self.are_loaded().then(|| "applied to the process".into());
+            };
+            let right = cx.world.nodes().into_iter();
+            let right = right.filter(|node| self.nodes.iter().all(|hit| hit.name != node.name));
+            let right: Vec<String> = right.map(|node| node.url()).collect();
+            for node in &self.nodes {
+                let seen = offset_ms(node, &right).await?;
+                if (seen - wanted).abs() > MEASURED_MS {
+                    return None;
+                }
             }
-        }
-        Some(format!("the nodes measure an offset of {wanted:+} ms"))
+            Some(format!("the nodes measure an offset of {wanted:+} ms"))
+        })
     }
 
-    async fn heal(&mut self, _: &FaultContext) -> Result<String> {
-        if let Some(strobe) = self.strobe.take() {
-            strobe.abort();
-            // Cancelled. Waiting ensures that it does not set the clock again.
-            drop(strobe.await);
-        }
-        set(&self.nodes, 0, 0)?;
-        Ok("clock restored".into())
+    fn heal<'a>(&'a mut self, _: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            if let Some(strobe) = self.strobe.take() {
+                strobe.abort();
+                // Cancelled. Waiting ensures that it does not set the clock again.
+                drop(strobe.await);
+            }
+            set(&self.nodes, 0, 0)?;
+            Ok("clock restored".into())
+        })
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use harness::rng::Rng;
 use harness::wait;
 
@@ -56,7 +56,6 @@ struct Corrupted {
     _claim: Claim,
 }
 
-#[async_trait]
 impl Nemesis for Corrupt {
     fn name(&self) -> &'static str {
         self.0
@@ -82,54 +81,56 @@ impl Nemesis for Corrupt {
         Ok(())
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let data = cx.fault_claims.claim(&[DATA])?;
-        let (mut nodes, claim) = choose(cx, Targets::One, rng).await?;
-        let node = nodes.remove(0);
-        let id = all_are_well(cx, &node).await?;
-        let token = match self.1 {
-            Kind::Wipe => Some(token(cx, rng).await?),
-            _ => None,
-        };
-        if self.1 == Kind::OldCopy {
-            copy_and_go_on(cx, &node).await?;
-        }
-        node.kill().await?;
-        let log = node.data.join("log");
-        let mut aside = None;
-        let detail = match self.1 {
-            Kind::FlipLog => flip(&log, rng)?,
-            Kind::TornTail => tear(&log, rng)?,
-            Kind::LoseLog => {
-                let to = node.data.with_file_name("log-aside");
-                std::fs::rename(&log, &to).context("moving the log aside")?;
-                aside = Some(to);
-                "log removed, identity kept".to_owned()
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let data = cx.fault_claims.claim(&[DATA])?;
+            let (mut nodes, claim) = choose(cx, Targets::One, rng).await?;
+            let node = nodes.remove(0);
+            let id = all_are_well(cx, &node).await?;
+            let token = match self.1 {
+                Kind::Wipe => Some(token(cx, rng).await?),
+                _ => None,
+            };
+            if self.1 == Kind::OldCopy {
+                copy_and_go_on(cx, &node).await?;
             }
-            Kind::Wipe => {
-                std::fs::remove_dir_all(&node.data).context("wiping the node")?;
-                node.give_token(token.unwrap_or_default());
-                "wiped, rejoining".to_owned()
-            }
-            Kind::OldCopy => {
-                std::fs::remove_dir_all(&node.data).context("removing the node's data")?;
-                std::fs::rename(copy_of(&node), &node.data).context("restoring the copy")?;
-                "started on an older copy of its data".to_owned()
-            }
-        };
-        Ok(Box::new(Corrupted {
-            kind: self.1,
-            node,
-            id,
-            detail,
-            aside,
-            data: Some(data),
-            _claim: claim,
-        }))
+            node.kill().await?;
+            let log = node.data.join("log");
+            let mut aside = None;
+            let detail = match self.1 {
+                Kind::FlipLog => flip(&log, rng)?,
+                Kind::TornTail => tear(&log, rng)?,
+                Kind::LoseLog => {
+                    let to = node.data.with_file_name("log-aside");
+                    std::fs::rename(&log, &to).context("moving the log aside")?;
+                    aside = Some(to);
+                    "log removed, identity kept".to_owned()
+                }
+                Kind::Wipe => {
+                    std::fs::remove_dir_all(&node.data).context("wiping the node")?;
+                    node.give_token(token.unwrap_or_default());
+                    "wiped, rejoining".to_owned()
+                }
+                Kind::OldCopy => {
+                    std::fs::remove_dir_all(&node.data).context("removing the node's data")?;
+                    std::fs::rename(copy_of(&node), &node.data).context("restoring the copy")?;
+                    "started on an older copy of its data".to_owned()
+                }
+            };
+            Ok(Box::new(Corrupted {
+                kind: self.1,
+                node,
+                id,
+                detail,
+                aside,
+                data: Some(data),
+                _claim: claim,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
@@ -232,7 +233,6 @@ fn tear(log: &Path, rng: &mut Rng) -> Result<String> {
     ))
 }
 
-#[async_trait]
 impl Fault for Corrupted {
     fn targets(&self) -> Vec<String> {
         vec![self.node.name.clone()]
@@ -242,47 +242,53 @@ impl Fault for Corrupted {
         format!("kill -9, {}", self.detail)
     }
 
-    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
-        if let Err(error) = self.node.start(&cx.world) {
-            cx.journal.failure(format!("{error:#}"));
-            return None;
-        }
-        match self.kind {
-            Kind::LoseLog => self.was_rejected(cx).await,
-            Kind::FlipLog | Kind::TornTail | Kind::Wipe | Kind::OldCopy => self.has_new_id().await,
-        }
+    fn effect<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            if let Err(error) = self.node.start(&cx.world) {
+                cx.journal.failure(format!("{error:#}"));
+                return None;
+            }
+            match self.kind {
+                Kind::LoseLog => self.was_rejected(cx).await,
+                Kind::FlipLog | Kind::TornTail | Kind::Wipe | Kind::OldCopy => {
+                    self.has_new_id().await
+                }
+            }
+        })
     }
 
-    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        if let Some(aside) = self.aside.take() {
-            let log = self.node.data.join("log");
-            if log.exists() {
-                // The next removed log needs the place.
-                std::fs::remove_dir_all(aside).context("removing the lost log")?;
-                return Ok("it created a new log, which is kept".into());
-            }
-            std::fs::rename(aside, log).context("restoring the log")?;
-        }
-        if !self.node.is_running() {
-            self.node.start(&cx.world)?;
-        }
-        let good = wait::within(GOOD_AGAIN_TIMEOUT, || async {
-            all_are_well(cx, &self.node).await.ok()
-        });
-        match good.await {
-            Some(id) if id == self.id => Ok("a healthy member under its old id".into()),
-            Some(id) => Ok(format!(
-                "a healthy member, as node {id} instead of {}",
-                self.id
-            )),
-            None => {
-                // No other node may lose data in this run.
-                if let Some(data) = self.data.take() {
-                    data.keep();
+    fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            if let Some(aside) = self.aside.take() {
+                let log = self.node.data.join("log");
+                if log.exists() {
+                    // The next removed log needs the place.
+                    std::fs::remove_dir_all(aside).context("removing the lost log")?;
+                    return Ok("it created a new log, which is kept".into());
                 }
-                Ok("not yet healthy: no more data is corrupted in this run".into())
+                std::fs::rename(aside, log).context("restoring the log")?;
             }
-        }
+            if !self.node.is_running() {
+                self.node.start(&cx.world)?;
+            }
+            let good = wait::within(GOOD_AGAIN_TIMEOUT, || async {
+                all_are_well(cx, &self.node).await.ok()
+            });
+            match good.await {
+                Some(id) if id == self.id => Ok("a healthy member under its old id".into()),
+                Some(id) => Ok(format!(
+                    "a healthy member, as node {id} instead of {}",
+                    self.id
+                )),
+                None => {
+                    // No other node may lose data in this run.
+                    if let Some(data) = self.data.take() {
+                        data.keep();
+                    }
+                    Ok("not yet healthy: no more data is corrupted in this run".into())
+                }
+            }
+        })
     }
 }
 

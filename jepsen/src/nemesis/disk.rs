@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use async_trait::async_trait;
 use checkers::availability::budget::FaultKind;
 use checkers::availability::timeline::Disruption;
+use futures_util::future::BoxFuture;
 use harness::rng::Rng;
 use harness::wait::{self, TIMEOUT};
 use tokio::process::Child;
@@ -30,7 +30,6 @@ struct Filled {
     _claim: Claim,
 }
 
-#[async_trait]
 impl Nemesis for Full {
     fn name(&self) -> &'static str {
         "disk-full"
@@ -48,23 +47,25 @@ impl Nemesis for Full {
         capabilities.mounts.clone()
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let (node, claim) = one(cx, rng).await?;
-        let filling = node.clone();
-        let filled = tokio::task::spawn_blocking(move || {
-            let disk = filling.disk.as_ref().context("a disk of its own")?;
-            disk.fill()
-        });
-        filled.await.context("filling the disk")??;
-        Ok(Box::new(Filled {
-            node,
-            filled_ms: cx.world.begun.elapsed_ms(),
-            _claim: claim,
-        }))
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let (node, claim) = one(cx, rng).await?;
+            let filling = node.clone();
+            let filled = tokio::task::spawn_blocking(move || {
+                let disk = filling.disk.as_ref().context("a disk of its own")?;
+                disk.fill()
+            });
+            filled.await.context("filling the disk")??;
+            Ok(Box::new(Filled {
+                node,
+                filled_ms: cx.world.begun.elapsed_ms(),
+                _claim: claim,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
@@ -74,7 +75,6 @@ async fn one(cx: &FaultContext, rng: &mut Rng) -> Result<(Arc<Node>, Claim), Inj
     Ok((nodes.remove(0), claim))
 }
 
-#[async_trait]
 impl Fault for Filled {
     fn targets(&self) -> Vec<String> {
         vec![self.node.name.clone()]
@@ -90,24 +90,28 @@ impl Fault for Filled {
         vec![whole]
     }
 
-    async fn effect(&mut self, _: &FaultContext) -> Option<String> {
-        let noticed = wait::within(Duration::from_secs(3), || async {
-            self.node.status().await.ok()?.is_disk_low.then_some(())
-        });
-        noticed.await?;
-        Some("the node reports low disk space".into())
+    fn effect<'a>(&'a mut self, _: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let noticed = wait::within(Duration::from_secs(3), || async {
+                self.node.status().await.ok()?.is_disk_low.then_some(())
+            });
+            noticed.await?;
+            Some("the node reports low disk space".into())
+        })
     }
 
-    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        let disk = self.node.disk.as_ref().context("a disk of its own")?;
-        disk.free()?;
-        if let Some(status) = self.node.ended() {
-            self.node.start(&cx.world)?;
-            return Ok(format!(
-                "space freed; the node had exited ({status}) and was restarted"
-            ));
-        }
-        Ok("space freed".into())
+    fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            let disk = self.node.disk.as_ref().context("a disk of its own")?;
+            disk.free()?;
+            if let Some(status) = self.node.ended() {
+                self.node.start(&cx.world)?;
+                return Ok(format!(
+                    "space freed; the node had exited ({status}) and was restarted"
+                ));
+            }
+            Ok("space freed".into())
+        })
     }
 }
 
@@ -130,7 +134,6 @@ struct Traced {
     _claim: Claim,
 }
 
-#[async_trait]
 impl Nemesis for Sync {
     fn name(&self) -> &'static str {
         self.0
@@ -148,24 +151,26 @@ impl Nemesis for Sync {
         capabilities.tracing.clone()
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let (node, claim) = one(cx, rng).await?;
-        let inject = match self.1 {
-            Kind::Slow => format!("delay_enter={}", rng.between(20, 400) * 1_000),
-            Kind::Error => format!("error=EIO:when={}+", rng.between(1, 20)),
-        };
-        let tracer = Tracer::attach(cx, &node, &inject).await?;
-        Ok(Box::new(Traced {
-            kind: self.1,
-            node,
-            inject,
-            tracer,
-            _claim: claim,
-        }))
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let (node, claim) = one(cx, rng).await?;
+            let inject = match self.1 {
+                Kind::Slow => format!("delay_enter={}", rng.between(20, 400) * 1_000),
+                Kind::Error => format!("error=EIO:when={}+", rng.between(1, 20)),
+            };
+            let tracer = Tracer::attach(cx, &node, &inject).await?;
+            Ok(Box::new(Traced {
+                kind: self.1,
+                node,
+                inject,
+                tracer,
+                _claim: claim,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
@@ -221,7 +226,6 @@ fn is_traced(pid: i32) -> bool {
     tracer.is_some_and(|tracer| tracer.trim() != "0")
 }
 
-#[async_trait]
 impl Fault for Traced {
     fn targets(&self) -> Vec<String> {
         vec![self.node.name.clone()]
@@ -238,25 +242,29 @@ impl Fault for Traced {
         vec![whole]
     }
 
-    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
-        let injected = || self.tracer.count("(INJECTED)") + self.tracer.count("(DELAYED)");
-        let count = match injected() {
-            // Nothing was synced just now.
-            0 => {
-                cx.world.knock().await;
-                injected()
-            }
-            count => count,
-        };
-        (count > 0).then(|| format!("{count} syncs affected"))
+    fn effect<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let injected = || self.tracer.count("(INJECTED)") + self.tracer.count("(DELAYED)");
+            let count = match injected() {
+                // Nothing was synced just now.
+                0 => {
+                    cx.world.knock().await;
+                    injected()
+                }
+                count => count,
+            };
+            (count > 0).then(|| format!("{count} syncs affected"))
+        })
     }
 
-    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        self.tracer.detach().await?;
-        match self.kind {
-            Kind::Slow => Ok("back to normal".into()),
-            Kind::Error => self.start_again(cx).await,
-        }
+    fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            self.tracer.detach().await?;
+            match self.kind {
+                Kind::Slow => Ok("back to normal".into()),
+                Kind::Error => self.start_again(cx).await,
+            }
+        })
     }
 }
 

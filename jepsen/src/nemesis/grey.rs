@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use async_trait::async_trait;
 use checkers::availability::budget::FaultKind;
 use checkers::availability::timeline::Disruption;
+use futures_util::future::BoxFuture;
 use harness::rng::Rng;
 use router::{Link, Member};
 use rustix::process::Signal;
@@ -44,7 +44,6 @@ struct Degraded {
     _claim: Claim,
 }
 
-#[async_trait]
 impl Nemesis for Grey {
     fn name(&self) -> &'static str {
         self.0
@@ -67,35 +66,37 @@ impl Nemesis for Grey {
         }
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let (leader, followers) = leader_and_followers(cx, rng).await?;
-        let (nodes, killed) = match (self.0.ends_with("-kill-leader"), self.1) {
-            (false, _) => (vec![leader], None),
-            (true, Kind::SlowDisk) => (followers, Some(leader)),
-            (true, _) => (followers[..1].to_vec(), Some(leader)),
-        };
-        let mut claimed: Vec<&str> = nodes.iter().chain(&killed).map(|it| &*it.name).collect();
-        claimed.extend((self.1 == Kind::Throttle).then_some(NETWORK));
-        let mut fault = Degraded {
-            _claim: cx.fault_claims.claim(&claimed)?,
-            kind: self.1,
-            nodes,
-            killed,
-            tracers: Vec::new(),
-            links: Vec::new(),
-            bursts: None,
-        };
-        for node in fault.nodes.clone() {
-            fault.degrade(cx, node).await?;
-        }
-        if let Some(leader) = &fault.killed {
-            leader.kill().await?;
-        }
-        Ok(Box::new(fault))
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let (leader, followers) = leader_and_followers(cx, rng).await?;
+            let (nodes, killed) = match (self.0.ends_with("-kill-leader"), self.1) {
+                (false, _) => (vec![leader], None),
+                (true, Kind::SlowDisk) => (followers, Some(leader)),
+                (true, _) => (followers[..1].to_vec(), Some(leader)),
+            };
+            let mut claimed: Vec<&str> = nodes.iter().chain(&killed).map(|it| &*it.name).collect();
+            claimed.extend((self.1 == Kind::Throttle).then_some(NETWORK));
+            let mut fault = Degraded {
+                _claim: cx.fault_claims.claim(&claimed)?,
+                kind: self.1,
+                nodes,
+                killed,
+                tracers: Vec::new(),
+                links: Vec::new(),
+                bursts: None,
+            };
+            for node in fault.nodes.clone() {
+                fault.degrade(cx, node).await?;
+            }
+            if let Some(leader) = &fault.killed {
+                leader.kill().await?;
+            }
+            Ok(Box::new(fault) as Box<dyn Fault>)
+        })
     }
 }
 
@@ -144,7 +145,6 @@ async fn run_in_bursts(node: Arc<Node>, mut stopped: oneshot::Receiver<()>) -> R
     Ok(())
 }
 
-#[async_trait]
 impl Fault for Degraded {
     fn targets(&self) -> Vec<String> {
         [names(&self.nodes), names(self.killed.as_slice())].concat()
@@ -178,42 +178,47 @@ impl Fault for Degraded {
         vec![whole]
     }
 
-    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
-        match self.kind {
-            Kind::SlowDisk | Kind::HungDisk => {
-                let count: usize = self.tracers.iter().map(|it| it.count("sync(")).sum();
-                (count > 0).then(|| format!("{count} syncs affected"))
+    fn effect<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            match self.kind {
+                Kind::SlowDisk | Kind::HungDisk => {
+                    let count: usize = self.tracers.iter().map(|it| it.count("sync(")).sum();
+                    (count > 0).then(|| format!("{count} syncs affected"))
+                }
+                Kind::Throttle => {
+                    let (network, links) = (network(cx).ok()?, self.links.iter());
+                    let count: u64 = links
+                        .map(|&((from, to), before)| network.count(from, to).delayed - before)
+                        .sum();
+                    (count > 0).then(|| format!("{count} packets delayed"))
+                }
+                Kind::Bursts => {
+                    let stopped =
+                        || async { super::process::is_stopped(&self.nodes[0]).then_some(()) };
+                    harness::wait::within(Duration::from_secs(2), stopped).await?;
+                    Some("stopped with SIGSTOP".into())
+                }
             }
-            Kind::Throttle => {
-                let (network, links) = (network(cx).ok()?, self.links.iter());
-                let count: u64 = links
-                    .map(|&((from, to), before)| network.count(from, to).delayed - before)
-                    .sum();
-                (count > 0).then(|| format!("{count} packets delayed"))
-            }
-            Kind::Bursts => {
-                let stopped = || async { super::process::is_stopped(&self.nodes[0]).then_some(()) };
-                harness::wait::within(Duration::from_secs(2), stopped).await?;
-                Some("stopped with SIGSTOP".into())
-            }
-        }
+        })
     }
 
-    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        for tracer in &mut self.tracers {
-            tracer.detach().await?;
-        }
-        for &((from, to), _) in &self.links {
-            cx.world.set_link(from, to, Link::default());
-        }
-        if let Some((stop, task)) = self.bursts.take() {
-            drop(stop);
-            task.await??;
-        }
-        if let Some(leader) = &self.killed {
-            leader.start(&cx.world)?;
-        }
-        Ok("back to normal".into())
+    fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            for tracer in &mut self.tracers {
+                tracer.detach().await?;
+            }
+            for &((from, to), _) in &self.links {
+                cx.world.set_link(from, to, Link::default());
+            }
+            if let Some((stop, task)) = self.bursts.take() {
+                drop(stop);
+                task.await??;
+            }
+            if let Some(leader) = &self.killed {
+                leader.start(&cx.world)?;
+            }
+            Ok("back to normal".into())
+        })
     }
 }
 

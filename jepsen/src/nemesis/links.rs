@@ -3,8 +3,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use async_trait::async_trait;
 use checkers::availability::timeline::{CLIENTS, Disruption};
+use futures_util::future::BoxFuture;
 use harness::rng::Rng;
 use router::{Count, Link, Member};
 
@@ -26,7 +26,6 @@ enum Kind {
 
 struct Links(&'static str, Kind);
 
-#[async_trait]
 impl Nemesis for Links {
     fn name(&self) -> &'static str {
         self.0
@@ -48,26 +47,28 @@ impl Nemesis for Links {
         Ok(())
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let claim = cx.fault_claims.claim(&[NETWORK])?;
-        let ways = ways(cx, rng);
-        let link = self.1.link(rng);
-        let network = network(cx)?;
-        let before = counts(network, &ways);
-        for (from, to) in &ways {
-            cx.world.set_link(*from, *to, link);
-        }
-        Ok(Box::new(Slowed {
-            kind: self.1,
-            link,
-            ways,
-            before,
-            _claim: claim,
-        }))
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let claim = cx.fault_claims.claim(&[NETWORK])?;
+            let ways = ways(cx, rng);
+            let link = self.1.link(rng);
+            let network = network(cx)?;
+            let before = counts(network, &ways);
+            for (from, to) in &ways {
+                cx.world.set_link(*from, *to, link);
+            }
+            Ok(Box::new(Slowed {
+                kind: self.1,
+                link,
+                ways,
+                before,
+                _claim: claim,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
@@ -139,7 +140,6 @@ struct Slowed {
     _claim: Claim,
 }
 
-#[async_trait]
 impl Fault for Slowed {
     fn targets(&self) -> Vec<String> {
         way_names(&self.ways)
@@ -165,21 +165,25 @@ impl Fault for Slowed {
         vec![whole]
     }
 
-    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
-        let now = counts(network(cx).ok()?, &self.ways);
-        let pairs = now.iter().zip(&self.before);
-        let count: u64 = pairs
-            .map(|(now, before)| self.kind.effective(now).0 - self.kind.effective(before).0)
-            .sum();
-        let (_, what) = self.kind.effective(&Count::default());
-        (count > 0).then(|| format!("{count} {what}"))
+    fn effect<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let now = counts(network(cx).ok()?, &self.ways);
+            let pairs = now.iter().zip(&self.before);
+            let count: u64 = pairs
+                .map(|(now, before)| self.kind.effective(now).0 - self.kind.effective(before).0)
+                .sum();
+            let (_, what) = self.kind.effective(&Count::default());
+            (count > 0).then(|| format!("{count} {what}"))
+        })
     }
 
-    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        for (from, to) in &self.ways {
-            cx.world.set_link(*from, *to, Link::default());
-        }
-        Ok("links restored".into())
+    fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            for (from, to) in &self.ways {
+                cx.world.set_link(*from, *to, Link::default());
+            }
+            Ok("links restored".into())
+        })
     }
 }
 

@@ -3,9 +3,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use async_trait::async_trait;
 use checkers::availability::budget::FaultKind;
 use checkers::availability::timeline::Disruption;
+use futures_util::future::BoxFuture;
 use harness::rng::Rng;
 use harness::wait;
 
@@ -37,7 +37,6 @@ struct Joining {
     _claim: Claim,
 }
 
-#[async_trait]
 impl Nemesis for Join {
     fn name(&self) -> &'static str {
         self.name
@@ -55,37 +54,40 @@ impl Nemesis for Join {
         Ok(())
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let world = &cx.world;
-        let added: Vec<Arc<Node>> = world.nodes().split_off(world.options.nodes);
-        let is_replaced = added.len() >= ADDED_MAX || self.prefers_replacing && !added.is_empty();
-        let token = token(cx, rng).await?;
-        let (node, claim) = if is_replaced {
-            let node = added[rng.index(added.len())].clone();
-            let claim = cx.fault_claims.claim(&[&node.name, DATA])?;
-            holds_no_vote(cx, &node).await?;
-            if node.is_running() {
-                node.kill().await?;
-            }
-            std::fs::remove_dir_all(&node.data).context("wiping the node")?;
-            (node, claim)
-        } else {
-            let name = format!("n{}", world.nodes().len() + 1);
-            let claim = cx.fault_claims.claim(&[&name])?;
-            (world.add_node().await?, claim)
-        };
-        node.give_token(token);
-        node.start(world)?;
-        Ok(Box::new(Joining {
-            node,
-            is_replaced,
-            id: None,
-            _claim: claim,
-        }))
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let world = &cx.world;
+            let added: Vec<Arc<Node>> = world.nodes().split_off(world.options.nodes);
+            let is_replaced =
+                added.len() >= ADDED_MAX || self.prefers_replacing && !added.is_empty();
+            let token = token(cx, rng).await?;
+            let (node, claim) = if is_replaced {
+                let node = added[rng.index(added.len())].clone();
+                let claim = cx.fault_claims.claim(&[&node.name, DATA])?;
+                holds_no_vote(cx, &node).await?;
+                if node.is_running() {
+                    node.kill().await?;
+                }
+                std::fs::remove_dir_all(&node.data).context("wiping the node")?;
+                (node, claim)
+            } else {
+                let name = format!("n{}", world.nodes().len() + 1);
+                let claim = cx.fault_claims.claim(&[&name])?;
+                (world.add_node().await?, claim)
+            };
+            node.give_token(token);
+            node.start(world)?;
+            Ok(Box::new(Joining {
+                node,
+                is_replaced,
+                id: None,
+                _claim: claim,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
@@ -126,7 +128,6 @@ pub(super) async fn token(cx: &FaultContext, rng: &mut Rng) -> Result<String, In
     )))
 }
 
-#[async_trait]
 impl Fault for Joining {
     fn targets(&self) -> Vec<String> {
         vec![self.node.name.clone()]
@@ -140,29 +141,33 @@ impl Fault for Joining {
         }
     }
 
-    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
-        let joined = wait::within(READY_TIMEOUT, || async {
-            if !self.node.is_running() {
-                // The node gave up joining, because there was no quorum. That is correct, and it
-                // tries again.
-                self.node.start(&cx.world).ok()?;
-            }
-            let status = self.node.status().await.ok()?;
-            let is_member =
-                status.learners.contains(&status.node) || status.voters.contains(&status.node);
-            is_member.then_some(status.node)
-        });
-        self.id = joined.await;
-        Some(format!("is node {}", self.id?))
+    fn effect<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let joined = wait::within(READY_TIMEOUT, || async {
+                if !self.node.is_running() {
+                    // The node gave up joining, because there was no quorum. That is correct, and it
+                    // tries again.
+                    self.node.start(&cx.world).ok()?;
+                }
+                let status = self.node.status().await.ok()?;
+                let is_member =
+                    status.learners.contains(&status.node) || status.voters.contains(&status.node);
+                is_member.then_some(status.node)
+            });
+            self.id = joined.await;
+            Some(format!("is node {}", self.id?))
+        })
     }
 
-    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        if !self.node.is_running() {
-            self.node.start(&cx.world)?;
-        }
-        Ok(match self.id {
-            Some(id) => format!("stays as node {id}"),
-            None => "still trying to join".into(),
+    fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            if !self.node.is_running() {
+                self.node.start(&cx.world)?;
+            }
+            Ok(match self.id {
+                Some(id) => format!("stays as node {id}"),
+                None => "still trying to join".into(),
+            })
         })
     }
 }
@@ -176,7 +181,6 @@ struct Transferred {
     term: u64,
 }
 
-#[async_trait]
 impl Nemesis for Transfer {
     fn name(&self) -> &'static str {
         "membership-transfer"
@@ -197,33 +201,34 @@ impl Nemesis for Transfer {
         Ok(())
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let from = cx.world.leader().await;
-        let from = from.ok_or_else(|| InjectionError::Skip("there is no leader".into()))?;
-        let status = from.status().await;
-        let status = status.map_err(|error| InjectionError::Skip(format!("{error:#}")))?;
-        let others = status.voters.iter().copied();
-        let others: Vec<u64> = others.filter(|voter| *voter != status.node).collect();
-        if others.is_empty() {
-            return Err(InjectionError::Skip("no other node votes".into()));
-        }
-        let to = others[rng.index(others.len())];
-        let requested = admin::transfer(&cx.world.options.yin, &from.data, to).await;
-        // A target that is down or behind is rejected, and that is correct.
-        requested.map_err(|error| InjectionError::Skip(format!("{error:#}")))?;
-        Ok(Box::new(Transferred {
-            from,
-            to,
-            term: status.term,
-        }))
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let from = cx.world.leader().await;
+            let from = from.ok_or_else(|| InjectionError::Skip("there is no leader".into()))?;
+            let status = from.status().await;
+            let status = status.map_err(|error| InjectionError::Skip(format!("{error:#}")))?;
+            let others = status.voters.iter().copied();
+            let others: Vec<u64> = others.filter(|voter| *voter != status.node).collect();
+            if others.is_empty() {
+                return Err(InjectionError::Skip("no other node votes".into()));
+            }
+            let to = others[rng.index(others.len())];
+            let requested = admin::transfer(&cx.world.options.yin, &from.data, to).await;
+            // A target that is down or behind is rejected, and that is correct.
+            requested.map_err(|error| InjectionError::Skip(format!("{error:#}")))?;
+            Ok(Box::new(Transferred {
+                from,
+                to,
+                term: status.term,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
-#[async_trait]
 impl Fault for Transferred {
     fn targets(&self) -> Vec<String> {
         vec![self.from.name.clone()]
@@ -238,18 +243,20 @@ impl Fault for Transferred {
         vec![whole]
     }
 
-    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
-        let led = wait::within(HANDED_OVER_TIMEOUT, || async {
-            let leader = cx.world.leader().await?;
-            let status = leader.status().await.ok()?;
-            (status.term > self.term).then_some((leader, status.term))
-        });
-        let (leader, term) = led.await?;
-        Some(format!("{} leads in term {term}", leader.name))
+    fn effect<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let led = wait::within(HANDED_OVER_TIMEOUT, || async {
+                let leader = cx.world.leader().await?;
+                let status = leader.status().await.ok()?;
+                (status.term > self.term).then_some((leader, status.term))
+            });
+            let (leader, term) = led.await?;
+            Some(format!("{} leads in term {term}", leader.name))
+        })
     }
 
-    async fn heal(&mut self, _: &FaultContext) -> Result<String> {
-        Ok("done".into())
+    fn heal<'a>(&'a mut self, _: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move { Ok("done".into()) })
     }
 }
 

@@ -21,9 +21,9 @@ mod snapshot;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use checkers::availability::budget::FaultKind;
 use checkers::availability::timeline::{Disruption, Span};
+use futures_util::future::BoxFuture;
 use harness::rng::Rng;
 
 use crate::workload::Load;
@@ -138,7 +138,6 @@ impl From<anyhow::Error> for InjectionError {
 }
 
 /// A kind of fault.
-#[async_trait]
 pub(crate) trait Nemesis: Send + Sync {
     fn name(&self) -> &'static str;
 
@@ -153,15 +152,14 @@ pub(crate) trait Nemesis: Send + Sync {
     fn is_possible(&self, capabilities: &Capabilities, nodes: usize) -> Result<(), String>;
 
     /// Starts the fault. Its choices follow from the random numbers and the state of the cluster.
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError>;
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>>;
 }
 
 /// A fault that is in effect.
-#[async_trait]
 pub(crate) trait Fault: Send {
     /// Returns the nodes (`n1`) or links (`n1>n2`) that are hit.
     fn targets(&self) -> Vec<String>;
@@ -175,10 +173,10 @@ pub(crate) trait Fault: Send {
     }
 
     /// Describes the visible effect, if there is one.
-    async fn effect(&mut self, cx: &FaultContext) -> Option<String>;
+    fn effect<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Option<String>>;
 
     /// Ends the fault, and reports how.
-    async fn heal(&mut self, cx: &FaultContext) -> anyhow::Result<String>;
+    fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, anyhow::Result<String>>;
 }
 
 pub(crate) fn all() -> Vec<Arc<dyn Nemesis>> {

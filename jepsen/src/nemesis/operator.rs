@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use harness::cluster::{KEYS, serve};
 use harness::ports::free_address;
 use harness::process::Process;
@@ -36,7 +36,6 @@ struct Moved {
     _claim: Claim,
 }
 
-#[async_trait]
 impl Nemesis for Move {
     fn name(&self) -> &'static str {
         self.0
@@ -50,30 +49,31 @@ impl Nemesis for Move {
         Ok(())
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let (nodes, claim) = choose(cx, self.1, rng).await?;
-        for node in &nodes {
-            node.kill().await?;
-        }
-        // First all addresses change, because each node is told the others' addresses.
-        for node in &nodes {
-            node.set_cluster(cx.world.net.another(node.cluster())?);
-        }
-        for node in &nodes {
-            node.start(&cx.world)?;
-        }
-        Ok(Box::new(Moved {
-            nodes,
-            _claim: claim,
-        }))
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let (nodes, claim) = choose(cx, self.1, rng).await?;
+            for node in &nodes {
+                node.kill().await?;
+            }
+            // First all addresses change, because each node is told the others' addresses.
+            for node in &nodes {
+                node.set_cluster(cx.world.net.another(node.cluster())?);
+            }
+            for node in &nodes {
+                node.start(&cx.world)?;
+            }
+            Ok(Box::new(Moved {
+                nodes,
+                _claim: claim,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
-#[async_trait]
 impl Fault for Moved {
     fn targets(&self) -> Vec<String> {
         names(&self.nodes)
@@ -83,34 +83,39 @@ impl Fault for Moved {
         "kill -9, back at another address".into()
     }
 
-    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
-        let wanted: Vec<String> = self
-            .nodes
-            .iter()
-            .map(|it| it.cluster().to_string())
-            .collect();
-        let is_known = |members: &serde_json::Value, address: &String| {
-            let mut members = members.as_array().into_iter().flatten();
-            members.any(|it| it["is_alive"] == true && it["cluster_address"] == **address)
-        };
-        let known = wait::within(KNOWN_TIMEOUT, || async {
-            let leader = cx.world.leader().await?;
-            let members = admin::get_json(&leader.data, "members", Duration::from_secs(2)).await;
-            let members = members.ok()?;
-            let is_all = wanted.iter().all(|address| is_known(&members, address));
-            is_all.then_some(())
-        });
-        known.await?;
-        Some("the leader knows the new addresses".into())
+    fn effect<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let wanted: Vec<String> = self
+                .nodes
+                .iter()
+                .map(|it| it.cluster().to_string())
+                .collect();
+            let is_known = |members: &serde_json::Value, address: &String| {
+                let mut members = members.as_array().into_iter().flatten();
+                members.any(|it| it["is_alive"] == true && it["cluster_address"] == **address)
+            };
+            let known = wait::within(KNOWN_TIMEOUT, || async {
+                let leader = cx.world.leader().await?;
+                let members =
+                    admin::get_json(&leader.data, "members", Duration::from_secs(2)).await;
+                let members = members.ok()?;
+                let is_all = wanted.iter().all(|address| is_known(&members, address));
+                is_all.then_some(())
+            });
+            known.await?;
+            Some("the leader knows the new addresses".into())
+        })
     }
 
-    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        for node in &self.nodes {
-            if !node.is_running() {
-                node.start(&cx.world)?;
+    fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            for node in &self.nodes {
+                if !node.is_running() {
+                    node.start(&cx.world)?;
+                }
             }
-        }
-        Ok("the new addresses are kept".into())
+            Ok("the new addresses are kept".into())
+        })
     }
 }
 
@@ -124,7 +129,6 @@ struct UsedUp {
     _claim: Claim,
 }
 
-#[async_trait]
 impl Nemesis for Files {
     fn name(&self) -> &'static str {
         "operator-files"
@@ -138,28 +142,31 @@ impl Nemesis for Files {
         Ok(())
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let who = [Targets::One, Targets::Leader][rng.index(2)];
-        let (mut nodes, claim) = choose(cx, who, rng).await?;
-        let node = nodes.remove(0);
-        let pid = node.pid().context("it runs")?;
-        // A node has the same hard limit as this process.
-        let before = getrlimit(Resource::Nofile);
-        let low = Rlimit {
-            current: Some(open_files(pid)? + FILES_LEFT),
-            maximum: before.maximum,
-        };
-        let before = prlimit(Some(pid), Resource::Nofile, low).context("limiting open files")?;
-        Ok(Box::new(UsedUp {
-            node,
-            pid,
-            before,
-            _claim: claim,
-        }))
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let who = [Targets::One, Targets::Leader][rng.index(2)];
+            let (mut nodes, claim) = choose(cx, who, rng).await?;
+            let node = nodes.remove(0);
+            let pid = node.pid().context("it runs")?;
+            // A node has the same hard limit as this process.
+            let before = getrlimit(Resource::Nofile);
+            let low = Rlimit {
+                current: Some(open_files(pid)? + FILES_LEFT),
+                maximum: before.maximum,
+            };
+            let before =
+                prlimit(Some(pid), Resource::Nofile, low).context("limiting open files")?;
+            Ok(Box::new(UsedUp {
+                node,
+                pid,
+                before,
+                _claim: claim,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
@@ -168,7 +175,6 @@ fn open_files(pid: Pid) -> Result<u64> {
     Ok(files.context("counting open files")?.count() as u64)
 }
 
-#[async_trait]
 impl Fault for UsedUp {
     fn targets(&self) -> Vec<String> {
         vec![self.node.name.clone()]
@@ -179,26 +185,30 @@ impl Fault for UsedUp {
     }
 
     /// With more connections than files left, the last ones get no response.
-    async fn effect(&mut self, _: &FaultContext) -> Option<String> {
-        let mut held = Vec::new();
-        for _ in 0..2 * FILES_LEFT {
-            held.push(tokio::net::TcpStream::connect(self.node.http).await.ok()?);
-        }
-        let is_ready = tokio::time::timeout(Duration::from_secs(1), self.node.is_ready());
-        let is_shut = !matches!(is_ready.await, Ok(Ok(())));
-        is_shut.then(|| "a new client gets no response".into())
+    fn effect<'a>(&'a mut self, _: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let mut held = Vec::new();
+            for _ in 0..2 * FILES_LEFT {
+                held.push(tokio::net::TcpStream::connect(self.node.http).await.ok()?);
+            }
+            let is_ready = tokio::time::timeout(Duration::from_secs(1), self.node.is_ready());
+            let is_shut = !matches!(is_ready.await, Ok(Ok(())));
+            is_shut.then(|| "a new client gets no response".into())
+        })
     }
 
-    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        if self.node.pid() == Some(self.pid) {
-            prlimit(Some(self.pid), Resource::Nofile, self.before)
-                .context("restoring the open-file limit")?;
-            return Ok("open-file limit restored".into());
-        }
-        if !self.node.is_running() {
-            self.node.start(&cx.world)?;
-        }
-        Ok("it had exited, and was restarted".into())
+    fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            if self.node.pid() == Some(self.pid) {
+                prlimit(Some(self.pid), Resource::Nofile, self.before)
+                    .context("restoring the open-file limit")?;
+                return Ok("open-file limit restored".into());
+            }
+            if !self.node.is_running() {
+                self.node.start(&cx.world)?;
+            }
+            Ok("it had exited, and was restarted".into())
+        })
     }
 }
 
@@ -212,7 +222,6 @@ struct RunningSecondCluster {
     data: std::path::PathBuf,
 }
 
-#[async_trait]
 impl Nemesis for SecondCluster {
     fn name(&self) -> &'static str {
         "operator-second-cluster"
@@ -226,30 +235,31 @@ impl Nemesis for SecondCluster {
         Ok(())
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let world = &cx.world;
-        let data = world.place(&format!("guest-{:x}", rng.next_u64()));
-        let config = data.with_extension("toml");
-        std::fs::write(&config, "[api.upload]\norphan_age_s = 0\n")
-            .context("writing the second cluster's configuration")?;
-        admin::init(&world.options.yin, &data).await?;
-        let free = || free_address().context("finding a free port");
-        let (http, cluster) = (free()?, free()?.to_string());
-        let mut command = ending_with_us();
-        command.arg(&world.options.yin);
-        command.args(serve(&data, http, &cluster, world.s3.address));
-        command.arg("--config").arg(config).envs(KEYS);
-        let log = world.options.out.join("logs/second-cluster.log");
-        let process = Some(world.net.start(Member::Clients, command, &log)?);
-        Ok(Box::new(RunningSecondCluster { process, data }))
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let world = &cx.world;
+            let data = world.place(&format!("guest-{:x}", rng.next_u64()));
+            let config = data.with_extension("toml");
+            std::fs::write(&config, "[api.upload]\norphan_age_s = 0\n")
+                .context("writing the second cluster's configuration")?;
+            admin::init(&world.options.yin, &data).await?;
+            let free = || free_address().context("finding a free port");
+            let (http, cluster) = (free()?, free()?.to_string());
+            let mut command = ending_with_us();
+            command.arg(&world.options.yin);
+            command.args(serve(&data, http, &cluster, world.s3.address));
+            command.arg("--config").arg(config).envs(KEYS);
+            let log = world.options.out.join("logs/second-cluster.log");
+            let process = Some(world.net.start(Member::Clients, command, &log)?);
+            Ok(Box::new(RunningSecondCluster { process, data }) as Box<dyn Fault>)
+        })
     }
 }
 
-#[async_trait]
 impl Fault for RunningSecondCluster {
     fn targets(&self) -> Vec<String> {
         vec!["s3".into()]
@@ -259,23 +269,27 @@ impl Fault for RunningSecondCluster {
         "another cluster uses the bucket, and sweeps it".into()
     }
 
-    async fn effect(&mut self, _: &FaultContext) -> Option<String> {
-        let leads = wait::within(LEADS_TIMEOUT, || async {
-            let status = admin::get_json(&self.data, "status", Duration::from_secs(2)).await;
-            (status.ok()?["role"] == "leader").then_some(())
-        });
-        leads.await?;
-        // Lists the bucket, as the cluster's own sweep does.
-        let seen = admin::get_json(&self.data, "verify/blobs", Duration::from_secs(10)).await;
-        seen.is_ok()
-            .then(|| "it has elected a leader, and reads the bucket".into())
+    fn effect<'a>(&'a mut self, _: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let leads = wait::within(LEADS_TIMEOUT, || async {
+                let status = admin::get_json(&self.data, "status", Duration::from_secs(2)).await;
+                (status.ok()?["role"] == "leader").then_some(())
+            });
+            leads.await?;
+            // Lists the bucket, as the cluster's own sweep does.
+            let seen = admin::get_json(&self.data, "verify/blobs", Duration::from_secs(10)).await;
+            seen.is_ok()
+                .then(|| "it has elected a leader, and reads the bucket".into())
+        })
     }
 
-    async fn heal(&mut self, _: &FaultContext) -> Result<String> {
-        // It is killed.
-        self.process = None;
-        std::fs::remove_dir_all(&self.data).context("removing the second cluster")?;
-        Ok("removed".into())
+    fn heal<'a>(&'a mut self, _: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            // It is killed.
+            self.process = None;
+            std::fs::remove_dir_all(&self.data).context("removing the second cluster")?;
+            Ok("removed".into())
+        })
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use harness::rng::Rng;
 use router::{Link, Member, Network};
 
@@ -48,7 +48,6 @@ enum Shape {
 
 struct Partition(&'static str, Shape);
 
-#[async_trait]
 impl Nemesis for Partition {
     fn name(&self) -> &'static str {
         self.0
@@ -70,29 +69,31 @@ impl Nemesis for Partition {
         Ok(())
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let claim = cx.fault_claims.claim(&[NETWORK])?;
-        let ways = ways(&cx.world, self.1, rng).await?;
-        if ways.is_empty() {
-            return Err(InjectionError::Skip("there is no node to cut off".into()));
-        }
-        let network = network(cx)?;
-        let before = cut_count(network, &ways);
-        for (from, to) in &ways {
-            cx.world.set_link(*from, *to, cut());
-        }
-        let is_flapping = matches!(self.1, Shape::Flapping);
-        let flapping = is_flapping.then(|| tokio::spawn(flap(cx.world.clone(), ways.clone())));
-        Ok(Box::new(Partitioned {
-            ways,
-            before,
-            flapping,
-            _claim: claim,
-        }))
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let claim = cx.fault_claims.claim(&[NETWORK])?;
+            let ways = ways(&cx.world, self.1, rng).await?;
+            if ways.is_empty() {
+                return Err(InjectionError::Skip("there is no node to cut off".into()));
+            }
+            let network = network(cx)?;
+            let before = cut_count(network, &ways);
+            for (from, to) in &ways {
+                cx.world.set_link(*from, *to, cut());
+            }
+            let is_flapping = matches!(self.1, Shape::Flapping);
+            let flapping = is_flapping.then(|| tokio::spawn(flap(cx.world.clone(), ways.clone())));
+            Ok(Box::new(Partitioned {
+                ways,
+                before,
+                flapping,
+                _claim: claim,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
@@ -211,7 +212,6 @@ struct Partitioned {
     _claim: Claim,
 }
 
-#[async_trait]
 impl Fault for Partitioned {
     fn targets(&self) -> Vec<String> {
         way_names(&self.ways)
@@ -224,25 +224,29 @@ impl Fault for Partitioned {
         format!("{} links cut between {}", self.ways.len(), ends.join(", "))
     }
 
-    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
-        if self.ways.iter().any(|(from, _)| *from == Member::Clients) {
-            cx.world.knock().await;
-        }
-        let network = network(cx).ok()?;
-        let cut = cut_count(network, &self.ways) - self.before;
-        (cut > 0).then(|| format!("{cut} packets dropped"))
+    fn effect<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            if self.ways.iter().any(|(from, _)| *from == Member::Clients) {
+                cx.world.knock().await;
+            }
+            let network = network(cx).ok()?;
+            let cut = cut_count(network, &self.ways) - self.before;
+            (cut > 0).then(|| format!("{cut} packets dropped"))
+        })
     }
 
-    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        if let Some(flapping) = self.flapping.take() {
-            flapping.abort();
-            // Cancelled. Waiting ensures that it does not cut the links again.
-            drop(flapping.await);
-        }
-        for (from, to) in &self.ways {
-            cx.world.set_link(*from, *to, Link::default());
-        }
-        Ok("links restored".into())
+    fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            if let Some(flapping) = self.flapping.take() {
+                flapping.abort();
+                // Cancelled. Waiting ensures that it does not cut the links again.
+                drop(flapping.await);
+            }
+            for (from, to) in &self.ways {
+                cx.world.set_link(*from, *to, Link::default());
+            }
+            Ok("links restored".into())
+        })
     }
 }
 

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use harness::rng::Rng;
 use rustix::process::Signal;
 
@@ -27,7 +27,6 @@ struct Cut {
     _claim: Claim,
 }
 
-#[async_trait]
 impl Nemesis for PowerCut {
     fn name(&self) -> &'static str {
         self.0
@@ -45,28 +44,30 @@ impl Nemesis for PowerCut {
         capabilities.mounts.clone()
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let (nodes, claim) = choose(cx, self.1, rng).await?;
-        for node in &nodes {
-            disk(node)?.cut_power()?;
-        }
-        tokio::time::sleep(Duration::from_millis(rng.below(150))).await;
-        for node in &nodes {
-            // A node that noticed the cut may have ended by itself.
-            if node.is_running() {
-                node.signal(Signal::KILL)?;
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let (nodes, claim) = choose(cx, self.1, rng).await?;
+            for node in &nodes {
+                disk(node)?.cut_power()?;
             }
-        }
-        Ok(Box::new(Cut {
-            nodes,
-            mounted: 0,
-            lost: 0,
-            _claim: claim,
-        }))
+            tokio::time::sleep(Duration::from_millis(rng.below(150))).await;
+            for node in &nodes {
+                // A node that noticed the cut may have ended by itself.
+                if node.is_running() {
+                    node.signal(Signal::KILL)?;
+                }
+            }
+            Ok(Box::new(Cut {
+                nodes,
+                mounted: 0,
+                lost: 0,
+                _claim: claim,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
@@ -88,7 +89,6 @@ impl Cut {
     }
 }
 
-#[async_trait]
 impl Fault for Cut {
     fn targets(&self) -> Vec<String> {
         names(&self.nodes)
@@ -98,21 +98,25 @@ impl Fault for Cut {
         "disk cut off, kill -9".into()
     }
 
-    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
-        if let Err(error) = self.mount().await {
-            cx.journal.failure(format!("power up: {error:#}"));
-            return None;
-        }
-        let all = self.nodes.len();
-        (self.lost == all).then(|| format!("unsynced bytes were lost on {all} disks"))
+    fn effect<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            if let Err(error) = self.mount().await {
+                cx.journal.failure(format!("power up: {error:#}"));
+                return None;
+            }
+            let all = self.nodes.len();
+            (self.lost == all).then(|| format!("unsynced bytes were lost on {all} disks"))
+        })
     }
 
-    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        self.mount().await?;
-        for node in &self.nodes {
-            node.start(&cx.world)?;
-        }
-        Ok("power restored".into())
+    fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            self.mount().await?;
+            for node in &self.nodes {
+                node.start(&cx.world)?;
+            }
+            Ok("power restored".into())
+        })
     }
 }
 

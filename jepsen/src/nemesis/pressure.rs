@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use harness::rng::Rng;
 use harness::wait;
 
@@ -26,7 +26,6 @@ struct Overloaded {
     _claim: Claim,
 }
 
-#[async_trait]
 impl Nemesis for Overload {
     fn name(&self) -> &'static str {
         "overload"
@@ -44,31 +43,32 @@ impl Nemesis for Overload {
         Ok(())
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        _: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let claim = cx.fault_claims.claim(&[LOAD])?;
-        let load = cx.load.as_ref();
-        let load = load.ok_or_else(|| InjectionError::Skip("there is no load".into()))?;
-        let rate = load.rate_now();
-        if rate <= 0.0 {
-            return Err(InjectionError::Skip(
-                "the request rate is already unlimited".into(),
-            ));
-        }
-        load.set_rate(rate * TIMES);
-        Ok(Box::new(Overloaded {
-            rate,
-            ok_before: load.ok_count(),
-            begun: Instant::now(),
-            _claim: claim,
-        }))
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        _: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let claim = cx.fault_claims.claim(&[LOAD])?;
+            let load = cx.load.as_ref();
+            let load = load.ok_or_else(|| InjectionError::Skip("there is no load".into()))?;
+            let rate = load.rate_now();
+            if rate <= 0.0 {
+                return Err(InjectionError::Skip(
+                    "the request rate is already unlimited".into(),
+                ));
+            }
+            load.set_rate(rate * TIMES);
+            Ok(Box::new(Overloaded {
+                rate,
+                ok_before: load.ok_count(),
+                begun: Instant::now(),
+                _claim: claim,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
-#[async_trait]
 impl Fault for Overloaded {
     fn targets(&self) -> Vec<String> {
         vec!["clients".into()]
@@ -81,23 +81,27 @@ impl Fault for Overloaded {
         )
     }
 
-    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
-        let load = cx.load.as_ref()?;
-        let count = load.ok_count() - self.ok_before;
-        #[allow(
-            clippy::cast_precision_loss,
-            reason = "counts of seconds are exact as floats"
-        )]
-        let rate = count as f64 / self.begun.elapsed().as_secs_f64();
-        // More succeeded than before, or less than requested: then the cluster is at its limit.
-        let is_felt = rate > self.rate * 1.2 || rate < self.rate * TIMES * 0.9;
-        (count > 0 && is_felt).then(|| format!("{rate:.0} per second completed"))
+    fn effect<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let load = cx.load.as_ref()?;
+            let count = load.ok_count() - self.ok_before;
+            #[allow(
+                clippy::cast_precision_loss,
+                reason = "counts of seconds are exact as floats"
+            )]
+            let rate = count as f64 / self.begun.elapsed().as_secs_f64();
+            // More succeeded than before, or less than requested: then the cluster is at its limit.
+            let is_felt = rate > self.rate * 1.2 || rate < self.rate * TIMES * 0.9;
+            (count > 0 && is_felt).then(|| format!("{rate:.0} per second completed"))
+        })
     }
 
-    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        let load = cx.load.as_ref().context("there is no load")?;
-        load.set_rate(self.rate);
-        Ok(format!("back to {:.0} per second", self.rate))
+    fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            let load = cx.load.as_ref().context("there is no load")?;
+            load.set_rate(self.rate);
+            Ok(format!("back to {:.0} per second", self.rate))
+        })
     }
 }
 
@@ -114,7 +118,6 @@ struct Blocked {
     _claim: Claim,
 }
 
-#[async_trait]
 impl Nemesis for BlockedStderr {
     fn name(&self) -> &'static str {
         "stderr-blocked"
@@ -132,23 +135,24 @@ impl Nemesis for BlockedStderr {
         Ok(())
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let (mut nodes, claim) = choose(cx, Targets::One, rng).await?;
-        let node = nodes.remove(0);
-        node.kill().await?;
-        node.start_unread(&cx.world)?;
-        Ok(Box::new(Blocked {
-            node,
-            _claim: claim,
-        }))
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let (mut nodes, claim) = choose(cx, Targets::One, rng).await?;
+            let node = nodes.remove(0);
+            node.kill().await?;
+            node.start_unread(&cx.world)?;
+            Ok(Box::new(Blocked {
+                node,
+                _claim: claim,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
-#[async_trait]
 impl Fault for Blocked {
     fn targets(&self) -> Vec<String> {
         vec![self.node.name.clone()]
@@ -158,33 +162,37 @@ impl Fault for Blocked {
         "restarted with a standard error that no process reads".into()
     }
 
-    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
-        let waiting = self.node.unread_bytes()?;
-        if !self.node.is_error_stuck() {
-            return None;
-        }
-        // A line waits. The node must work nevertheless.
-        let from_ns = cx.journal.now_ns();
-        let responses = wait::within(HANGS, || async { self.node.status().await.ok() });
-        if responses.await.is_none() {
-            cx.journal.violation(HarnessViolation {
-                check: "stderr",
-                node: Some(self.node.name.clone()),
-                reason: format!(
-                    "{} hangs because no process reads its standard error ({waiting} bytes pending)",
-                    self.node.name
-                ),
-                from_ns,
-                until_ns: cx.journal.now_ns(),
-            });
-        }
-        Some(format!("a write is blocked behind {waiting} bytes"))
+    fn effect<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let waiting = self.node.unread_bytes()?;
+            if !self.node.is_error_stuck() {
+                return None;
+            }
+            // A line waits. The node must work nevertheless.
+            let from_ns = cx.journal.now_ns();
+            let responses = wait::within(HANGS, || async { self.node.status().await.ok() });
+            if responses.await.is_none() {
+                cx.journal.violation(HarnessViolation {
+                    check: "stderr",
+                    node: Some(self.node.name.clone()),
+                    reason: format!(
+                        "{} hangs because no process reads its standard error ({waiting} bytes pending)",
+                        self.node.name
+                    ),
+                    from_ns,
+                    until_ns: cx.journal.now_ns(),
+                });
+            }
+            Some(format!("a write is blocked behind {waiting} bytes"))
+        })
     }
 
-    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        self.node.kill().await?;
-        self.node.start(&cx.world)?;
-        Ok("restarted normally".into())
+    fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            self.node.kill().await?;
+            self.node.start(&cx.world)?;
+            Ok("restarted normally".into())
+        })
     }
 }
 

@@ -3,8 +3,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use async_trait::async_trait;
 use checkers::availability::timeline::{Disruption, Span};
+use futures_util::future::BoxFuture;
 use harness::rng::Rng;
 use harness::wait;
 use rustix::process::Signal;
@@ -112,7 +112,6 @@ struct Killed {
     _claim: Claim,
 }
 
-#[async_trait]
 impl Nemesis for Kill {
     fn name(&self) -> &'static str {
         self.0
@@ -126,24 +125,25 @@ impl Nemesis for Kill {
         Ok(())
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let (nodes, claim) = choose(cx, self.1, rng).await?;
-        // All at once. `effect` waits for the ends.
-        for node in &nodes {
-            node.signal(Signal::KILL)?;
-        }
-        Ok(Box::new(Killed {
-            nodes,
-            _claim: claim,
-        }))
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let (nodes, claim) = choose(cx, self.1, rng).await?;
+            // All at once. `effect` waits for the ends.
+            for node in &nodes {
+                node.signal(Signal::KILL)?;
+            }
+            Ok(Box::new(Killed {
+                nodes,
+                _claim: claim,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
-#[async_trait]
 impl Fault for Killed {
     fn targets(&self) -> Vec<String> {
         names(&self.nodes)
@@ -153,22 +153,26 @@ impl Fault for Killed {
         "kill -9".into()
     }
 
-    async fn effect(&mut self, _: &FaultContext) -> Option<String> {
-        for node in &self.nodes {
-            let status = node.end().await.ok()?;
-            if std::os::unix::process::ExitStatusExt::signal(&status) != Some(9) {
-                return None;
+    fn effect<'a>(&'a mut self, _: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            for node in &self.nodes {
+                let status = node.end().await.ok()?;
+                if std::os::unix::process::ExitStatusExt::signal(&status) != Some(9) {
+                    return None;
+                }
             }
-        }
-        Some("killed by SIGKILL".into())
+            Some("killed by SIGKILL".into())
+        })
     }
 
-    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        for node in &self.nodes {
-            node.end().await?;
-            node.start(&cx.world)?;
-        }
-        Ok("restarted".into())
+    fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            for node in &self.nodes {
+                node.end().await?;
+                node.start(&cx.world)?;
+            }
+            Ok("restarted".into())
+        })
     }
 }
 
@@ -180,7 +184,6 @@ struct Paused {
     _claim: Claim,
 }
 
-#[async_trait]
 impl Nemesis for Pause {
     fn name(&self) -> &'static str {
         self.0
@@ -198,23 +201,24 @@ impl Nemesis for Pause {
         Ok(())
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let (nodes, claim) = choose(cx, self.1, rng).await?;
-        for node in &nodes {
-            node.signal(Signal::STOP)?;
-        }
-        Ok(Box::new(Paused {
-            nodes,
-            _claim: claim,
-        }))
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let (nodes, claim) = choose(cx, self.1, rng).await?;
+            for node in &nodes {
+                node.signal(Signal::STOP)?;
+            }
+            Ok(Box::new(Paused {
+                nodes,
+                _claim: claim,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
-#[async_trait]
 impl Fault for Paused {
     fn targets(&self) -> Vec<String> {
         names(&self.nodes)
@@ -224,25 +228,29 @@ impl Fault for Paused {
         "SIGSTOP".into()
     }
 
-    async fn effect(&mut self, _: &FaultContext) -> Option<String> {
-        let stopped = wait::within(Duration::from_secs(2), || async {
-            let mut nodes = self.nodes.iter();
-            nodes.all(|node| is_stopped(node)).then_some(())
-        });
-        stopped.await?;
-        for node in &self.nodes {
-            if node.status().await.is_ok() {
-                return None;
+    fn effect<'a>(&'a mut self, _: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let stopped = wait::within(Duration::from_secs(2), || async {
+                let mut nodes = self.nodes.iter();
+                nodes.all(|node| is_stopped(node)).then_some(())
+            });
+            stopped.await?;
+            for node in &self.nodes {
+                if node.status().await.is_ok() {
+                    return None;
+                }
             }
-        }
-        Some("stopped with SIGSTOP; it does not respond".into())
+            Some("stopped with SIGSTOP; it does not respond".into())
+        })
     }
 
-    async fn heal(&mut self, _: &FaultContext) -> Result<String> {
-        for node in &self.nodes {
-            node.signal(Signal::CONT)?;
-        }
-        Ok("resumed".into())
+    fn heal<'a>(&'a mut self, _: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            for node in &self.nodes {
+                node.signal(Signal::CONT)?;
+            }
+            Ok("resumed".into())
+        })
     }
 }
 
@@ -268,7 +276,6 @@ struct Restarting {
     _claim: Claim,
 }
 
-#[async_trait]
 impl Nemesis for Restart {
     fn name(&self) -> &'static str {
         self.0
@@ -282,46 +289,48 @@ impl Nemesis for Restart {
         Ok(())
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let who = match self.1 {
-            Round::Once | Round::Storm => [Targets::One, Targets::Leader][rng.index(2)],
-            Round::Rolling => Targets::All,
-            Round::Upgrade => Targets::Old,
-        };
-        let (nodes, claim) = choose(cx, who, rng).await?;
-        let (its, cx) = (nodes.clone(), cx.clone());
-        let (detail, work) = match self.1 {
-            Round::Once => ("SIGTERM and restart", tokio::spawn(restart(its, cx))),
-            Round::Upgrade => {
-                nodes[0].set_old(false);
-                (
-                    "SIGTERM and restart with the new binary",
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let who = match self.1 {
+                Round::Once | Round::Storm => [Targets::One, Targets::Leader][rng.index(2)],
+                Round::Rolling => Targets::All,
+                Round::Upgrade => Targets::Old,
+            };
+            let (nodes, claim) = choose(cx, who, rng).await?;
+            let (its, cx) = (nodes.clone(), cx.clone());
+            let (detail, work) = match self.1 {
+                Round::Once => ("SIGTERM and restart", tokio::spawn(restart(its, cx))),
+                Round::Upgrade => {
+                    nodes[0].set_old(false);
+                    (
+                        "SIGTERM and restart with the new binary",
+                        tokio::spawn(restart(its, cx)),
+                    )
+                }
+                Round::Rolling => (
+                    "rolling restart with SIGTERM",
                     tokio::spawn(restart(its, cx)),
-                )
-            }
-            Round::Rolling => (
-                "rolling restart with SIGTERM",
-                tokio::spawn(restart(its, cx)),
-            ),
-            Round::Storm => {
-                let rounds = rng.between(3, 6);
-                (
-                    "repeatedly started and killed",
-                    tokio::spawn(storm(its, cx, rounds, Rng::new(rng.next_u64()))),
-                )
-            }
-        };
-        Ok(Box::new(Restarting {
-            nodes,
-            detail,
-            work,
-            done: None,
-            _claim: claim,
-        }))
+                ),
+                Round::Storm => {
+                    let rounds = rng.between(3, 6);
+                    (
+                        "repeatedly started and killed",
+                        tokio::spawn(storm(its, cx, rounds, Rng::new(rng.next_u64()))),
+                    )
+                }
+            };
+            Ok(Box::new(Restarting {
+                nodes,
+                detail,
+                work,
+                done: None,
+                _claim: claim,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
@@ -360,7 +369,6 @@ async fn storm(
     Ok(done)
 }
 
-#[async_trait]
 impl Fault for Restarting {
     fn targets(&self) -> Vec<String> {
         names(&self.nodes)
@@ -384,21 +392,25 @@ impl Fault for Restarting {
         each.collect()
     }
 
-    async fn effect(&mut self, _: &FaultContext) -> Option<String> {
-        let done = (&mut self.work).await.ok()?.ok()?;
-        Some(format!("{} times", self.done.insert(done).len()))
+    fn effect<'a>(&'a mut self, _: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let done = (&mut self.work).await.ok()?.ok()?;
+            Some(format!("{} times", self.done.insert(done).len()))
+        })
     }
 
-    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        if self.done.is_none() && !self.work.is_finished() {
-            (&mut self.work).await??;
-        }
-        for node in &self.nodes {
-            if !node.is_running() {
-                node.start(&cx.world)?;
+    fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            if self.done.is_none() && !self.work.is_finished() {
+                (&mut self.work).await??;
             }
-        }
-        Ok("all running".into())
+            for node in &self.nodes {
+                if !node.is_running() {
+                    node.start(&cx.world)?;
+                }
+            }
+            Ok("all running".into())
+        })
     }
 }
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use async_trait::async_trait;
 use checkers::availability::budget::FaultKind;
 use checkers::availability::timeline::Disruption;
+use futures_util::future::BoxFuture;
 use harness::rng::Rng;
 use harness::wait;
 
@@ -34,7 +34,6 @@ struct Lagging {
     _claim: Claim,
 }
 
-#[async_trait]
 impl Nemesis for CorruptSnapshot {
     fn name(&self) -> &'static str {
         "corrupt-snapshot"
@@ -52,30 +51,31 @@ impl Nemesis for CorruptSnapshot {
         (nodes >= 3).then_some(()).ok_or("needs three nodes".into())
     }
 
-    async fn install(
-        &self,
-        cx: &FaultContext,
-        rng: &mut Rng,
-    ) -> Result<Box<dyn Fault>, InjectionError> {
-        let (leader, mut followers) = leader_and_followers(cx, rng).await?;
-        let follower = followers.remove(0);
-        let claim = cx
-            .fault_claims
-            .claim(&[DATA, &leader.name, &follower.name])?;
-        all_are_well(cx, &follower).await?;
-        let status = follower.status().await;
-        let status = status.map_err(|error| InjectionError::Skip(format!("{error:#}")))?;
-        follower.kill().await?;
-        Ok(Box::new(Lagging {
-            leader,
-            follower,
-            index: status.committed_index,
-            _claim: claim,
-        }))
+    fn install<'a>(
+        &'a self,
+        cx: &'a FaultContext,
+        rng: &'a mut Rng,
+    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
+        Box::pin(async move {
+            let (leader, mut followers) = leader_and_followers(cx, rng).await?;
+            let follower = followers.remove(0);
+            let claim = cx
+                .fault_claims
+                .claim(&[DATA, &leader.name, &follower.name])?;
+            all_are_well(cx, &follower).await?;
+            let status = follower.status().await;
+            let status = status.map_err(|error| InjectionError::Skip(format!("{error:#}")))?;
+            follower.kill().await?;
+            Ok(Box::new(Lagging {
+                leader,
+                follower,
+                index: status.committed_index,
+                _claim: claim,
+            }) as Box<dyn Fault>)
+        })
     }
 }
 
-#[async_trait]
 impl Fault for Lagging {
     fn targets(&self) -> Vec<String> {
         vec![self.follower.name.clone()]
@@ -93,38 +93,42 @@ impl Fault for Lagging {
         vec![whole]
     }
 
-    async fn effect(&mut self, cx: &FaultContext) -> Option<String> {
-        let lags = wait::within(TIMEOUT, || async {
-            let status = self.leader.status().await.ok()?;
-            (status.snapshot_index > self.index + LAG_ENTRIES).then_some(())
-        });
-        lags.await?;
-        let reports = || {
-            let log = std::fs::read_to_string(&self.leader.log).unwrap_or_default();
-            log.matches("it is corrupt").count()
-        };
-        let (before, mut flipped) = (reports(), BTreeSet::new());
-        // `heal` tries again, and reports an error.
-        self.follower.start(&cx.world).ok()?;
-        let reported = wait::within(TIMEOUT, || {
-            let is_reported = reports() > before;
-            if !is_reported {
-                self.flip_new_files(&mut flipped);
-            }
-            async move { is_reported.then_some(()) }
-        });
-        reported.await?;
-        Some(format!(
-            "{} detected the corruption while sending",
-            self.leader.name
-        ))
+    fn effect<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let lags = wait::within(TIMEOUT, || async {
+                let status = self.leader.status().await.ok()?;
+                (status.snapshot_index > self.index + LAG_ENTRIES).then_some(())
+            });
+            lags.await?;
+            let reports = || {
+                let log = std::fs::read_to_string(&self.leader.log).unwrap_or_default();
+                log.matches("it is corrupt").count()
+            };
+            let (before, mut flipped) = (reports(), BTreeSet::new());
+            // `heal` tries again, and reports an error.
+            self.follower.start(&cx.world).ok()?;
+            let reported = wait::within(TIMEOUT, || {
+                let is_reported = reports() > before;
+                if !is_reported {
+                    self.flip_new_files(&mut flipped);
+                }
+                async move { is_reported.then_some(()) }
+            });
+            reported.await?;
+            Some(format!(
+                "{} detected the corruption while sending",
+                self.leader.name
+            ))
+        })
     }
 
-    async fn heal(&mut self, cx: &FaultContext) -> Result<String> {
-        if !self.follower.is_running() {
-            self.follower.start(&cx.world)?;
-        }
-        Ok("restarted".into())
+    fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move {
+            if !self.follower.is_running() {
+                self.follower.start(&cx.world)?;
+            }
+            Ok("restarted".into())
+        })
     }
 }
 

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use async_trait::async_trait;
 use checkers::blob;
 use checkers::history::{ABSENT, Action, Call, Kind};
 use checkers::verdict::Verdict;
+use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -46,42 +46,45 @@ pub(super) fn check(calls: &[Call]) -> Verdict {
     blob::check(calls)
 }
 
-#[async_trait]
 impl Workload for Blob {
-    async fn step(&self, client: &mut Client) {
-        client.roam();
-        if client.rng.below(2) == 0 {
-            return self.upload(client).await;
-        }
-        let author = self.authors.any(&mut client.rng);
-        if client.rng.below(2) == 0 {
-            search(client, &author).await;
-        }
-        let Some(body) = self.list(client, &author).await else {
-            return;
-        };
-        let videos = items(&body["video_list"]);
-        if !videos.is_empty() {
-            let video = &videos[client.rng.index(videos.len())];
-            self.fetch(client, &author, video).await;
-        }
-    }
-
-    async fn last_reads(&self, client: &mut Client) -> bool {
-        for author in self.authors.all() {
-            if !search(client, &author).await {
-                return false;
+    fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            client.roam();
+            if client.rng.below(2) == 0 {
+                return self.upload(client).await;
+            }
+            let author = self.authors.any(&mut client.rng);
+            if client.rng.below(2) == 0 {
+                search(client, &author).await;
             }
             let Some(body) = self.list(client, &author).await else {
-                return false;
+                return;
             };
-            for video in items(&body["video_list"]).iter().take(LAST_FETCHED) {
-                if !self.fetch(client, &author, video).await {
+            let videos = items(&body["video_list"]);
+            if !videos.is_empty() {
+                let video = &videos[client.rng.index(videos.len())];
+                self.fetch(client, &author, video).await;
+            }
+        })
+    }
+
+    fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            for author in self.authors.all() {
+                if !search(client, &author).await {
                     return false;
                 }
+                let Some(body) = self.list(client, &author).await else {
+                    return false;
+                };
+                for video in items(&body["video_list"]).iter().take(LAST_FETCHED) {
+                    if !self.fetch(client, &author, video).await {
+                        return false;
+                    }
+                }
             }
-        }
-        true
+            true
+        })
     }
 }
 

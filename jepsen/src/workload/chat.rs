@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use async_trait::async_trait;
 use checkers::history::{Action, Call, Kind};
 use checkers::ordered_log;
 use checkers::verdict::Verdict;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -98,33 +98,36 @@ async fn conversation(
     Ok(Conversation { key, sides })
 }
 
-#[async_trait]
 impl Workload for Chat {
-    async fn step(&self, client: &mut Client) {
-        client.roam();
-        let side = client.rng.index(2);
-        match client.rng.below(10) {
-            0..5 => self.send(client, side).await,
-            5..8 => {
-                let conversation = self.conversations.any(&mut client.rng);
-                self.poll(client, &conversation, side).await;
-            }
-            _ => {
-                let conversation = self.conversations.any(&mut client.rng);
-                self.read(client, &conversation, side).await;
-            }
-        }
-    }
-
-    async fn last_reads(&self, client: &mut Client) -> bool {
-        for conversation in self.conversations.all() {
-            for side in 0..2 {
-                if !self.read(client, &conversation, side).await {
-                    return false;
+    fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            client.roam();
+            let side = client.rng.index(2);
+            match client.rng.below(10) {
+                0..5 => self.send(client, side).await,
+                5..8 => {
+                    let conversation = self.conversations.any(&mut client.rng);
+                    self.poll(client, &conversation, side).await;
+                }
+                _ => {
+                    let conversation = self.conversations.any(&mut client.rng);
+                    self.read(client, &conversation, side).await;
                 }
             }
-        }
-        self.last_poll(client).await
+        })
+    }
+
+    fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            for conversation in self.conversations.all() {
+                for side in 0..2 {
+                    if !self.read(client, &conversation, side).await {
+                        return false;
+                    }
+                }
+            }
+            self.last_poll(client).await
+        })
     }
 }
 

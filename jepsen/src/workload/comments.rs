@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use async_trait::async_trait;
 use checkers::history::{Action, Call, Kind};
 use checkers::verdict::Verdict;
 use checkers::{counter, newest_first, pages, set_full};
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 
 use crate::target::{ApiResponse, Request};
@@ -60,38 +60,41 @@ pub(super) fn check(calls: &[Call]) -> Verdict {
         .and(newest_first::check(calls))
 }
 
-#[async_trait]
 impl Workload for Comments {
-    async fn step(&self, client: &mut Client) {
-        client.roam();
-        match client.rng.below(20) {
-            0..10 => self.add(client).await,
-            10..13 => self.delete(client).await,
-            13 => {
-                let video = self.videos.now();
-                self.walk(client, &video).await;
+    fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            client.roam();
+            match client.rng.below(20) {
+                0..10 => self.add(client).await,
+                10..13 => self.delete(client).await,
+                13 => {
+                    let video = self.videos.now();
+                    self.walk(client, &video).await;
+                }
+                14..18 => {
+                    let video = self.videos.any(&mut client.rng);
+                    self.list(client, &video).await;
+                }
+                _ => {
+                    self.count(client).await;
+                }
             }
-            14..18 => {
-                let video = self.videos.any(&mut client.rng);
-                self.list(client, &video).await;
-            }
-            _ => {
-                self.count(client).await;
-            }
-        }
+        })
     }
 
-    async fn last_reads(&self, client: &mut Client) -> bool {
-        if !self.count(client).await {
-            return false;
-        }
-        // Walks too, because faults may have prevented every earlier one from reaching the end.
-        for video in self.videos.all() {
-            if !self.list(client, &video).await || !self.walk(client, &video).await {
+    fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            if !self.count(client).await {
                 return false;
             }
-        }
-        true
+            // Walks too, because faults may have prevented every earlier one from reaching the end.
+            for video in self.videos.all() {
+                if !self.list(client, &video).await || !self.walk(client, &video).await {
+                    return false;
+                }
+            }
+            true
+        })
     }
 }
 

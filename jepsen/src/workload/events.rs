@@ -7,9 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use async_trait::async_trait;
 use checkers::history::{Action, Kind, Level};
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
@@ -65,40 +64,43 @@ async fn inbox(stage: &WorkloadContext, number: u64) -> Result<Arc<Inbox>> {
     bail!("no node opened an event stream")
 }
 
-#[async_trait]
 impl Workload for Events {
-    async fn step(&self, client: &mut Client) {
-        client.roam();
-        if client.rng.below(4) == 0 {
-            let inbox = self.inboxes.any(&mut client.rng);
-            let listener = client.rng.index(inbox.listeners.len());
-            let count = Some(1 + client.rng.below(30));
-            inbox.listen(client, listener, count).await;
-            return;
-        }
-        let make = |number| inbox(&self.stage, number);
-        let key = self.inboxes.take(make).await.user.id.clone();
-        let text = client.unique(&self.stage.run);
-        let sender = self.stage.any_user(&mut client.rng);
-        let request = Request::new("/douyin/message/action/")
-            .with("token", &sender.token)
-            .with("to_user_id", &key)
-            .with("action_type", "1")
-            .with("content", &text);
-        let sender = sender.id.clone();
-        let action = Action::Append { key, sender, text };
-        client.write(&request, action).await;
+    fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            client.roam();
+            if client.rng.below(4) == 0 {
+                let inbox = self.inboxes.any(&mut client.rng);
+                let listener = client.rng.index(inbox.listeners.len());
+                let count = Some(1 + client.rng.below(30));
+                inbox.listen(client, listener, count).await;
+                return;
+            }
+            let make = |number| inbox(&self.stage, number);
+            let key = self.inboxes.take(make).await.user.id.clone();
+            let text = client.unique(&self.stage.run);
+            let sender = self.stage.any_user(&mut client.rng);
+            let request = Request::new("/douyin/message/action/")
+                .with("token", &sender.token)
+                .with("to_user_id", &key)
+                .with("action_type", "1")
+                .with("content", &text);
+            let sender = sender.id.clone();
+            let action = Action::Append { key, sender, text };
+            client.write(&request, action).await;
+        })
     }
 
-    async fn last_reads(&self, client: &mut Client) -> bool {
-        let node = client.node;
-        // Concurrently, because each read waits for a ping.
-        let reads = self.inboxes.all().into_iter().map(|inbox| {
-            let mut client = client.fork();
-            client.node = node;
-            async move { inbox.listen(&mut client, node, None).await }
-        });
-        join_all(reads).await.into_iter().all(|is_read| is_read)
+    fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let node = client.node;
+            // Concurrently, because each read waits for a ping.
+            let reads = self.inboxes.all().into_iter().map(|inbox| {
+                let mut client = client.fork();
+                client.node = node;
+                async move { inbox.listen(&mut client, node, None).await }
+            });
+            join_all(reads).await.into_iter().all(|is_read| is_read)
+        })
     }
 }
 

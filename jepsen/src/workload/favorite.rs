@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use async_trait::async_trait;
 use checkers::history::{Action, Call};
 use checkers::register;
 use checkers::verdict::Verdict;
+use futures_util::future::BoxFuture;
 
 use crate::target::Request;
 use crate::workload::Workload;
@@ -40,34 +40,37 @@ fn key(user: &User, video: &str) -> String {
     format!("{} likes {video}", user.id)
 }
 
-#[async_trait]
 impl Workload for Favorite {
-    async fn step(&self, client: &mut Client) {
-        client.roam();
-        let user = self.stage.any_user(&mut client.rng).clone();
-        if client.rng.below(2) == 0 {
-            return self.toggle(client, &user).await;
-        }
-        let video = self.videos.any(&mut client.rng);
-        if client.rng.below(2) == 0 {
-            self.listed(client, &user, &video).await;
-        } else {
-            self.flagged(client, &user, &video).await;
-        }
+    fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            client.roam();
+            let user = self.stage.any_user(&mut client.rng).clone();
+            if client.rng.below(2) == 0 {
+                return self.toggle(client, &user).await;
+            }
+            let video = self.videos.any(&mut client.rng);
+            if client.rng.below(2) == 0 {
+                self.listed(client, &user, &video).await;
+            } else {
+                self.flagged(client, &user, &video).await;
+            }
+        })
     }
 
-    async fn last_reads(&self, client: &mut Client) -> bool {
-        for video in self.videos.all() {
-            for user in &self.stage.pool {
-                if !self.listed(client, user, &video).await {
-                    return false;
-                }
-                if !self.flagged(client, user, &video).await {
-                    return false;
+    fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            for video in self.videos.all() {
+                for user in &self.stage.pool {
+                    if !self.listed(client, user, &video).await {
+                        return false;
+                    }
+                    if !self.flagged(client, user, &video).await {
+                        return false;
+                    }
                 }
             }
-        }
-        true
+            true
+        })
     }
 }
 

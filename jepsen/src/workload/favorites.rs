@@ -2,10 +2,10 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use async_trait::async_trait;
 use checkers::history::{Action, Call};
 use checkers::verdict::Verdict;
 use checkers::{counter, members};
+use futures_util::future::BoxFuture;
 
 use crate::target::Request;
 use crate::workload::Workload;
@@ -38,36 +38,39 @@ pub(super) fn check(calls: &[Call]) -> Verdict {
     members::check(calls).and(counter::check(calls))
 }
 
-#[async_trait]
 impl Workload for Favorites {
-    async fn step(&self, client: &mut Client) {
-        client.roam();
-        match client.rng.below(10) {
-            0..5 => self.change(client).await,
-            5..8 => {
-                let video = self.videos.any(&mut client.rng);
-                self.count(client, &video).await;
-            }
-            _ => {
-                let video = self.videos.any(&mut client.rng);
-                let user = self.stage.any_user(&mut client.rng);
-                self.is_liked(client, user, &video).await;
-            }
-        }
-    }
-
-    async fn last_reads(&self, client: &mut Client) -> bool {
-        for video in self.videos.all() {
-            if !self.count(client, &video).await {
-                return false;
-            }
-            for user in &self.stage.pool {
-                if !self.is_liked(client, user, &video).await {
-                    return false;
+    fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            client.roam();
+            match client.rng.below(10) {
+                0..5 => self.change(client).await,
+                5..8 => {
+                    let video = self.videos.any(&mut client.rng);
+                    self.count(client, &video).await;
+                }
+                _ => {
+                    let video = self.videos.any(&mut client.rng);
+                    let user = self.stage.any_user(&mut client.rng);
+                    self.is_liked(client, user, &video).await;
                 }
             }
-        }
-        true
+        })
+    }
+
+    fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            for video in self.videos.all() {
+                if !self.count(client, &video).await {
+                    return false;
+                }
+                for user in &self.stage.pool {
+                    if !self.is_liked(client, user, &video).await {
+                        return false;
+                    }
+                }
+            }
+            true
+        })
     }
 }
 

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use async_trait::async_trait;
 use checkers::history::{Action, Call, Kind};
 use checkers::pages;
 use checkers::verdict::Verdict;
+use futures_util::future::BoxFuture;
 
 use crate::target::{ApiResponse, Body, Request};
 use crate::workload::Workload;
@@ -47,20 +47,21 @@ pub(super) fn check(calls: &[Call]) -> Verdict {
     pages::check(calls)
 }
 
-#[async_trait]
 impl Workload for Feed {
-    async fn step(&self, client: &mut Client) {
-        client.roam();
-        if client.rng.below(3) == 0 {
-            return self.publish(client).await;
-        }
-        let is_fresh = client.rng.below(2) == 0;
-        let pages_max = 1 + client.rng.below(PAGES_MAX);
-        self.walk(client, is_fresh, pages_max).await;
+    fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            client.roam();
+            if client.rng.below(3) == 0 {
+                return self.publish(client).await;
+            }
+            let is_fresh = client.rng.below(2) == 0;
+            let pages_max = 1 + client.rng.below(PAGES_MAX);
+            self.walk(client, is_fresh, pages_max).await;
+        })
     }
 
-    async fn last_reads(&self, client: &mut Client) -> bool {
-        self.walk(client, true, LAST_PAGES_MAX).await
+    fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool> {
+        Box::pin(self.walk(client, true, LAST_PAGES_MAX))
     }
 }
 

@@ -2,10 +2,10 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use async_trait::async_trait;
 use checkers::history::{Action, Call};
 use checkers::verdict::Verdict;
 use checkers::{counter, members};
+use futures_util::future::BoxFuture;
 
 use crate::target::Request;
 use crate::workload::Workload;
@@ -35,33 +35,36 @@ pub(super) fn check(calls: &[Call]) -> Verdict {
     members::check(calls).and(counter::check(calls))
 }
 
-#[async_trait]
 impl Workload for Followers {
-    async fn step(&self, client: &mut Client) {
-        client.roam();
-        match client.rng.below(10) {
-            0..5 => self.change(client).await,
-            5..8 => {
-                let user = self.followed.any(&mut client.rng);
-                self.count(client, &user).await;
+    fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            client.roam();
+            match client.rng.below(10) {
+                0..5 => self.change(client).await,
+                5..8 => {
+                    let user = self.followed.any(&mut client.rng);
+                    self.count(client, &user).await;
+                }
+                _ => {
+                    let user = self.followed.any(&mut client.rng);
+                    self.list(client, &user).await;
+                }
             }
-            _ => {
-                let user = self.followed.any(&mut client.rng);
-                self.list(client, &user).await;
-            }
-        }
+        })
     }
 
-    async fn last_reads(&self, client: &mut Client) -> bool {
-        for user in self.followed.all() {
-            if !self.list(client, &user).await {
-                return false;
+    fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            for user in self.followed.all() {
+                if !self.list(client, &user).await {
+                    return false;
+                }
+                if !self.count(client, &user).await {
+                    return false;
+                }
             }
-            if !self.count(client, &user).await {
-                return false;
-            }
-        }
-        true
+            true
+        })
     }
 }
 

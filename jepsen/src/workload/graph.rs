@@ -2,10 +2,10 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use async_trait::async_trait;
 use checkers::graph;
 use checkers::history::{Action, Call, View};
 use checkers::verdict::Verdict;
+use futures_util::future::BoxFuture;
 
 use crate::target::Request;
 use crate::workload::Workload;
@@ -50,41 +50,44 @@ async fn group(stage: &WorkloadContext, n: u64) -> Result<Group> {
     Ok(Arc::new(users))
 }
 
-#[async_trait]
 impl Workload for Graph {
-    async fn step(&self, client: &mut Client) {
-        client.roam();
-        if client.rng.below(2) == 0 {
-            return self.change(client).await;
-        }
-        let group = self.groups.any(&mut client.rng);
-        let user = &group[client.rng.index(group.len())];
-        match client.rng.below(6) {
-            0 | 1 => self.list(client, user, View::Follows).await,
-            2 | 3 => self.list(client, user, View::Followers).await,
-            4 => self.list(client, user, View::Friends).await,
-            _ => self.degree(client, user).await,
-        };
+    fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            client.roam();
+            if client.rng.below(2) == 0 {
+                return self.change(client).await;
+            }
+            let group = self.groups.any(&mut client.rng);
+            let user = &group[client.rng.index(group.len())];
+            match client.rng.below(6) {
+                0 | 1 => self.list(client, user, View::Follows).await,
+                2 | 3 => self.list(client, user, View::Followers).await,
+                4 => self.list(client, user, View::Friends).await,
+                _ => self.degree(client, user).await,
+            };
+        })
     }
 
-    async fn last_reads(&self, client: &mut Client) -> bool {
-        for group in self.groups.all() {
-            for _ in 0..LAST_ROUNDS {
-                for view in [View::Follows, View::Followers, View::Friends] {
-                    for user in group.iter() {
-                        if !self.list(client, user, view).await {
-                            return false;
+    fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            for group in self.groups.all() {
+                for _ in 0..LAST_ROUNDS {
+                    for view in [View::Follows, View::Followers, View::Friends] {
+                        for user in group.iter() {
+                            if !self.list(client, user, view).await {
+                                return false;
+                            }
                         }
                     }
                 }
-            }
-            for user in group.iter() {
-                if !self.degree(client, user).await {
-                    return false;
+                for user in group.iter() {
+                    if !self.degree(client, user).await {
+                        return false;
+                    }
                 }
             }
-        }
-        true
+            true
+        })
     }
 }
 

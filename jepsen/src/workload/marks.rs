@@ -2,9 +2,9 @@
 use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
-use async_trait::async_trait;
 use checkers::history::{Action, Call};
 use checkers::verdict::Verdict;
+use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 
 use crate::target::{ApiResponse, Body, Request};
@@ -93,41 +93,44 @@ async fn message(stage: &WorkloadContext, sender: &User, node: usize) -> Result<
     }
 }
 
-#[async_trait]
 impl Workload for Marks {
-    async fn step(&self, client: &mut Client) {
-        client.roam();
-        let (is_read, is_message) = (client.rng.below(2) == 0, client.rng.below(8) == 0);
-        let (stage, node) = (&self.stage, client.node);
-        let mut registers = match (is_read, is_message) {
-            (true, true) => vec![self.of_message(self.messages.any(&mut client.rng))],
-            (true, false) => self.of_video(&self.videos.any(&mut client.rng)),
-            (false, true) => {
-                let next = |_| message(stage, &self.visitor, node);
-                vec![self.of_message(self.messages.take(next).await)]
+    fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            client.roam();
+            let (is_read, is_message) = (client.rng.below(2) == 0, client.rng.below(8) == 0);
+            let (stage, node) = (&self.stage, client.node);
+            let mut registers = match (is_read, is_message) {
+                (true, true) => vec![self.of_message(self.messages.any(&mut client.rng))],
+                (true, false) => self.of_video(&self.videos.any(&mut client.rng)),
+                (false, true) => {
+                    let next = |_| message(stage, &self.visitor, node);
+                    vec![self.of_message(self.messages.take(next).await)]
+                }
+                (false, false) => {
+                    self.of_video(&self.videos.take(|it| commented_video(stage, it)).await)
+                }
+            };
+            let register = registers.swap_remove(client.rng.index(registers.len()));
+            if is_read {
+                register.read(client).await;
+            } else {
+                register.write(client).await;
             }
-            (false, false) => {
-                self.of_video(&self.videos.take(|it| commented_video(stage, it)).await)
-            }
-        };
-        let register = registers.swap_remove(client.rng.index(registers.len()));
-        if is_read {
-            register.read(client).await;
-        } else {
-            register.write(client).await;
-        }
+        })
     }
 
-    async fn last_reads(&self, client: &mut Client) -> bool {
-        let (videos, messages) = (self.videos.all(), self.messages.all());
-        let mut registers: Vec<_> = videos.iter().flat_map(|it| self.of_video(it)).collect();
-        registers.extend(messages.into_iter().map(|it| self.of_message(it)));
-        for register in registers {
-            if !register.read(client).await {
-                return false;
+    fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let (videos, messages) = (self.videos.all(), self.messages.all());
+            let mut registers: Vec<_> = videos.iter().flat_map(|it| self.of_video(it)).collect();
+            registers.extend(messages.into_iter().map(|it| self.of_message(it)));
+            for register in registers {
+                if !register.read(client).await {
+                    return false;
+                }
             }
-        }
-        true
+            true
+        })
     }
 }
 

@@ -9,8 +9,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
-use async_trait::async_trait;
 use checkers::history::{Action, Kind};
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
@@ -61,45 +61,48 @@ pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload
     })
 }
 
-#[async_trait]
 impl Workload for Outbox {
-    async fn step(&self, client: &mut Client) {
-        // After a failure the user's id is unknown, so no delivery can be required.
-        let Ok(user) = self.stage.user(&client.unique("outbox")).await else {
-            return;
-        };
-        let event = self.expect(&format!("user.created {}", user.id), true);
-        client.invoke(event.clone());
-        client.end(Kind::Ok, event, None);
-        client.roam();
-        self.cause_push(client, &user).await;
+    fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            // After a failure the user's id is unknown, so no delivery can be required.
+            let Ok(user) = self.stage.user(&client.unique("outbox")).await else {
+                return;
+            };
+            let event = self.expect(&format!("user.created {}", user.id), true);
+            client.invoke(event.clone());
+            client.end(Kind::Ok, event, None);
+            client.roam();
+            self.cause_push(client, &user).await;
+        })
     }
 
-    async fn last_reads(&self, client: &mut Client) -> bool {
-        // One reader is enough, because no node is involved.
-        if client.node > 0 {
-            return true;
-        }
-        let (received, idle) = self.receiver.received();
-        let idle = idle.min(self.healed.get_or_init(Instant::now).elapsed());
-        let mut requested = self.requested.lock().clone();
-        let is_missing =
-            |(name, is_acknowledged): (_, &bool)| *is_acknowledged && !received.contains(name);
-        if idle < DRAINED_AFTER && requested.iter().any(is_missing) {
-            return false;
-        }
-        requested.retain(|name, _| received.contains(name));
-        let action = |elements| Action::ReadSet {
-            key: KEY.into(),
-            elements,
-        };
-        client.invoke(action(None));
-        client.end(
-            Kind::Ok,
-            action(Some(requested.into_keys().collect())),
-            None,
-        );
-        true
+    fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            // One reader is enough, because no node is involved.
+            if client.node > 0 {
+                return true;
+            }
+            let (received, idle) = self.receiver.received();
+            let idle = idle.min(self.healed.get_or_init(Instant::now).elapsed());
+            let mut requested = self.requested.lock().clone();
+            let is_missing =
+                |(name, is_acknowledged): (_, &bool)| *is_acknowledged && !received.contains(name);
+            if idle < DRAINED_AFTER && requested.iter().any(is_missing) {
+                return false;
+            }
+            requested.retain(|name, _| received.contains(name));
+            let action = |elements| Action::ReadSet {
+                key: KEY.into(),
+                elements,
+            };
+            client.invoke(action(None));
+            client.end(
+                Kind::Ok,
+                action(Some(requested.into_keys().collect())),
+                None,
+            );
+            true
+        })
     }
 }
 

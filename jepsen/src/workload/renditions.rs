@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::Result;
-use async_trait::async_trait;
 use checkers::history::{ABSENT, Action, Call, Kind};
 use checkers::verdict::Verdict;
+use futures_util::future::BoxFuture;
 use serde_json::Value;
 
 use crate::target::ApiResponse;
@@ -54,33 +54,36 @@ pub(super) fn check(calls: &[Call]) -> Verdict {
     checkers::blob::check(calls).and(Verdict::Unknown { reason })
 }
 
-#[async_trait]
 impl Workload for Renditions {
-    async fn step(&self, client: &mut Client) {
-        client.roam();
-        if client.rng.below(UPLOAD_ONE_IN) == 0 {
-            return self.upload(client).await;
-        }
-        let author = self.authors.any(&mut client.rng);
-        if let Some(videos) = list(client, &author).await.filter(|it| !it.is_empty()) {
-            let video = &videos[client.rng.index(videos.len())];
-            play(client, &author, video).await;
-        }
+    fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            client.roam();
+            if client.rng.below(UPLOAD_ONE_IN) == 0 {
+                return self.upload(client).await;
+            }
+            let author = self.authors.any(&mut client.rng);
+            if let Some(videos) = list(client, &author).await.filter(|it| !it.is_empty()) {
+                let video = &videos[client.rng.index(videos.len())];
+                play(client, &author, video).await;
+            }
+        })
     }
 
-    async fn last_reads(&self, client: &mut Client) -> bool {
-        // The newest first, because they are the ones that may be unfinished.
-        for author in self.authors.all().iter().rev() {
-            let Some(videos) = list(client, author).await else {
-                return false;
-            };
-            for video in &videos {
-                if !play(client, author, video).await {
+    fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            // The newest first, because they are the ones that may be unfinished.
+            for author in self.authors.all().iter().rev() {
+                let Some(videos) = list(client, author).await else {
                     return false;
+                };
+                for video in &videos {
+                    if !play(client, author, video).await {
+                        return false;
+                    }
                 }
             }
-        }
-        true
+            true
+        })
     }
 }
 

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::Result;
-use async_trait::async_trait;
 use checkers::history::{Action, Call, Level};
 use checkers::session;
 use checkers::verdict::Verdict;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use serde_json::Value;
 
@@ -86,44 +86,47 @@ async fn logs(stage: &WorkloadContext, n: u64) -> Result<Logs> {
     Ok(Arc::new(videos))
 }
 
-#[async_trait]
 impl Workload for Session {
-    async fn step(&self, client: &mut Client) {
-        let mut carried = self.take(client);
-        if carried.stay == 0 {
-            client.roam();
-            carried.stay = 1 + client.rng.below(STAY_MAX);
-        }
-        carried.stay -= 1;
-        if client.rng.below(5) < 2 {
-            self.append(client, &mut carried).await;
-        } else {
-            let logs = self.logs.any(&mut client.rng);
-            let log = &logs[client.rng.index(LOGS)];
-            let level = match client.rng.below(10) {
-                0 => Level::Local,
-                1 => Level::Fresh,
-                _ => Level::Session,
-            };
-            self.hear(client, &mut carried, log, level).await;
-        }
-        let mut all = self.carried.lock();
-        all.insert(client.number, carried);
+    fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let mut carried = self.take(client);
+            if carried.stay == 0 {
+                client.roam();
+                carried.stay = 1 + client.rng.below(STAY_MAX);
+            }
+            carried.stay -= 1;
+            if client.rng.below(5) < 2 {
+                self.append(client, &mut carried).await;
+            } else {
+                let logs = self.logs.any(&mut client.rng);
+                let log = &logs[client.rng.index(LOGS)];
+                let level = match client.rng.below(10) {
+                    0 => Level::Local,
+                    1 => Level::Fresh,
+                    _ => Level::Session,
+                };
+                self.hear(client, &mut carried, log, level).await;
+            }
+            let mut all = self.carried.lock();
+            all.insert(client.number, carried);
+        })
     }
 
-    async fn last_reads(&self, client: &mut Client) -> bool {
-        let mut carried = ClientState {
-            is_app: false,
-            ..self.new_session(client)
-        };
-        for logs in self.logs.all() {
-            for log in logs.iter() {
-                if !self.hear(client, &mut carried, log, Level::Fresh).await {
-                    return false;
+    fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let mut carried = ClientState {
+                is_app: false,
+                ..self.new_session(client)
+            };
+            for logs in self.logs.all() {
+                for log in logs.iter() {
+                    if !self.hear(client, &mut carried, log, Level::Fresh).await {
+                        return false;
+                    }
                 }
             }
-        }
-        true
+            true
+        })
     }
 }
 

@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 
 use anyhow::Result;
-use async_trait::async_trait;
 use checkers::history::{Action, Call, Grant, Kind};
 use checkers::unique;
 use checkers::verdict::Verdict;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 
 use crate::target::{ApiResponse, Request};
@@ -61,42 +61,45 @@ enum Endpoint<'a> {
     Login,
 }
 
-#[async_trait]
 impl Workload for Unique {
-    async fn step(&self, client: &mut Client) {
-        let name = self.name(self.names.fetch_add(1, Ordering::Relaxed));
-        let mut racers: Vec<Client> = (0..RACERS).map(|_| client.fork()).collect();
-        let claims = racers.iter_mut().enumerate().map(|(racer, client)| {
-            let name = &name;
-            async move {
+    fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let name = self.name(self.names.fetch_add(1, Ordering::Relaxed));
+            let mut racers: Vec<Client> = (0..RACERS).map(|_| client.fork()).collect();
+            let claims = racers.iter_mut().enumerate().map(|(racer, client)| {
+                let name = &name;
+                async move {
+                    client.roam();
+                    self.claim(client, name, &password(racer)).await;
+                }
+            });
+            futures_util::future::join_all(claims).await;
+            for racer in 0..RACERS {
                 client.roam();
-                self.claim(client, name, &password(racer)).await;
+                knock(client, Endpoint::Login, &name, &password(racer)).await;
             }
-        });
-        futures_util::future::join_all(claims).await;
-        for racer in 0..RACERS {
-            client.roam();
-            knock(client, Endpoint::Login, &name, &password(racer)).await;
-        }
+        })
     }
 
-    async fn last_reads(&self, client: &mut Client) -> bool {
-        let count = self.names.load(Ordering::Relaxed);
-        for (turn, n) in (count.saturating_sub(LAST_NAMES)..count).enumerate() {
-            // Wrong passwords cause delays in the whole cluster. So each node is asked once, with
-            // the password of one racer.
-            let requested = || self.requested.lock();
-            if requested().contains(&(n, client.node)) {
-                continue;
+    fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let count = self.names.load(Ordering::Relaxed);
+            for (turn, n) in (count.saturating_sub(LAST_NAMES)..count).enumerate() {
+                // Wrong passwords cause delays in the whole cluster. So each node is asked once, with
+                // the password of one racer.
+                let requested = || self.requested.lock();
+                if requested().contains(&(n, client.node)) {
+                    continue;
+                }
+                let racer = (client.node + turn) % RACERS;
+                let kind = knock(client, Endpoint::Login, &self.name(n), &password(racer)).await;
+                if kind != Kind::Ok {
+                    return false;
+                }
+                requested().insert((n, client.node));
             }
-            let racer = (client.node + turn) % RACERS;
-            let kind = knock(client, Endpoint::Login, &self.name(n), &password(racer)).await;
-            if kind != Kind::Ok {
-                return false;
-            }
-            requested().insert((n, client.node));
-        }
-        true
+            true
+        })
     }
 }
 

@@ -2,9 +2,9 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use async_trait::async_trait;
 use checkers::history::{Action, Call};
 use checkers::verdict::Verdict;
+use futures_util::future::BoxFuture;
 use serde_json::json;
 
 use crate::target::ApiResponse;
@@ -51,24 +51,27 @@ pub(super) fn check(calls: &[Call]) -> Verdict {
     checkers::counter::check(calls)
 }
 
-#[async_trait]
 impl Workload for Views {
-    async fn step(&self, client: &mut Client) {
-        client.roam();
-        if client.rng.below(4) == 0 {
-            return self.report(client).await;
-        }
-        let video = self.videos.any(&mut client.rng);
-        count(client, &video).await;
+    fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            client.roam();
+            if client.rng.below(4) == 0 {
+                return self.report(client).await;
+            }
+            let video = self.videos.any(&mut client.rng);
+            count(client, &video).await;
+        })
     }
 
-    async fn last_reads(&self, client: &mut Client) -> bool {
-        for video in self.videos.all() {
-            if !count(client, &video).await {
-                return false;
+    fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            for video in self.videos.all() {
+                if !count(client, &video).await {
+                    return false;
+                }
             }
-        }
-        true
+            true
+        })
     }
 }
 

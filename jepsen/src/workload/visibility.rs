@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context, Result, bail};
-use async_trait::async_trait;
 use checkers::history::{Action, Kind};
 use checkers::visibility::requests::{self, Account, Probe, Subject, is_conclusive};
+use futures_util::future::BoxFuture;
 
 use crate::target::{ApiResponse, Request, classify};
 use crate::workload::Workload;
@@ -78,32 +78,37 @@ async fn prepare(
     }))
 }
 
-#[async_trait]
 impl Workload for Visibility {
-    async fn step(&self, client: &mut Client) {
-        client.roam();
-        if client.rng.below(4) == 0 {
-            let subject = self.subjects.take(|_| self.factory.subject()).await;
-            let (request, action) = match &self.moderator {
-                Some(it) => subject.moderation(client.rng.index(Subject::MODERATIONS), &it.token),
-                None => subject.change(client.rng.index(Subject::CHANGES)),
-            };
-            return change(client, &request, action, self.moderator.is_none()).await;
-        }
-        let subject = self.subjects.any(&mut client.rng);
-        let probe = subject.probe(client.rng.index(Subject::PROBES));
-        read(client, &probe).await;
+    fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            client.roam();
+            if client.rng.below(4) == 0 {
+                let subject = self.subjects.take(|_| self.factory.subject()).await;
+                let (request, action) = match &self.moderator {
+                    Some(it) => {
+                        subject.moderation(client.rng.index(Subject::MODERATIONS), &it.token)
+                    }
+                    None => subject.change(client.rng.index(Subject::CHANGES)),
+                };
+                return change(client, &request, action, self.moderator.is_none()).await;
+            }
+            let subject = self.subjects.any(&mut client.rng);
+            let probe = subject.probe(client.rng.index(Subject::PROBES));
+            read(client, &probe).await;
+        })
     }
 
-    async fn last_reads(&self, client: &mut Client) -> bool {
-        for subject in self.subjects.all().iter().rev().take(LAST_SUBJECTS) {
-            for number in 0..Subject::PROBES {
-                if !read(client, &subject.probe(number)).await {
-                    return false;
+    fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            for subject in self.subjects.all().iter().rev().take(LAST_SUBJECTS) {
+                for number in 0..Subject::PROBES {
+                    if !read(client, &subject.probe(number)).await {
+                        return false;
+                    }
                 }
             }
-        }
-        true
+            true
+        })
     }
 }
 

@@ -15,7 +15,7 @@ use anyhow::{Context as _, Result, bail};
 use api::federation::client::{self, HttpClient};
 use api::federation::refetch::Refetcher;
 use api::runtime::{BlockingExecutor, Random};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use model::engine::command::{Operation, Reply};
 use model::engine::level;
 use model::federation::review::{self, ReviewPosts};
@@ -128,59 +128,61 @@ impl Federation {
     }
 }
 
-#[async_trait]
 impl Job for Prepare {
     fn spec(&self) -> Spec {
         spec("federation-prepare", self.0.timing.poll)
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let node = &self.0;
-        let view = node.replica.read(Consistency::Local, TIMEOUT).await?.view;
-        if let Some(rotation) = site::needs_key(&view)? {
-            let origin = match site::stored(&view)? {
-                Some(site) => site.origin,
-                None => origin(node.public_url.as_deref(), client::allows_private(&view)?)?,
-            };
-            let (generate, mut seed) = (node.generate_key, [0; 32]);
-            node.random.fill(&mut seed);
-            let key = node
-                .compute(move || SigningKey(generate(seed).der().to_vec()))
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let node = &self.0;
+            let view = node.replica.read(Consistency::Local, TIMEOUT).await?.view;
+            if let Some(rotation) = site::needs_key(&view)? {
+                let origin = match site::stored(&view)? {
+                    Some(site) => site.origin,
+                    None => origin(node.public_url.as_deref(), client::allows_private(&view)?)?,
+                };
+                let (generate, mut seed) = (node.generate_key, [0; 32]);
+                node.random.fill(&mut seed);
+                let key = node
+                    .compute(move || SigningKey(generate(seed).der().to_vec()))
+                    .await?;
+                node.propose(
+                    SetFederationKey {
+                        origin,
+                        key,
+                        rotation,
+                    }
+                    .into(),
+                )
                 .await?;
-            node.propose(
-                SetFederationKey {
-                    origin,
-                    key,
-                    rotation,
-                }
-                .into(),
-            )
-            .await?;
-            tracing::info!(target: "audit", rotation, "a key for federation was generated");
-        } else if review::is_due(&view)? {
-            let started = Instant::now();
-            node.propose(ReviewPosts { limit: REVIEW_KEYS }.into())
-                .await?;
-            sleep(started.elapsed() * crate::purge::PAUSE_FACTOR).await;
-        } else {
-            return Ok(Progress::Done);
-        }
-        Ok(Progress::More)
+                tracing::info!(target: "audit", rotation, "a key for federation was generated");
+            } else if review::is_due(&view)? {
+                let started = Instant::now();
+                node.propose(ReviewPosts { limit: REVIEW_KEYS }.into())
+                    .await?;
+                sleep(started.elapsed() * crate::purge::PAUSE_FACTOR).await;
+            } else {
+                return Ok(Progress::Done);
+            }
+            Ok(Progress::More)
+        })
     }
 }
 
-#[async_trait]
 impl Job for Refetch {
     fn spec(&self) -> Spec {
         spec("federation-refetch", Duration::from_secs(5))
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let has_more = self.0.step().await.map_err(anyhow::Error::msg)?;
-        Ok(if has_more {
-            Progress::More
-        } else {
-            Progress::Done
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let has_more = self.0.step().await.map_err(anyhow::Error::msg)?;
+            Ok(if has_more {
+                Progress::More
+            } else {
+                Progress::Done
+            })
         })
     }
 }

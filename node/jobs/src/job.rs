@@ -2,27 +2,28 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 /// A background job. It contains no loop: the [`Runner`](crate::Runner) alternates between `work` and `wait`.
-#[async_trait]
 pub trait Job: Send + 'static {
     /// Returns the job's name and schedule. Called once.
     fn spec(&self) -> Spec;
 
     /// Does one unit of work. It must be idempotent: it is retried after an error or a panic, and cancelled at
     /// any `await` on shutdown. It is not cancelled when the node loses leadership.
-    async fn work(&mut self) -> Result<Progress>;
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>>;
 
     /// Returns when there is new work, which starts a run before the interval or the retry delay has passed.
     /// Must be cancel-safe. By default it never returns.
-    async fn wait(&mut self) {
-        std::future::pending::<()>().await;
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::pending())
     }
 
     /// Cleans up on shutdown, if the job has ever run. Shutdown waits for it, so it needs a short timeout.
-    async fn finish(&mut self) {}
+    fn finish(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
 }
 
 /// The result of a successful unit of work.
@@ -120,7 +121,6 @@ impl Spec {
 
 struct FnJob<W>(Spec, W);
 
-#[async_trait]
 impl<W, F> Job for FnJob<W>
 where
     W: FnMut() -> F + Send + 'static,
@@ -130,7 +130,7 @@ where
         self.0
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        (self.1)().await.map(|()| Progress::Done)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move { (self.1)().await.map(|()| Progress::Done) })
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use api::processing::{Capacity, ProcessError, Processor, pausable};
 use api::runtime::Random;
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use model::engine::command::{Operation, Reply};
 use model::engine::level;
 use model::engine::record::Video;
@@ -212,55 +212,56 @@ struct Worker {
     scheduler: Scheduler,
 }
 
-#[async_trait]
 impl Job for Worker {
     fn spec(&self) -> Spec {
         self.spec
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        // Without a bucket or disk space, this node would only use up the attempts of every job.
-        if self.shared.processor.capacity() == Capacity::None {
-            return Ok(Progress::Done);
-        }
-        let view = self.shared.read().await?.view;
-        let Some(choice) = self.scheduler.next(&view, &*self.shared.processor).await? else {
-            return Ok(Progress::Done);
-        };
-        drop(view);
-        let mut lease = [0; 8];
-        self.shared.random.fill_id(&mut lease);
-        let (job, lease) = (choice.job, u64::from_be_bytes(lease));
-        let claimed = self.shared.claim(job, lease).await;
-        let (video, task) = (job.video.0, job.task.name());
-        match claimed.context("claiming a job")? {
-            Some(Reply::Done) => {}
-            Some(_) => {
-                tracing::warn!(
-                    video,
-                    task,
-                    "a media job has failed: giving up after too many attempts"
-                );
-                return Ok(Progress::More);
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            // Without a bucket or disk space, this node would only use up the attempts of every job.
+            if self.shared.processor.capacity() == Capacity::None {
+                return Ok(Progress::Done);
             }
-            None => return Ok(Progress::More),
-        }
-        let entry = self.scheduler.begin(choice, lease);
+            let view = self.shared.read().await?.view;
+            let Some(choice) = self.scheduler.next(&view, &*self.shared.processor).await? else {
+                return Ok(Progress::Done);
+            };
+            drop(view);
+            let mut lease = [0; 8];
+            self.shared.random.fill_id(&mut lease);
+            let (job, lease) = (choice.job, u64::from_be_bytes(lease));
+            let claimed = self.shared.claim(job, lease).await;
+            let (video, task) = (job.video.0, job.task.name());
+            match claimed.context("claiming a job")? {
+                Some(Reply::Done) => {}
+                Some(_) => {
+                    tracing::warn!(
+                        video,
+                        task,
+                        "a media job has failed: giving up after too many attempts"
+                    );
+                    return Ok(Progress::More);
+                }
+                None => return Ok(Progress::More),
+            }
+            let entry = self.scheduler.begin(choice, lease);
 
-        let (percent, (pause, is_paused)) = (AtomicU8::new(0), watch::channel(false));
-        let run = pausable(is_paused, self.run(job, lease, &percent));
-        let is_committed = tokio::select! {
-            biased;
-            () = entry.control(pause) => false,
-            ran = run => ran.with_context(|| format!("{task} of video {video}"))?,
-            () = self.renew(job, lease, &percent) => false,
-        };
-        if is_committed {
-            tracing::info!(video, task, "a media job is finished");
-        } else {
-            tracing::info!(video, task, "a media job no longer belongs to this node");
-        }
-        Ok(Progress::More)
+            let (percent, (pause, is_paused)) = (AtomicU8::new(0), watch::channel(false));
+            let run = pausable(is_paused, self.run(job, lease, &percent));
+            let is_committed = tokio::select! {
+                biased;
+                () = entry.control(pause) => false,
+                ran = run => ran.with_context(|| format!("{task} of video {video}"))?,
+                () = self.renew(job, lease, &percent) => false,
+            };
+            if is_committed {
+                tracing::info!(video, task, "a media job is finished");
+            } else {
+                tracing::info!(video, task, "a media job no longer belongs to this node");
+            }
+            Ok(Progress::More)
+        })
     }
 }
 
@@ -383,53 +384,54 @@ struct CleanVideos {
     retry: Option<Instant>,
 }
 
-#[async_trait]
 impl Job for CleanVideos {
     fn spec(&self) -> Spec {
         self.spec
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        if self.shared.processor.capacity() == Capacity::None {
-            return Ok(Progress::Done);
-        }
-        let view = self.shared.read().await?.view;
-        let mut last = None;
-        for entry in video::records(&view, self.after).take(SCANNED_MAX) {
-            if last.insert(entry?).1.needs_cleaning() {
-                break;
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            if self.shared.processor.capacity() == Capacity::None {
+                return Ok(Progress::Done);
             }
-        }
-        drop(view);
-        let Some((video, record)) = last else {
-            if self.retry.take_if(|time| *time <= Instant::now()).is_some() {
-                self.after = VideoId(0);
-            }
-            return Ok(Progress::Done);
-        };
-        let mut progress = Progress::More;
-        if record.needs_cleaning() {
-            match self.shared.processor.clean(&record).await {
-                Ok((cleaned, properties)) => {
-                    let cleaning = RecordCleaning {
-                        video,
-                        cleaned,
-                        properties,
-                    };
-                    self.shared
-                        .propose(cleaning)
-                        .await
-                        .context("recording a cleaned video")?;
-                }
-                // One such video must not hold up the others.
-                Err(error) => {
-                    tracing::warn!(video = video.0, %error, "a video could not be cleaned: it is served unchanged");
-                    self.retry.get_or_insert(Instant::now() + RECLEAN_AFTER);
-                    progress = Progress::Done;
+            let view = self.shared.read().await?.view;
+            let mut last = None;
+            for entry in video::records(&view, self.after).take(SCANNED_MAX) {
+                if last.insert(entry?).1.needs_cleaning() {
+                    break;
                 }
             }
-        }
-        self.after = video;
-        Ok(progress)
+            drop(view);
+            let Some((video, record)) = last else {
+                if self.retry.take_if(|time| *time <= Instant::now()).is_some() {
+                    self.after = VideoId(0);
+                }
+                return Ok(Progress::Done);
+            };
+            let mut progress = Progress::More;
+            if record.needs_cleaning() {
+                match self.shared.processor.clean(&record).await {
+                    Ok((cleaned, properties)) => {
+                        let cleaning = RecordCleaning {
+                            video,
+                            cleaned,
+                            properties,
+                        };
+                        self.shared
+                            .propose(cleaning)
+                            .await
+                            .context("recording a cleaned video")?;
+                    }
+                    // One such video must not hold up the others.
+                    Err(error) => {
+                        tracing::warn!(video = video.0, %error, "a video could not be cleaned: it is served unchanged");
+                        self.retry.get_or_insert(Instant::now() + RECLEAN_AFTER);
+                        progress = Progress::Done;
+                    }
+                }
+            }
+            self.after = video;
+            Ok(progress)
+        })
     }
 }

@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use model::account::registration::{self, IndexNames};
 use model::engine::command::Reply;
 use raft::interface::Consistency;
@@ -18,30 +18,31 @@ pub struct NameIndexer {
     pub replica: Replica,
 }
 
-#[async_trait]
 impl Job for NameIndexer {
     fn spec(&self) -> Spec {
         Spec::leader("index-names").every(Duration::from_secs(5))
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
-        let names = registration::unindexed_names(&view, NAMES_MAX)?;
-        let Some(&(last, _)) = names.last() else {
-            return Ok(Progress::Done);
-        };
-        let forms = names
-            .iter()
-            .flat_map(|it| api::names::own_forms(&it.1))
-            .collect();
-        drop(view);
-        match self
-            .replica
-            .propose(IndexNames { last, forms }.into(), TIMEOUT)
-            .await?
-        {
-            Reply::Rejected(rejection) => bail!(rejection),
-            _ => Ok(Progress::More),
-        }
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
+            let names = registration::unindexed_names(&view, NAMES_MAX)?;
+            let Some(&(last, _)) = names.last() else {
+                return Ok(Progress::Done);
+            };
+            let forms = names
+                .iter()
+                .flat_map(|it| api::names::own_forms(&it.1))
+                .collect();
+            drop(view);
+            match self
+                .replica
+                .propose(IndexNames { last, forms }.into(), TIMEOUT)
+                .await?
+            {
+                Reply::Rejected(rejection) => bail!(rejection),
+                _ => Ok(Progress::More),
+            }
+        })
     }
 }

@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use model::engine::command::Reply;
 use model::id::UserId;
 use model::privacy::purge::{self, Part, Purge};
@@ -39,29 +39,30 @@ impl Purger {
     }
 }
 
-#[async_trait]
 impl Job for Purger {
     fn spec(&self) -> Spec {
         Spec::leader("purge-deleted").every(self.interval)
     }
 
     /// Does one step of each part, so that a long scan does not delay the purges of videos.
-    async fn work(&mut self) -> Result<Progress> {
-        let (mut progress, limit) = (Progress::Done, self.limit);
-        for (part, owner) in Part::ALL.into_iter().zip(&mut self.owners) {
-            let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
-            let next = purge::next(&view, part, *owner)?;
-            drop(view);
-            let Some(id) = next else { continue };
-            *owner = id.owner;
-            let started = Instant::now();
-            let reply = self.replica.propose(Purge { id, limit }.into(), TIMEOUT);
-            // A rejection means that this node's view was stale.
-            if reply.await.context("proposing a purge step")? == Reply::Done {
-                progress = Progress::More;
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let (mut progress, limit) = (Progress::Done, self.limit);
+            for (part, owner) in Part::ALL.into_iter().zip(&mut self.owners) {
+                let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
+                let next = purge::next(&view, part, *owner)?;
+                drop(view);
+                let Some(id) = next else { continue };
+                *owner = id.owner;
+                let started = Instant::now();
+                let reply = self.replica.propose(Purge { id, limit }.into(), TIMEOUT);
+                // A rejection means that this node's view was stale.
+                if reply.await.context("proposing a purge step")? == Reply::Done {
+                    progress = Progress::More;
+                }
+                sleep(started.elapsed() * PAUSE_FACTOR).await;
             }
-            sleep(started.elapsed() * PAUSE_FACTOR).await;
-        }
-        Ok(progress)
+            Ok(progress)
+        })
     }
 }

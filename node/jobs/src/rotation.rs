@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use model::cluster::secrets::{self, MarkExposedTotp, RotateKeys};
 use model::engine::command::{Operation, Reply};
 use model::engine::level;
@@ -14,10 +14,9 @@ use crate::job::{Job, Progress, Spec};
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Generates the keys of a rotation.
-#[async_trait]
 pub trait KeyGenerator: Send + 'static {
     /// Returns the command for this rotation, once the cluster can survive it. It is called again after an error.
-    async fn generate(&mut self, rotation: u64) -> Result<RotateKeys>;
+    fn generate(&mut self, rotation: u64) -> BoxFuture<'_, Result<RotateKeys>>;
 }
 
 pub struct KeyRotation {
@@ -25,7 +24,6 @@ pub struct KeyRotation {
     pub generator: Box<dyn KeyGenerator>,
 }
 
-#[async_trait]
 impl Job for KeyRotation {
     fn spec(&self) -> Spec {
         Spec::leader("rotate-keys")
@@ -33,25 +31,27 @@ impl Job for KeyRotation {
             .from_level(level::V0_11)
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
-        let rotation = secrets::rotation(&view)?;
-        let operation: Operation = if rotation.is_pending() {
-            let members = self.replica.status().addresses;
-            let mut nodes = model::cluster::nodes(&view)?.into_iter();
-            // A revoked node must not receive the new keys. The membership plan removes it.
-            if nodes.any(|(id, node)| node.is_retired && members.contains_key(&id)) {
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
+            let rotation = secrets::rotation(&view)?;
+            let operation: Operation = if rotation.is_pending() {
+                let members = self.replica.status().addresses;
+                let mut nodes = model::cluster::nodes(&view)?.into_iter();
+                // A revoked node must not receive the new keys. The membership plan removes it.
+                if nodes.any(|(id, node)| node.is_retired && members.contains_key(&id)) {
+                    return Ok(Progress::Done);
+                }
+                self.generator.generate(rotation.requested).await?.into()
+            } else if rotation.unmarked_after.is_some() {
+                MarkExposedTotp {}.into()
+            } else {
                 return Ok(Progress::Done);
+            };
+            match self.replica.propose(operation, TIMEOUT).await? {
+                Reply::Rejected(rejection) => bail!(rejection),
+                _ => Ok(Progress::More),
             }
-            self.generator.generate(rotation.requested).await?.into()
-        } else if rotation.unmarked_after.is_some() {
-            MarkExposedTotp {}.into()
-        } else {
-            return Ok(Progress::Done);
-        };
-        match self.replica.propose(operation, TIMEOUT).await? {
-            Reply::Rejected(rejection) => bail!(rejection),
-            _ => Ok(Progress::More),
-        }
+        })
     }
 }

@@ -234,7 +234,7 @@ impl Task {
 #[cfg(test)]
 mod tests {
     use anyhow::bail;
-    use async_trait::async_trait;
+    use futures_util::future::BoxFuture;
     use model::time::Timestamp;
     use tokio::sync::Notify;
 
@@ -274,29 +274,34 @@ mod tests {
     /// Each run takes one letter of the script: `f`ail, `p`anic, `m`ore or `h`ang. Later runs succeed.
     struct Scripted(Spec, std::str::Chars<'static>, Arc<World>);
 
-    #[async_trait]
     impl Job for Scripted {
         fn spec(&self) -> Spec {
             self.0
         }
 
-        async fn work(&mut self) -> Result<Progress> {
-            self.2.runs.lock().push(self.2.since_boot().as_secs());
-            match self.1.next() {
-                Some('f') => bail!("no luck"),
-                Some('p') => panic!("on purpose"),
-                Some('m') => Ok(Progress::More),
-                Some('h') => std::future::pending().await,
-                _ => Ok(Progress::Done),
-            }
+        fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+            Box::pin(async move {
+                self.2.runs.lock().push(self.2.since_boot().as_secs());
+                match self.1.next() {
+                    Some('f') => bail!("no luck"),
+                    Some('p') => panic!("on purpose"),
+                    Some('m') => Ok(Progress::More),
+                    Some('h') => std::future::pending().await,
+                    _ => Ok(Progress::Done),
+                }
+            })
         }
 
-        async fn wait(&mut self) {
-            self.2.event.notified().await;
+        fn wait(&mut self) -> BoxFuture<'_, ()> {
+            Box::pin(async move {
+                self.2.event.notified().await;
+            })
         }
 
-        async fn finish(&mut self) {
-            *self.2.is_finished.lock() = true;
+        fn finish(&mut self) -> BoxFuture<'_, ()> {
+            Box::pin(async move {
+                *self.2.is_finished.lock() = true;
+            })
         }
     }
 

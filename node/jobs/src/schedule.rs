@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use model::engine::command::Reply;
 use model::engine::level;
 use model::video::schedule::{self, PublishDue};
@@ -29,7 +29,6 @@ impl PublishScheduled {
     }
 }
 
-#[async_trait]
 impl Job for PublishScheduled {
     fn spec(&self) -> Spec {
         Spec::leader("publish-scheduled")
@@ -37,14 +36,17 @@ impl Job for PublishScheduled {
             .from_level(level::V0_11)
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let due = schedule::next_due(&self.replica.read(Consistency::Local, TIMEOUT).await?.view)?;
-        if due.is_some_and(|at| at <= self.clock.now())
-            && let Reply::Rejected(rejection) =
-                self.replica.propose(PublishDue {}.into(), TIMEOUT).await?
-        {
-            bail!(rejection);
-        }
-        Ok(Progress::Done)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let due =
+                schedule::next_due(&self.replica.read(Consistency::Local, TIMEOUT).await?.view)?;
+            if due.is_some_and(|at| at <= self.clock.now())
+                && let Reply::Rejected(rejection) =
+                    self.replica.propose(PublishDue {}.into(), TIMEOUT).await?
+            {
+                bail!(rejection);
+            }
+            Ok(Progress::Done)
+        })
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use api::sweeper::{self, SweepScope, Sweeper};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use model::engine::command::{Operation, Reply};
 use model::engine::sweep::Sweep;
 use raft::replica::Replica;
@@ -26,18 +26,19 @@ pub struct ExpirySweep {
     pub limit: u32,
 }
 
-#[async_trait]
 impl Job for ExpirySweep {
     fn spec(&self) -> Spec {
         Spec::leader("sweep-expired").every(self.interval)
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let sweep = Operation::Sweep(Sweep { limit: self.limit });
-        let reply = self.replica.propose(sweep, WRITE_TIMEOUT).await;
-        Ok(match reply.context("proposing the sweep")? {
-            Reply::Swept { removed } if removed >= u64::from(self.limit) => Progress::More,
-            _ => Progress::Done,
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let sweep = Operation::Sweep(Sweep { limit: self.limit });
+            let reply = self.replica.propose(sweep, WRITE_TIMEOUT).await;
+            Ok(match reply.context("proposing the sweep")? {
+                Reply::Swept { removed } if removed >= u64::from(self.limit) => Progress::More,
+                _ => Progress::Done,
+            })
         })
     }
 }
@@ -68,7 +69,6 @@ pub struct BlobSweep {
     pub is_complete: bool,
 }
 
-#[async_trait]
 impl Job for BlobSweep {
     fn spec(&self) -> Spec {
         // No early retries: each attempt adds a mark to the state, which keeps only the latest marks. After
@@ -78,50 +78,54 @@ impl Job for BlobSweep {
             .first_retry(self.interval)
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let usable = self.bucket.wait_for(|it| *it == BucketStatus::Usable);
-        usable.await.map(drop).context("waiting for the bucket")?;
-        let (began, interval) = (
-            Instant::now(),
-            self.sweeper
-                .interval_max()
-                .await?
-                .min(self.listing_interval),
-        );
-        let recent = self.listed.filter(|listed| began - *listed < interval);
-        let swept = self
-            .sweeper
-            .sweep(recent.map_or(SweepScope::All, |_| SweepScope::Replaced))
-            .await;
-        self.listed = recent.or(swept.is_ok().then_some(began));
-        self.is_complete = swept.is_ok();
-        let is_shared = matches!(swept, Err(sweeper::Error::Shared));
-        self.is_shared.store(is_shared, Ordering::Relaxed);
-        match swept {
-            // Not a failure of the job: `yin status` has its own warning, which `yin bucket claim` clears.
-            Err(error @ sweeper::Error::Shared) => tracing::warn!("{error}"),
-            Err(error) => return Err(error.into()),
-            Ok(swept) if swept.deleted > 0 => {
-                tracing::info!(deleted = swept.deleted, "deleted orphaned blobs");
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let usable = self.bucket.wait_for(|it| *it == BucketStatus::Usable);
+            usable.await.map(drop).context("waiting for the bucket")?;
+            let (began, interval) = (
+                Instant::now(),
+                self.sweeper
+                    .interval_max()
+                    .await?
+                    .min(self.listing_interval),
+            );
+            let recent = self.listed.filter(|listed| began - *listed < interval);
+            let swept = self
+                .sweeper
+                .sweep(recent.map_or(SweepScope::All, |_| SweepScope::Replaced))
+                .await;
+            self.listed = recent.or(swept.is_ok().then_some(began));
+            self.is_complete = swept.is_ok();
+            let is_shared = matches!(swept, Err(sweeper::Error::Shared));
+            self.is_shared.store(is_shared, Ordering::Relaxed);
+            match swept {
+                // Not a failure of the job: `yin status` has its own warning, which `yin bucket claim` clears.
+                Err(error @ sweeper::Error::Shared) => tracing::warn!("{error}"),
+                Err(error) => return Err(error.into()),
+                Ok(swept) if swept.deleted > 0 => {
+                    tracing::info!(deleted = swept.deleted, "deleted orphaned blobs");
+                }
+                Ok(_) => {}
             }
-            Ok(_) => {}
-        }
-        Ok(Progress::Done)
+            Ok(Progress::Done)
+        })
     }
 
     /// Starts the next sweep early if the erasure deadline is short, except after a failure.
-    async fn wait(&mut self) {
-        if !self.is_complete {
-            return std::future::pending().await;
-        }
-        let begun = Instant::now();
-        loop {
-            sleep(DEADLINE_POLL).await;
-            // A node that cannot read its state reports that in the next sweep.
-            let interval = self.sweeper.interval_max().await;
-            if interval.is_ok_and(|interval| begun.elapsed() >= interval) {
-                return;
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if !self.is_complete {
+                return std::future::pending().await;
             }
-        }
+            let begun = Instant::now();
+            loop {
+                sleep(DEADLINE_POLL).await;
+                // A node that cannot read its state reports that in the next sweep.
+                let interval = self.sweeper.interval_max().await;
+                if interval.is_ok_and(|interval| begun.elapsed() >= interval) {
+                    return;
+                }
+            }
+        })
     }
 }

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use api::ViewRecorder;
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 
 use crate::job::{Job, Progress, Spec};
 
@@ -22,25 +22,28 @@ pub fn jobs(recorder: ViewRecorder, interval: Duration) -> [Box<dyn Job>; 2] {
     [record, count]
 }
 
-#[async_trait]
 impl Job for Record {
     fn spec(&self) -> Spec {
         Spec::every_node("record-views").every(self.1)
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        Ok(self.0.flush().await.map(|()| Progress::Done)?)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move { Ok(self.0.flush().await.map(|()| Progress::Done)?) })
     }
 
-    async fn wait(&mut self) {
-        self.0.filled().await;
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.0.filled().await;
+        })
     }
 
-    async fn finish(&mut self) {
-        // The first flush may only repeat one that the shutdown has cancelled.
-        let both = async { self.0.flush().await.and(self.0.flush().await) };
-        if !matches!(tokio::time::timeout(2 * self.1, both).await, Ok(Ok(()))) {
-            tracing::warn!("the latest views could not be stored before the shutdown");
-        }
+    fn finish(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            // The first flush may only repeat one that the shutdown has cancelled.
+            let both = async { self.0.flush().await.and(self.0.flush().await) };
+            if !matches!(tokio::time::timeout(2 * self.1, both).await, Ok(Ok(()))) {
+                tracing::warn!("the latest views could not be stored before the shutdown");
+            }
+        })
     }
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 use api::operator::{CommunitySetting, Operator, SiteHealth};
-use async_trait::async_trait;
 use axum::Json;
 use axum::extract::State;
+use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use model::engine::level;
 use model::moderation::admin::{self, ReportWarnings};
@@ -45,7 +45,6 @@ impl AdminArea {
     }
 }
 
-#[async_trait]
 impl Operator for AdminArea {
     fn settings(&self) -> Vec<CommunitySetting> {
         let (own, mut all) = (self.admin.settings.own(), Vec::new());
@@ -68,35 +67,36 @@ impl Operator for AdminArea {
         all
     }
 
-    async fn health(&self) -> SiteHealth {
-        let admin = &self.admin;
-        let (Json(status), others) = tokio::join!(
-            status::show(State(self.state.clone()), ReadyNode(admin.clone())),
-            report::of_others(admin),
-        );
-        let own = report::PageReport {
-            warnings: status::warnings_of_node(admin, admin.bucket.problem()),
-            ..report::PageReport::default()
-        };
-        // The status has this node's warnings too, perhaps with other numbers.
-        let own_topics = BTreeSet::from_iter(own.warnings.iter().map(|it| topic(it)));
-        let mut of_cluster = status.warnings;
-        of_cluster.retain(|it| !own_topics.contains(&topic(it)));
-        let others = others
-            .into_iter()
-            .filter_map(|(node, it)| Some((node, it?)));
-        let reports = others.chain([(admin.me.0, own)]).collect();
-        let warnings = overview::warnings(&of_cluster, &reports).into_iter();
-        SiteHealth {
-            warnings: warnings.map(|it| (it.text, it.nodes)).collect(),
-            disk_free_bytes: status.disk_free_bytes,
-            last_backup: status.backup.map(|it| Timestamp(it.made_ms)),
-            ffmpeg_problem: status.ffmpeg_problem,
-        }
+    fn health(&self) -> BoxFuture<'_, SiteHealth> {
+        Box::pin(async move {
+            let admin = &self.admin;
+            let (Json(status), others) = tokio::join!(
+                status::show(State(self.state.clone()), ReadyNode(admin.clone())),
+                report::of_others(admin),
+            );
+            let own = report::PageReport {
+                warnings: status::warnings_of_node(admin, admin.bucket.problem()),
+                ..report::PageReport::default()
+            };
+            // The status has this node's warnings too, perhaps with other numbers.
+            let own_topics = BTreeSet::from_iter(own.warnings.iter().map(|it| topic(it)));
+            let mut of_cluster = status.warnings;
+            of_cluster.retain(|it| !own_topics.contains(&topic(it)));
+            let others = others
+                .into_iter()
+                .filter_map(|(node, it)| Some((node, it?)));
+            let reports = others.chain([(admin.me.0, own)]).collect();
+            let warnings = overview::warnings(&of_cluster, &reports).into_iter();
+            SiteHealth {
+                warnings: warnings.map(|it| (it.text, it.nodes)).collect(),
+                disk_free_bytes: status.disk_free_bytes,
+                last_backup: status.backup.map(|it| Timestamp(it.made_ms)),
+                ffmpeg_problem: status.ffmpeg_problem,
+            }
+        })
     }
 }
 
-#[async_trait]
 impl Job for AlertAdmins {
     fn spec(&self) -> Spec {
         Spec::leader("alert-admins")
@@ -104,20 +104,22 @@ impl Job for AlertAdmins {
             .from_level(level::V0_10)
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let replica = &self.area.admin.replica;
-        if !admin::has_admin(&replica.read(Consistency::Local, TIMEOUT).await?.view)? {
-            return Ok(Progress::Done);
-        }
-        let warnings = self.area.health().await.warnings;
-        let current = BTreeSet::from_iter(warnings.iter().map(|(text, _)| topic(text)));
-        let topics = current.intersection(&self.previous).copied().collect();
-        self.previous = current;
-        let report = ReportWarnings { topics };
-        if report.is_due(&replica.read(Consistency::Local, TIMEOUT).await?.view)? {
-            replica.propose(report.into(), TIMEOUT).await?;
-        }
-        Ok(Progress::Done)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let replica = &self.area.admin.replica;
+            if !admin::has_admin(&replica.read(Consistency::Local, TIMEOUT).await?.view)? {
+                return Ok(Progress::Done);
+            }
+            let warnings = self.area.health().await.warnings;
+            let current = BTreeSet::from_iter(warnings.iter().map(|(text, _)| topic(text)));
+            let topics = current.intersection(&self.previous).copied().collect();
+            self.previous = current;
+            let report = ReportWarnings { topics };
+            if report.is_due(&replica.read(Consistency::Local, TIMEOUT).await?.view)? {
+                replica.propose(report.into(), TIMEOUT).await?;
+            }
+            Ok(Progress::Done)
+        })
     }
 }
 

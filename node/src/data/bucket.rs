@@ -16,7 +16,6 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use api::runtime::SystemRandom;
 use api::sweeper::Sweeper;
-use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use jobs::sweeps::{BlobSweep, BucketStatus};
 use jobs::{Job, Progress, Spec};
@@ -290,45 +289,50 @@ struct CheckBucket {
     running: Option<BoxFuture<'static, Result<(), Problem>>>,
 }
 
-#[async_trait]
 impl Job for CheckBucket {
     fn spec(&self) -> Spec {
         Spec::every_node("check-bucket")
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        if self.is_due
-            && let Some((s3, bucket)) = self.monitored.bucket.get().cloned()
-        {
-            let running = Box::pin(async move { check(&bucket).await });
-            let checked = self.running.insert(running).await;
-            self.running = None;
-            self.is_due = checked.is_err();
-            self.monitored.store_result(&s3, checked);
-        }
-        // `store_result` logs the details, and `yin status` shows them.
-        ensure!(!self.is_due, "the bucket is unusable");
-        Ok(Progress::Done)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            if self.is_due
+                && let Some((s3, bucket)) = self.monitored.bucket.get().cloned()
+            {
+                let running = Box::pin(async move { check(&bucket).await });
+                let checked = self.running.insert(running).await;
+                self.running = None;
+                self.is_due = checked.is_err();
+                self.monitored.store_result(&s3, checked);
+            }
+            // `store_result` logs the details, and `yin status` shows them.
+            ensure!(!self.is_due, "the bucket is unusable");
+            Ok(Progress::Done)
+        })
     }
 
-    async fn wait(&mut self) {
-        if self.is_due {
-            // The runner's retry delay applies.
-            return std::future::pending().await;
-        }
-        tokio::time::sleep(RECHECK_AFTER).await;
-        // Local videos may get a bucket later.
-        if let Some((_, bucket)) = self.monitored.bucket.get() {
-            bucket.failed().await;
-            self.is_due = true;
-        }
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if self.is_due {
+                // The runner's retry delay applies.
+                return std::future::pending().await;
+            }
+            tokio::time::sleep(RECHECK_AFTER).await;
+            // Local videos may get a bucket later.
+            if let Some((_, bucket)) = self.monitored.bucket.get() {
+                bucket.failed().await;
+                self.is_due = true;
+            }
+        })
     }
 
-    async fn finish(&mut self) {
-        if let Some(running) = self.running.take() {
-            // The result no longer matters.
-            drop(tokio::time::timeout(FINAL_CHECK_TIMEOUT, running).await);
-        }
+    fn finish(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Some(running) = self.running.take() {
+                // The result no longer matters.
+                drop(tokio::time::timeout(FINAL_CHECK_TIMEOUT, running).await);
+            }
+        })
     }
 }
 

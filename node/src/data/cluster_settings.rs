@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use api::words::WordReview;
-use async_trait::async_trait;
 use bytes::Bytes;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use jobs::{Job, Progress, Spec};
 use model::cluster::setting;
 use model::id::NodeId;
@@ -235,18 +234,19 @@ impl ClusterSettings {
 
 struct ApplySettings(ClusterSettings, api::Tuner);
 
-#[async_trait]
 impl Job for ApplySettings {
     fn spec(&self) -> Spec {
         Spec::every_node("apply-settings").every(POLL_EVERY)
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        self.0.update(&self.1).await.map(|()| Progress::Done)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move { self.0.update(&self.1).await.map(|()| Progress::Done) })
     }
 
-    async fn wait(&mut self) {
-        self.0.look.notified().await;
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.0.look.notified().await;
+        })
     }
 }
 

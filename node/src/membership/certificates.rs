@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail};
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use model::cluster::secrets::{self, NodeKey, RecordNodeKey};
 use model::cluster::{RenewNode, Renewal};
@@ -224,36 +224,39 @@ impl UpdateAccess {
     }
 }
 
-#[async_trait]
 impl Job for UpdateAccess {
     fn spec(&self) -> Spec {
         Spec::every_node("update-peer-access")
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        self.members = self.replica.status().addresses;
-        let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
-        self.endpoint.set_access(access(&view, &self.members)?);
-        Ok(Progress::Done)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            self.members = self.replica.status().addresses;
+            let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
+            self.endpoint.set_access(access(&view, &self.members)?);
+            Ok(Progress::Done)
+        })
     }
 
-    async fn wait(&mut self) {
-        let nodes_changed = async {
-            loop {
-                match self.updates.next().await {
-                    Ok(Update::Events(events)) if !events.iter().any(concerns_nodes) => {}
-                    Ok(_) => return,
-                    // The next run reports why the state is unreadable.
-                    Err(_) => break,
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let nodes_changed = async {
+                loop {
+                    match self.updates.next().await {
+                        Ok(Update::Events(events)) if !events.iter().any(concerns_nodes) => {}
+                        Ok(_) => return,
+                        // The next run reports why the state is unreadable.
+                        Err(_) => break,
+                    }
                 }
+                tokio::time::sleep(READ_AGAIN).await;
+            };
+            let mut status = self.replica.watch();
+            tokio::select! {
+                () = nodes_changed => {}
+                Ok(_) = status.wait_for(|it| it.addresses != self.members) => {}
             }
-            tokio::time::sleep(READ_AGAIN).await;
-        };
-        let mut status = self.replica.watch();
-        tokio::select! {
-            () = nodes_changed => {}
-            Ok(_) = status.wait_for(|it| it.addresses != self.members) => {}
-        }
+        })
     }
 }
 
@@ -264,15 +267,14 @@ pub(crate) struct RenewCertificate {
     pub(crate) state: Arc<dyn StateStore>,
 }
 
-#[async_trait]
 impl Job for RenewCertificate {
     fn spec(&self) -> Spec {
         // No feature level: the expiry metric is needed at all levels.
         Spec::every_node("renew-certificate").every(CHECK_EVERY)
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        self.renew_if_due().await.map(|()| Progress::Done)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move { self.renew_if_due().await.map(|()| Progress::Done) })
     }
 }
 

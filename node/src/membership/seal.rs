@@ -2,9 +2,8 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use async_trait::async_trait;
 use bytes::Bytes;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use jobs::rotation::KeyGenerator;
 use jobs::{Job, Spec};
 use model::cluster::secrets::{self, RotateKeys, SigningSecret};
@@ -111,44 +110,45 @@ impl Handler for SealExchange {
     }
 }
 
-#[async_trait]
 impl KeyGenerator for NewKeys {
-    async fn generate(&mut self, rotation: u64) -> Result<RotateKeys> {
-        let node = &self.exchange.0;
-        let me = NodeId(node.network.me().0);
-        let view = node
-            .replica
-            .read(Consistency::Linearizable, TIMEOUT)
-            .await?
-            .view;
-        let (mut authority, _) = node.directory.unseal(&view)?.context(MISSING)?;
-        let (status, recorded) = (node.replica.status(), secrets::node_keys(&view)?);
-        // Right after an upgrade, the rotation would lock these nodes out.
-        for member in status.addresses.keys() {
-            let is_ready =
-                recorded.contains_key(member) || node.replica.survey().silent.contains(member);
-            ensure!(is_ready, "node {member} has not recorded its key yet");
-        }
+    fn generate(&mut self, rotation: u64) -> BoxFuture<'_, Result<RotateKeys>> {
+        Box::pin(async move {
+            let node = &self.exchange.0;
+            let me = NodeId(node.network.me().0);
+            let view = node
+                .replica
+                .read(Consistency::Linearizable, TIMEOUT)
+                .await?
+                .view;
+            let (mut authority, _) = node.directory.unseal(&view)?.context(MISSING)?;
+            let (status, recorded) = (node.replica.status(), secrets::node_keys(&view)?);
+            // Right after an upgrade, the rotation would lock these nodes out.
+            for member in status.addresses.keys() {
+                let is_ready =
+                    recorded.contains_key(member) || node.replica.survey().silent.contains(member);
+                ensure!(is_ready, "node {member} has not recorded its key yet");
+            }
 
-        self.attempted.take_if(|it| it.0 != rotation);
-        let (_, seal) = &*self
-            .attempted
-            .get_or_insert_with(|| (rotation, SealKey::generate()));
-        node.directory.add_seal_key(seal)?;
-        let others = status.voters.iter().filter(|it| **it != me);
-        let results = join_all(others.map(|it| self.exchange.send(*it, &seal.0))).await;
-        let errors = results.into_iter().filter_map(Result::err);
-        let errors: Vec<_> = errors.map(|it| it.to_string()).collect();
-        ensure!(
-            2 * errors.len() < status.voters.len(),
-            "a majority of the voters must store the new seal key: {}",
-            errors.join("; ")
-        );
-        Ok(RotateKeys {
-            rotation,
-            signing: SigningSecret(random::bytes()),
-            issuer: authority.rotate(rotation).public,
-            sealed_ca_key: authority.seal(seal),
+            self.attempted.take_if(|it| it.0 != rotation);
+            let (_, seal) = &*self
+                .attempted
+                .get_or_insert_with(|| (rotation, SealKey::generate()));
+            node.directory.add_seal_key(seal)?;
+            let others = status.voters.iter().filter(|it| **it != me);
+            let results = join_all(others.map(|it| self.exchange.send(*it, &seal.0))).await;
+            let errors = results.into_iter().filter_map(Result::err);
+            let errors: Vec<_> = errors.map(|it| it.to_string()).collect();
+            ensure!(
+                2 * errors.len() < status.voters.len(),
+                "a majority of the voters must store the new seal key: {}",
+                errors.join("; ")
+            );
+            Ok(RotateKeys {
+                rotation,
+                signing: SigningSecret(random::bytes()),
+                issuer: authority.rotate(rotation).public,
+                sealed_ca_key: authority.seal(seal),
+            })
         })
     }
 }

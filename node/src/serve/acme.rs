@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use api::{AcmeCertificate, Https};
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use model::cluster::acme::AcmeState;
 use raft::interface::Consistency;
@@ -168,31 +168,33 @@ struct InstallCertificate {
     stored: String,
 }
 
-#[async_trait]
 impl Job for InstallCertificate {
     fn spec(&self) -> Spec {
         Spec::every_node("install-https-certificate").every(Duration::from_millis(500))
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let state = read_state(&self.node, Consistency::Local).await?;
-        self.certificate.set_failure(state.failure.clone());
-        // Also true while the cluster has no chain.
-        if self.stored.starts_with(&state.chain) {
-            return Ok(Progress::Done);
-        }
-        let key = match private_key(&self.node, &state)? {
-            Some(key) => key,
-            None => self.request_key(&state.chain).await?,
-        };
-        let pem = format!("{}\n{key}", state.chain);
-        let installed = self.certificate.install(&pem);
-        installed
-            .map_err(|reason| anyhow!("the cluster's HTTPS certificate is unusable: {reason}"))?;
-        self.node.directory.write(FILE, pem.as_bytes())?;
-        self.stored = pem;
-        tracing::info!("serving the new HTTPS certificate");
-        Ok(Progress::Done)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let state = read_state(&self.node, Consistency::Local).await?;
+            self.certificate.set_failure(state.failure.clone());
+            // Also true while the cluster has no chain.
+            if self.stored.starts_with(&state.chain) {
+                return Ok(Progress::Done);
+            }
+            let key = match private_key(&self.node, &state)? {
+                Some(key) => key,
+                None => self.request_key(&state.chain).await?,
+            };
+            let pem = format!("{}\n{key}", state.chain);
+            let installed = self.certificate.install(&pem);
+            installed.map_err(|reason| {
+                anyhow!("the cluster's HTTPS certificate is unusable: {reason}")
+            })?;
+            self.node.directory.write(FILE, pem.as_bytes())?;
+            self.stored = pem;
+            tracing::info!("serving the new HTTPS certificate");
+            Ok(Progress::Done)
+        })
     }
 }
 

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use api::Mailer;
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use model::account::alert::{self, AckMail};
 use model::account::user;
@@ -37,41 +37,44 @@ impl MailAlerts {
     }
 }
 
-#[async_trait]
 impl Job for MailAlerts {
     fn spec(&self) -> Spec {
         Spec::leader("mail-alerts")
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
-        let Some((mail, ack)) = alert::next_mail(&view, self.previous.take().as_ref())? else {
-            return Ok(Progress::Done);
-        };
-        let has_expired = mail.created.0 + LIFETIME_MS < model::time::log_time(&view)?.0;
-        let profile = user::profile(&view, Some(ack.user), ack.user)?;
-        let site = site::value(&view, &site::NAME)?.unwrap_or_default();
-        let language = model::account::profile::language(&view, ack.user)?;
-        drop(view);
-        self.previous = Some(ack.clone());
-        let is_settled = match (&self.mailer, profile) {
-            (Some(mailer), Some(it)) => {
-                mailer
-                    .send_alert(&site, &mail, &it.name, language.as_deref())
-                    .await
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
+            let Some((mail, ack)) = alert::next_mail(&view, self.previous.take().as_ref())? else {
+                return Ok(Progress::Done);
+            };
+            let has_expired = mail.created.0 + LIFETIME_MS < model::time::log_time(&view)?.0;
+            let profile = user::profile(&view, Some(ack.user), ack.user)?;
+            let site = site::value(&view, &site::NAME)?.unwrap_or_default();
+            let language = model::account::profile::language(&view, ack.user)?;
+            drop(view);
+            self.previous = Some(ack.clone());
+            let is_settled = match (&self.mailer, profile) {
+                (Some(mailer), Some(it)) => {
+                    mailer
+                        .send_alert(&site, &mail, &it.name, language.as_deref())
+                        .await
+                }
+                (_, profile) => profile.is_none(),
+            };
+            if is_settled || has_expired {
+                self.replica.propose(ack.into(), TIMEOUT).await?;
+            } else {
+                self.has_failed = true;
             }
-            (_, profile) => profile.is_none(),
-        };
-        if is_settled || has_expired {
-            self.replica.propose(ack.into(), TIMEOUT).await?;
-        } else {
-            self.has_failed = true;
-        }
-        Ok(Progress::More)
+            Ok(Progress::More)
+        })
     }
 
-    async fn wait(&mut self) {
-        let has_failed = std::mem::take(&mut self.has_failed);
-        tokio::time::sleep(if has_failed { RETRY_AFTER } else { POLL_EVERY }).await;
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let has_failed = std::mem::take(&mut self.has_failed);
+            tokio::time::sleep(if has_failed { RETRY_AFTER } else { POLL_EVERY }).await;
+        })
     }
 }

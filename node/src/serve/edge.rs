@@ -9,9 +9,8 @@ use anyhow::Result;
 use api::edge::Edge;
 use api::edge::measurements::Measurement;
 use api::edge::nodes::{Availability, EdgeNode, NodeMap, UrlSource};
-use async_trait::async_trait;
 use bytes::Bytes;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use gossip::members::{MemberList, MemberView};
 use jobs::{Job, Progress, Spec};
 use model::id::NodeId;
@@ -125,27 +124,30 @@ struct UpdateNodes {
     replica: Replica,
 }
 
-#[async_trait]
 impl Job for UpdateNodes {
     fn spec(&self) -> Spec {
         Spec::every_node("update-edge-nodes")
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let mut nodes = node_map(&self.members.borrow_and_update());
-        let members = self.replica.status().addresses;
-        // A starting node may not have read the membership yet.
-        keep_members(&mut nodes, &self.edge.nodes(), |id| {
-            members.is_empty() || members.contains_key(id)
-        });
-        self.edge.set_nodes(self.me, nodes);
-        Ok(Progress::Done)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let mut nodes = node_map(&self.members.borrow_and_update());
+            let members = self.replica.status().addresses;
+            // A starting node may not have read the membership yet.
+            keep_members(&mut nodes, &self.edge.nodes(), |id| {
+                members.is_empty() || members.contains_key(id)
+            });
+            self.edge.set_nodes(self.me, nodes);
+            Ok(Progress::Done)
+        })
     }
 
-    async fn wait(&mut self) {
-        if self.members.changed().await.is_err() {
-            std::future::pending::<()>().await;
-        }
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if self.members.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        })
     }
 }
 
@@ -157,20 +159,21 @@ struct ShareLatencies {
     skipped: usize,
 }
 
-#[async_trait]
 impl Job for ShareLatencies {
     fn spec(&self) -> Spec {
         Spec::every_node("share-client-latencies").every(SHARE_EVERY)
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let members = self.members.borrow().clone();
-        self.skipped += 1;
-        if self.skipped * PEERS_PER_RUN >= members.len() {
-            self.skipped = 0;
-            self.edge.share(&members, &mut self.greeted).await;
-        }
-        Ok(Progress::Done)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let members = self.members.borrow().clone();
+            self.skipped += 1;
+            if self.skipped * PEERS_PER_RUN >= members.len() {
+                self.skipped = 0;
+                self.edge.share(&members, &mut self.greeted).await;
+            }
+            Ok(Progress::Done)
+        })
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use model::cluster::backup;
 use model::privacy::erasure::{Place, ReportErasure, Schedule};
@@ -113,59 +113,60 @@ impl EraseFiles {
     }
 }
 
-#[async_trait]
 impl Job for EraseFiles {
     fn spec(&self) -> Spec {
         let spec = Spec::every_node("erase-files");
         spec.every(Duration::from_secs(1))
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let reading = self.source.read_local().await?;
-        let Some(schedule) = Schedule::of(&reading.view)? else {
-            return Ok(Progress::Done);
-        };
-        let backlog_ms = schedule.backlog_ms(&reading.view, Place::Node(self.source.me))?;
-        let status = self.source.replica.status();
-        // A node that replays old entries would purge its log again and again.
-        if backlog_ms < schedule.step_ms() || !status.is_recovered {
-            self.pass = None;
-            return Ok(Progress::Done);
-        }
-        ensure!(
-            !status.is_disk_low,
-            "deleted data cannot be removed from the files while the disk is nearly full"
-        );
-        // A purge before the start of the pass does not release the segments that it sealed.
-        if self.pass.is_some_and(|it| status.purged_index >= it.cut)
-            && self.source.stores.log.has_sealed_segments()?
-        {
-            self.pass = None;
-        }
-        let Some(mut pass) = self.pass else {
-            self.pass = Some(self.begin(&schedule).await?);
-            return Ok(Progress::Done);
-        };
-        let grace = Duration::from_millis(schedule.step_ms() / 8).min(GRACE_MAX);
-        let is_ready = pass.begun.elapsed() >= grace
-            && reading.position.index > pass.cut
-            && self.is_archived(&reading.view, &schedule, pass)?;
-        // An open view would keep deleted data.
-        drop(reading);
-        pass.released = pass.released.or(is_ready.then(Instant::now));
-        self.pass = Some(pass);
-        // Rewriting the state slows a node down, so voters take turns, and a majority stays fast.
-        let earlier = status
-            .voters
-            .iter()
-            .filter(|voter| **voter < self.source.me)
-            .count();
-        let delay = grace * u32::try_from(earlier)?;
-        let is_turn = pass.released.is_some_and(|it| it.elapsed() >= delay);
-        if is_ready && is_turn && self.complete(&schedule, pass).await? {
-            self.pass = None;
-        }
-        Ok(Progress::Done)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let reading = self.source.read_local().await?;
+            let Some(schedule) = Schedule::of(&reading.view)? else {
+                return Ok(Progress::Done);
+            };
+            let backlog_ms = schedule.backlog_ms(&reading.view, Place::Node(self.source.me))?;
+            let status = self.source.replica.status();
+            // A node that replays old entries would purge its log again and again.
+            if backlog_ms < schedule.step_ms() || !status.is_recovered {
+                self.pass = None;
+                return Ok(Progress::Done);
+            }
+            ensure!(
+                !status.is_disk_low,
+                "deleted data cannot be removed from the files while the disk is nearly full"
+            );
+            // A purge before the start of the pass does not release the segments that it sealed.
+            if self.pass.is_some_and(|it| status.purged_index >= it.cut)
+                && self.source.stores.log.has_sealed_segments()?
+            {
+                self.pass = None;
+            }
+            let Some(mut pass) = self.pass else {
+                self.pass = Some(self.begin(&schedule).await?);
+                return Ok(Progress::Done);
+            };
+            let grace = Duration::from_millis(schedule.step_ms() / 8).min(GRACE_MAX);
+            let is_ready = pass.begun.elapsed() >= grace
+                && reading.position.index > pass.cut
+                && self.is_archived(&reading.view, &schedule, pass)?;
+            // An open view would keep deleted data.
+            drop(reading);
+            pass.released = pass.released.or(is_ready.then(Instant::now));
+            self.pass = Some(pass);
+            // Rewriting the state slows a node down, so voters take turns, and a majority stays fast.
+            let earlier = status
+                .voters
+                .iter()
+                .filter(|voter| **voter < self.source.me)
+                .count();
+            let delay = grace * u32::try_from(earlier)?;
+            let is_turn = pass.released.is_some_and(|it| it.elapsed() >= delay);
+            if is_ready && is_turn && self.complete(&schedule, pass).await? {
+                self.pass = None;
+            }
+            Ok(Progress::Done)
+        })
     }
 }
 

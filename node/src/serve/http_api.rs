@@ -10,8 +10,8 @@ use api::edge::nodes::UrlSource;
 use api::runtime::{LowPriorityThreads, SystemRandom, ThreadPool};
 use api::traces::Traces;
 use api::{Health, Load, Tuner};
-use async_trait::async_trait;
 use axum::Router;
+use futures_util::future::BoxFuture;
 use gossip::members::MemberList;
 use jobs::{Job, Progress, Spec};
 use media::worker::CoverWorker;
@@ -65,22 +65,25 @@ pub(crate) struct UpdateReadiness {
     pub(crate) draining: watch::Receiver<bool>,
 }
 
-#[async_trait]
 impl Job for UpdateReadiness {
     fn spec(&self) -> Spec {
         Spec::every_node("readiness-metric").every(Duration::from_secs(5))
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let is_ready = self.health.check().await.ready;
-        metrics::gauge!("yin_ready").set(u8::from(is_ready));
-        Ok(Progress::Done)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let is_ready = self.health.check().await.ready;
+            metrics::gauge!("yin_ready").set(u8::from(is_ready));
+            Ok(Progress::Done)
+        })
     }
 
-    async fn wait(&mut self) {
-        if self.draining.changed().await.is_err() {
-            std::future::pending::<()>().await;
-        }
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if self.draining.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        })
     }
 }
 

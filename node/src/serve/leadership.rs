@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use raft::interface::Role;
 use raft::leader_placement::{LeaderMove, LeaderPlacement};
@@ -37,37 +37,38 @@ pub(crate) struct PlaceLeader {
     pub(crate) placement: LeaderPlacement,
 }
 
-#[async_trait]
 impl Job for PlaceLeader {
     fn spec(&self) -> Spec {
         // Followers track leader changes too, because they may be the next leader.
         Spec::every_node("place-leader").every(OBSERVE_EVERY)
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let status = self.replica.status();
-        let writes = self.replica.take_write_origins();
-        self.placement.tick(status.leader);
-        if status.role != Role::Leader {
-            return Ok(Progress::Done);
-        }
-        let standing = self.observer.standing().await?;
-        let advice = self
-            .placement
-            .advise(&standing, &self.replica.survey(), &writes);
-        let Some(LeaderMove { to, now, then }) = advice else {
-            return Ok(Progress::Done);
-        };
-        tracing::info!(
-            to = to.0,
-            zone = standing.zone(to),
-            write_ms_now = now.as_millis(),
-            write_ms_then = then.as_millis(),
-            "transferring leadership to another zone to reduce write latency"
-        );
-        let moved = self.replica.transfer_leader(Some(to)).await;
-        moved.with_context(|| format!("transferring leadership to node {to}"))?;
-        metrics::counter!("yin_leader_moves_total").increment(1);
-        Ok(Progress::Done)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let status = self.replica.status();
+            let writes = self.replica.take_write_origins();
+            self.placement.tick(status.leader);
+            if status.role != Role::Leader {
+                return Ok(Progress::Done);
+            }
+            let standing = self.observer.standing().await?;
+            let advice = self
+                .placement
+                .advise(&standing, &self.replica.survey(), &writes);
+            let Some(LeaderMove { to, now, then }) = advice else {
+                return Ok(Progress::Done);
+            };
+            tracing::info!(
+                to = to.0,
+                zone = standing.zone(to),
+                write_ms_now = now.as_millis(),
+                write_ms_then = then.as_millis(),
+                "transferring leadership to another zone to reduce write latency"
+            );
+            let moved = self.replica.transfer_leader(Some(to)).await;
+            moved.with_context(|| format!("transferring leadership to node {to}"))?;
+            metrics::counter!("yin_leader_moves_total").increment(1);
+            Ok(Progress::Done)
+        })
     }
 }

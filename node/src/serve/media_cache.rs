@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use api::{CacheKeeper, CacheOptions, MediaCache, Tuner};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use raft::replica::Replica;
 
@@ -64,20 +64,23 @@ pub(crate) fn upload_copies_job(api: Tuner) -> Box<dyn Job> {
 
 struct KeepCache(CacheKeeper);
 
-#[async_trait]
 impl Job for KeepCache {
     fn spec(&self) -> Spec {
         Spec::every_node("media-cache").every(Duration::from_secs(1))
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        match self.0.work().await.context("cleaning the media cache")? {
-            true => Ok(Progress::More),
-            false => Ok(Progress::Done),
-        }
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            match self.0.work().await.context("cleaning the media cache")? {
+                true => Ok(Progress::More),
+                false => Ok(Progress::Done),
+            }
+        })
     }
 
-    async fn wait(&mut self) {
-        self.0.wait().await;
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.0.wait().await;
+        })
     }
 }

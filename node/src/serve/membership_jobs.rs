@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use gossip::members::MemberList;
 use jobs::{Job, Progress, Spec};
 use model::engine::level;
@@ -222,31 +222,32 @@ impl ConfirmAddress {
     }
 }
 
-#[async_trait]
 impl Job for ConfirmAddress {
     fn spec(&self) -> Spec {
         Spec::every_node("confirm-address").every(CHECK_EVERY)
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let node = &self.node;
-        let is_due = self
-            .confirmed_at
-            .is_none_or(|at| at.elapsed() >= CONFIRM_EVERY);
-        let status = node.replica.status();
-        let is_known = status.addresses.get(&node.me) == Some(&node.address);
-        if is_known && !is_due {
-            return Ok(Progress::Done);
-        }
-        let confirmation = node.confirm_membership(status.role).await;
-        if confirmation.is_ok() {
-            self.confirmed_at = Some(Instant::now());
-        }
-        // An address that the membership already has stays valid while there is no leader.
-        let error = confirmation.err().filter(|_| !is_known);
-        node.misplaced
-            .send_replace(error.as_ref().map(|error| format!("{error:#}")));
-        error.map_or(Ok(Progress::Done), Err)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let node = &self.node;
+            let is_due = self
+                .confirmed_at
+                .is_none_or(|at| at.elapsed() >= CONFIRM_EVERY);
+            let status = node.replica.status();
+            let is_known = status.addresses.get(&node.me) == Some(&node.address);
+            if is_known && !is_due {
+                return Ok(Progress::Done);
+            }
+            let confirmation = node.confirm_membership(status.role).await;
+            if confirmation.is_ok() {
+                self.confirmed_at = Some(Instant::now());
+            }
+            // An address that the membership already has stays valid while there is no leader.
+            let error = confirmation.err().filter(|_| !is_known);
+            node.misplaced
+                .send_replace(error.as_ref().map(|error| format!("{error:#}")));
+            error.map_or(Ok(Progress::Done), Err)
+        })
     }
 }
 
@@ -265,32 +266,35 @@ impl StoreAddresses {
     }
 }
 
-#[async_trait]
 impl Job for StoreAddresses {
     fn spec(&self) -> Spec {
         Spec::every_node("store-addresses")
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        self.latest = self.node.replica.status().addresses;
-        // A joining node has no membership yet, and still needs the stored addresses.
-        if !self.latest.is_empty() {
-            let peers = self.latest.iter().map(|(id, at)| (id.0, at.to_string()));
-            let directory = &self.node.directory;
-            directory.change_identity(|identity| identity.peers = peers.collect())?;
-        }
-        Ok(Progress::Done)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            self.latest = self.node.replica.status().addresses;
+            // A joining node has no membership yet, and still needs the stored addresses.
+            if !self.latest.is_empty() {
+                let peers = self.latest.iter().map(|(id, at)| (id.0, at.to_string()));
+                let directory = &self.node.directory;
+                directory.change_identity(|identity| identity.peers = peers.collect())?;
+            }
+            Ok(Progress::Done)
+        })
     }
 
-    async fn wait(&mut self) {
-        let mut status = self.node.replica.watch();
-        if status
-            .wait_for(|it| it.addresses != self.latest)
-            .await
-            .is_err()
-        {
-            std::future::pending::<()>().await;
-        }
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let mut status = self.node.replica.watch();
+            if status
+                .wait_for(|it| it.addresses != self.latest)
+                .await
+                .is_err()
+            {
+                std::future::pending::<()>().await;
+            }
+        })
     }
 }
 
@@ -325,37 +329,38 @@ impl FollowOwnName {
     }
 }
 
-#[async_trait]
 impl Job for FollowOwnName {
     fn spec(&self) -> Spec {
         Spec::every_node("resolve-own-name").every(LOOKUP_EVERY)
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let (name, old) = (&self.name, self.old);
-        let found = tokio::net::lookup_host(name).await;
-        let found: Vec<SocketAddr> = found
-            .with_context(|| format!("resolving {name}"))?
-            .collect();
-        let mut new = None;
-        for address in found.iter().filter(|it| it.ip() != old) {
-            let is_here = if self.is_listened_at {
-                can_listen_at(address.ip(), old)
-            } else {
-                self.endpoint.node_at(*address).await == Ok(self.endpoint.me())
-            };
-            new = new.or(is_here.then_some(*address));
-        }
-        let has_moved = new.is_some() && found.iter().all(|it| it.ip() != old);
-        self.elsewhere = if has_moved { self.elsewhere + 1 } else { 0 };
-        if self.elsewhere == MOVED_AFTER {
-            tracing::warn!(
-                name, %old, ?new,
-                "this node's name resolves to a new address; restarting to use it"
-            );
-            self.moved.cancel();
-        }
-        Ok(Progress::Done)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let (name, old) = (&self.name, self.old);
+            let found = tokio::net::lookup_host(name).await;
+            let found: Vec<SocketAddr> = found
+                .with_context(|| format!("resolving {name}"))?
+                .collect();
+            let mut new = None;
+            for address in found.iter().filter(|it| it.ip() != old) {
+                let is_here = if self.is_listened_at {
+                    can_listen_at(address.ip(), old)
+                } else {
+                    self.endpoint.node_at(*address).await == Ok(self.endpoint.me())
+                };
+                new = new.or(is_here.then_some(*address));
+            }
+            let has_moved = new.is_some() && found.iter().all(|it| it.ip() != old);
+            self.elsewhere = if has_moved { self.elsewhere + 1 } else { 0 };
+            if self.elsewhere == MOVED_AFTER {
+                tracing::warn!(
+                    name, %old, ?new,
+                    "this node's name resolves to a new address; restarting to use it"
+                );
+                self.moved.cancel();
+            }
+            Ok(Progress::Done)
+        })
     }
 }
 

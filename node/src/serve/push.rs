@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use api::push::VapidKey;
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use model::account::alert::Alert;
 use model::account::user::Profile;
@@ -80,42 +80,43 @@ struct Payload {
     tag: String,
 }
 
-#[async_trait]
 impl Job for Push {
     fn spec(&self) -> Spec {
         let spec = Spec::leader("web-push");
         spec.every(Duration::from_secs(1))
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
-        let queue = push::bounds(&view)?;
-        if self.ends.back().map_or(self.due, |it| it.1) < queue.next {
-            self.ends.push_back((Instant::now(), queue.next));
-        }
-        while let Some((_, end)) = self.ends.pop_front_if(|it| it.0.elapsed() >= DELAY) {
-            self.due = end;
-        }
-        self.next = self.next.max(queue.first);
-        let progress = self.start_batch(&view, queue.next)?;
-        drop(view);
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
+            let queue = push::bounds(&view)?;
+            if self.ends.back().map_or(self.due, |it| it.1) < queue.next {
+                self.ends.push_back((Instant::now(), queue.next));
+            }
+            while let Some((_, end)) = self.ends.pop_front_if(|it| it.0.elapsed() >= DELAY) {
+                self.due = end;
+            }
+            self.next = self.next.max(queue.first);
+            let progress = self.start_batch(&view, queue.next)?;
+            drop(view);
 
-        while let Some(ended) = self.tasks.try_join_next_with_id() {
-            let id = ended.as_ref().map_or_else(|it| it.id(), |it| it.0);
-            self.numbers.remove(&id);
-            self.gone.extend(ended.context("sending a push message")?.1);
-        }
-        let until = self.numbers.values().copied().min().unwrap_or(self.next);
-        if until > queue.first || !self.gone.is_empty() {
-            self.covered.retain(|_, end| *end > self.next);
-            // If the proposal fails, the next message finds out again that they are dead.
-            let gone = self.gone.drain(..self.gone.len().min(BATCH_MAX)).collect();
-            let settle = SettlePushes { until, gone }.into();
-            let settled = self.replica.propose(settle, TIMEOUT).await;
-            settled.context("removing entries from the push queue")?;
-        }
-        let has_more = until > queue.first + SETTLED_MAX || !self.gone.is_empty();
-        Ok(if has_more { Progress::More } else { progress })
+            while let Some(ended) = self.tasks.try_join_next_with_id() {
+                let id = ended.as_ref().map_or_else(|it| it.id(), |it| it.0);
+                self.numbers.remove(&id);
+                self.gone.extend(ended.context("sending a push message")?.1);
+            }
+            let until = self.numbers.values().copied().min().unwrap_or(self.next);
+            if until > queue.first || !self.gone.is_empty() {
+                self.covered.retain(|_, end| *end > self.next);
+                // If the proposal fails, the next message finds out again that they are dead.
+                let gone = self.gone.drain(..self.gone.len().min(BATCH_MAX)).collect();
+                let settle = SettlePushes { until, gone }.into();
+                let settled = self.replica.propose(settle, TIMEOUT).await;
+                settled.context("removing entries from the push queue")?;
+            }
+            let has_more = until > queue.first + SETTLED_MAX || !self.gone.is_empty();
+            Ok(if has_more { Progress::More } else { progress })
+        })
     }
 }
 

@@ -2,9 +2,9 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use metrics::counter;
 use model::engine::key::{self, Newest};
@@ -44,7 +44,6 @@ pub(crate) struct Deliver {
     is_failing: bool,
 }
 
-#[async_trait]
 impl Job for Deliver {
     fn spec(&self) -> Spec {
         let name = match self.hook {
@@ -54,18 +53,22 @@ impl Job for Deliver {
         Spec::leader(name)
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let progress = self.deliver_batch().await;
-        self.is_failing = progress.is_err();
-        progress
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let progress = self.deliver_batch().await;
+            self.is_failing = progress.is_err();
+            progress
+        })
     }
 
     /// After a failure, the runner's exponential backoff applies.
-    async fn wait(&mut self) {
-        if self.is_failing {
-            std::future::pending::<()>().await;
-        }
-        sleep(POLL_EVERY).await;
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if self.is_failing {
+                std::future::pending::<()>().await;
+            }
+            sleep(POLL_EVERY).await;
+        })
     }
 }
 

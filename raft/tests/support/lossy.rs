@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
 use transport::memory::MemoryNetwork;
 use transport::network::{Error, Handlers, Network, PeerId, PeerMessage, SentCounts, Service};
@@ -44,7 +44,6 @@ impl Lossy {
     }
 }
 
-#[async_trait]
 impl Network for Lossy {
     fn me(&self) -> PeerId {
         self.inner.me()
@@ -58,32 +57,36 @@ impl Network for Lossy {
     fn address(&self, peer: PeerId) -> Option<SocketAddr> {
         self.inner.address(peer)
     }
-    async fn request(
+    fn request(
         &self,
         peer: PeerId,
         service: Service,
         body: Bytes,
         timeout: Duration,
-    ) -> Result<Bytes, Error> {
-        let response = self.inner.request(peer, service, body, timeout).await;
-        if self.is_lost(service) && response.is_ok() {
-            self.lost.fetch_add(1, Ordering::Relaxed);
-            let reason = "the answer was lost".to_owned();
-            return Err(Error::NoResponse { peer, reason });
-        }
-        response
+    ) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(async move {
+            let response = self.inner.request(peer, service, body, timeout).await;
+            if self.is_lost(service) && response.is_ok() {
+                self.lost.fetch_add(1, Ordering::Relaxed);
+                let reason = "the answer was lost".to_owned();
+                return Err(Error::NoResponse { peer, reason });
+            }
+            response
+        })
     }
-    async fn transfer(
+    fn transfer(
         &self,
         peer: PeerId,
         service: Service,
         head: Bytes,
         chunks: mpsc::Receiver<Bytes>,
         stalled: Duration,
-    ) -> Result<Bytes, Error> {
-        self.inner
-            .transfer(peer, service, head, chunks, stalled)
-            .await
+    ) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(async move {
+            self.inner
+                .transfer(peer, service, head, chunks, stalled)
+                .await
+        })
     }
     fn message(&self, address: SocketAddr, body: Bytes) {
         self.inner.message(address, body);
@@ -100,7 +103,9 @@ impl Network for Lossy {
     fn serve(&self, handlers: Handlers) {
         self.inner.serve(handlers);
     }
-    async fn close(&self) {
-        self.inner.close().await;
+    fn close(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.inner.close().await;
+        })
     }
 }

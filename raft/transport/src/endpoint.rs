@@ -9,8 +9,8 @@ use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -217,7 +217,6 @@ impl Drop for Endpoint {
     }
 }
 
-#[async_trait]
 impl Network for Endpoint {
     fn me(&self) -> PeerId {
         self.shared.dialler.me
@@ -240,37 +239,41 @@ impl Network for Endpoint {
         self.shared.pool.address(peer)
     }
 
-    async fn request(
+    fn request(
         &self,
         peer: PeerId,
         service: Service,
         body: Bytes,
         timeout: Duration,
-    ) -> Result<Bytes, Error> {
-        self.shared.counters.count_request(service.class);
-        let response = self.shared.request(peer, service, body, timeout).await;
-        response.map_err(|error| self.shared.error(peer, service.class, error))
+    ) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(async move {
+            self.shared.counters.count_request(service.class);
+            let response = self.shared.request(peer, service, body, timeout).await;
+            response.map_err(|error| self.shared.error(peer, service.class, error))
+        })
     }
 
-    async fn transfer(
+    fn transfer(
         &self,
         peer: PeerId,
         service: Service,
         head: Bytes,
         chunks: mpsc::Receiver<Bytes>,
         stalled: Duration,
-    ) -> Result<Bytes, Error> {
-        self.shared.counters.count_transfer();
-        let response = async {
-            check_body_length(&head)?;
-            let deadline = Instant::now() + stalled.min(WAIT_MAX);
-            let connection = self.shared.connection(peer, deadline).await?;
-            connection
-                .transfer(service, head, chunks, stalled.min(WAIT_MAX))
-                .await
-        };
-        let response = response.await;
-        response.map_err(|error| self.shared.error(peer, TrafficClass::Bulk, error))
+    ) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(async move {
+            self.shared.counters.count_transfer();
+            let response = async {
+                check_body_length(&head)?;
+                let deadline = Instant::now() + stalled.min(WAIT_MAX);
+                let connection = self.shared.connection(peer, deadline).await?;
+                connection
+                    .transfer(service, head, chunks, stalled.min(WAIT_MAX))
+                    .await
+            };
+            let response = response.await;
+            response.map_err(|error| self.shared.error(peer, TrafficClass::Bulk, error))
+        })
     }
 
     fn message(&self, address: SocketAddr, body: Bytes) {
@@ -302,12 +305,14 @@ impl Network for Endpoint {
         });
     }
 
-    async fn close(&self) {
-        self.shared.stop();
-        let reported = self.shared.dialler.endpoint.wait_idle();
-        if timeout(CLOSE_TIME, reported).await.is_err() {
-            tracing::debug!("closed the endpoint before all peers acknowledged it");
-        }
+    fn close(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.shared.stop();
+            let reported = self.shared.dialler.endpoint.wait_idle();
+            if timeout(CLOSE_TIME, reported).await.is_err() {
+                tracing::debug!("closed the endpoint before all peers acknowledged it");
+            }
+        })
     }
 }
 

@@ -8,8 +8,8 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
@@ -188,7 +188,6 @@ impl MemoryNetwork {
     }
 }
 
-#[async_trait]
 impl Network for MemoryNetwork {
     fn me(&self) -> PeerId {
         self.node.peer
@@ -206,76 +205,81 @@ impl Network for MemoryNetwork {
         self.addresses.lock().get(&peer).copied()
     }
 
-    async fn request(
+    fn request(
         &self,
         peer: PeerId,
         service: Service,
         body: Bytes,
         timeout: Duration,
-    ) -> Result<Bytes, Error> {
-        self.counters.count_request(service.class);
-        let until = Instant::now() + timeout;
-        let node = self.dial(peer)?;
-        let bytes = match service.class {
-            TrafficClass::Urgent => 0,
-            TrafficClass::Log | TrafficClass::Forward | TrafficClass::Bulk => body.len(),
-        };
-        if self.hub.cross(&self.node, &node, bytes, until).await {
-            // The handler continues when the caller goes away, as in the real network.
-            let handling = handle(node.clone(), self.node.peer, service, body, until);
-            if let Ok(Some(response)) = tokio::spawn(handling).await
-                && self.hub.cross(&node, &self.node, 0, until).await
-            {
-                return response.map_err(|HandlerError(reason)| Error::Rejected { peer, reason });
+    ) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(async move {
+            self.counters.count_request(service.class);
+            let until = Instant::now() + timeout;
+            let node = self.dial(peer)?;
+            let bytes = match service.class {
+                TrafficClass::Urgent => 0,
+                TrafficClass::Log | TrafficClass::Forward | TrafficClass::Bulk => body.len(),
+            };
+            if self.hub.cross(&self.node, &node, bytes, until).await {
+                // The handler continues when the caller goes away, as in the real network.
+                let handling = handle(node.clone(), self.node.peer, service, body, until);
+                if let Ok(Some(response)) = tokio::spawn(handling).await
+                    && self.hub.cross(&node, &self.node, 0, until).await
+                {
+                    return response
+                        .map_err(|HandlerError(reason)| Error::Rejected { peer, reason });
+                }
             }
-        }
-        sleep_until(until).await;
-        Err(lost(peer))
+            sleep_until(until).await;
+            Err(lost(peer))
+        })
     }
 
-    async fn transfer(
+    fn transfer(
         &self,
         peer: PeerId,
         service: Service,
         head: Bytes,
         mut chunks: mpsc::Receiver<Bytes>,
         stalled: Duration,
-    ) -> Result<Bytes, Error> {
-        self.counters.count_transfer();
-        let node = self.dial(peer)?;
-        let (parts, relayed) = mpsc::channel(CHUNKS_WAITING);
-        let receiving = receive(node.clone(), self.node.peer, service, head, relayed);
-        let mut receiving = tokio::spawn(receiving);
-        let send = async {
-            loop {
-                let part = timeout(stalled, chunks.recv()).await.ok()?;
-                let (is_last, until) = (part.is_none(), Instant::now() + stalled);
-                let bytes = part.as_ref().map_or(0, Bytes::len);
-                if !self.hub.cross(&self.node, &node, bytes, until).await {
-                    sleep_until(until).await;
-                    return None;
+    ) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(async move {
+            self.counters.count_transfer();
+            let node = self.dial(peer)?;
+            let (parts, relayed) = mpsc::channel(CHUNKS_WAITING);
+            let receiving = receive(node.clone(), self.node.peer, service, head, relayed);
+            let mut receiving = tokio::spawn(receiving);
+            let send = async {
+                loop {
+                    let part = timeout(stalled, chunks.recv()).await.ok()?;
+                    let (is_last, until) = (part.is_none(), Instant::now() + stalled);
+                    let bytes = part.as_ref().map_or(0, Bytes::len);
+                    if !self.hub.cross(&self.node, &node, bytes, until).await {
+                        sleep_until(until).await;
+                        return None;
+                    }
+                    // A receiver that takes no more chunks is about to respond.
+                    let sent = timeout_at(until, parts.send(part)).await.ok()?;
+                    if is_last || sent.is_err() {
+                        return Some(());
+                    }
                 }
-                // A receiver that takes no more chunks is about to respond.
-                let sent = timeout_at(until, parts.send(part)).await.ok()?;
-                if is_last || sent.is_err() {
-                    return Some(());
+            };
+            let response = tokio::select! {
+                early = &mut receiving => Some(early),
+                sent = send => match sent {
+                    Some(()) => timeout(stalled, receiving).await.ok(),
+                    None => None,
+                },
+            };
+            let until = Instant::now() + stalled;
+            match response {
+                Some(Ok(Some(response))) if self.hub.cross(&node, &self.node, 0, until).await => {
+                    response.map_err(|HandlerError(reason)| Error::Rejected { peer, reason })
                 }
+                _ => Err(lost(peer)),
             }
-        };
-        let response = tokio::select! {
-            early = &mut receiving => Some(early),
-            sent = send => match sent {
-                Some(()) => timeout(stalled, receiving).await.ok(),
-                None => None,
-            },
-        };
-        let until = Instant::now() + stalled;
-        match response {
-            Some(Ok(Some(response))) if self.hub.cross(&node, &self.node, 0, until).await => {
-                response.map_err(|HandlerError(reason)| Error::Rejected { peer, reason })
-            }
-            _ => Err(lost(peer)),
-        }
+        })
     }
 
     fn message(&self, address: SocketAddr, body: Bytes) {
@@ -324,11 +328,13 @@ impl Network for MemoryNetwork {
         self.node.handlers.send_replace(Some(handlers));
     }
 
-    async fn close(&self) {
-        if self.hub.is_plugged_in(&self.node) {
-            self.hub.leave(self.node.peer);
-        }
-        self.node.handlers.send_replace(None);
+    fn close(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if self.hub.is_plugged_in(&self.node) {
+                self.hub.leave(self.node.peer);
+            }
+            self.node.handlers.send_replace(None);
+        })
     }
 }
 

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
@@ -63,10 +62,6 @@ pub enum Error {
 pub struct HandlerError(pub String);
 
 /// What a handler returns: `Box::pin(async move { … })`.
-///
-/// Handlers do not use `#[async_trait]`. That macro adds lifetime bounds to each method, and with them rustc
-/// 1.95 proves again for each handler that all its fields are `Send`. For a handler that holds a replica, this
-/// took two to three seconds of a first build (`-Zself-profile`).
 pub type HandlerFuture<'a, T = Bytes> = BoxFuture<'a, Result<T, HandlerError>>;
 
 /// Handles the requests of one service.
@@ -116,7 +111,6 @@ pub struct SentCounts {
 }
 
 /// The network of one node.
-#[async_trait]
 pub trait Network: Send + Sync + 'static {
     /// Returns the id of this node.
     fn me(&self) -> PeerId;
@@ -131,26 +125,26 @@ pub trait Network: Send + Sync + 'static {
     fn address(&self, peer: PeerId) -> Option<SocketAddr>;
 
     /// Sends a request to `peer`, and waits at most `timeout` for the response.
-    async fn request(
+    fn request(
         &self,
         peer: PeerId,
         service: Service,
         body: Bytes,
         timeout: Duration,
-    ) -> Result<Bytes, Error>;
+    ) -> BoxFuture<'_, Result<Bytes, Error>>;
 
     /// Sends a long body in chunks on its own stream and waits for the response.
     ///
     /// Fails when no chunk could be sent, or no response arrived, for `stalled`. Dropping the
     /// future cancels the transfer at the other end.
-    async fn transfer(
+    fn transfer(
         &self,
         peer: PeerId,
         service: Service,
         head: Bytes,
         chunks: mpsc::Receiver<Bytes>,
         stalled: Duration,
-    ) -> Result<Bytes, Error>;
+    ) -> BoxFuture<'_, Result<Bytes, Error>>;
 
     /// Sends a small message to the node of this cluster at `address`. Never blocks; drops the
     /// message when too many wait.
@@ -170,5 +164,5 @@ pub trait Network: Send + Sync + 'static {
     fn serve(&self, handlers: Handlers);
 
     /// Closes all connections and stops.
-    async fn close(&self);
+    fn close(&self) -> BoxFuture<'_, ()>;
 }

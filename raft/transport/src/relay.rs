@@ -17,8 +17,8 @@ use std::pin::pin;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
@@ -165,7 +165,6 @@ impl RelayNetwork {
     }
 }
 
-#[async_trait]
 impl Network for RelayNetwork {
     fn me(&self) -> PeerId {
         self.direct.me()
@@ -183,37 +182,41 @@ impl Network for RelayNetwork {
         self.direct.address(peer)
     }
 
-    async fn request(
+    fn request(
         &self,
         peer: PeerId,
         service: Service,
         body: Bytes,
         timeout: Duration,
-    ) -> Result<Bytes, Error> {
-        let route = &self.route(peer);
-        let send = |path| self.request_on(path, route, service, body, timeout);
-        self.supervise(route, send).await
+    ) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(async move {
+            let route = &self.route(peer);
+            let send = |path| self.request_on(path, route, service, body, timeout);
+            self.supervise(route, send).await
+        })
     }
 
-    async fn transfer(
+    fn transfer(
         &self,
         peer: PeerId,
         service: Service,
         head: Bytes,
         chunks: mpsc::Receiver<Bytes>,
         stalled: Duration,
-    ) -> Result<Bytes, Error> {
-        let direct = &self.direct;
-        let send = |path| async move {
-            let Path::Via(relay) = path else {
-                return direct.transfer(peer, service, head, chunks, stalled).await;
+    ) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(async move {
+            let direct = &self.direct;
+            let send = |path| async move {
+                let Path::Via(relay) = path else {
+                    return direct.transfer(peer, service, head, chunks, stalled).await;
+                };
+                let header = self.header(relay, peer, service)?;
+                let head = Header { stalled, ..header }.encode(&head);
+                let response = direct.transfer(relay, FORWARD, head, chunks, stalled).await;
+                envelope::decode_response(peer, response)
             };
-            let header = self.header(relay, peer, service)?;
-            let head = Header { stalled, ..header }.encode(&head);
-            let response = direct.transfer(relay, FORWARD, head, chunks, stalled).await;
-            envelope::decode_response(peer, response)
-        };
-        self.supervise(&self.route(peer), send).await
+            self.supervise(&self.route(peer), send).await
+        })
     }
 
     fn message(&self, address: SocketAddr, body: Bytes) {
@@ -237,8 +240,10 @@ impl Network for RelayNetwork {
         self.direct.serve(serve::extend(&self.this, handlers));
     }
 
-    async fn close(&self) {
-        self.direct.close().await;
-        self.routes.lock().values().for_each(|route| route.stop());
+    fn close(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.direct.close().await;
+            self.routes.lock().values().for_each(|route| route.stop());
+        })
     }
 }

@@ -3,8 +3,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
 use object_store::aws::{AmazonS3, AmazonS3Builder};
@@ -251,70 +251,94 @@ impl RequestObserver {
     }
 }
 
-#[async_trait]
 impl Blobs for S3Bucket {
     fn silence(&self) -> Duration {
         self.breaker().silence()
     }
 
-    async fn create(&self, key: &str, content_type: &str) -> Result<Box<dyn Writer>, Error> {
-        Ok(Box::new(BucketUpload::new(
-            self.clone(),
-            key,
-            path(key)?,
-            content_type,
-        )))
-    }
-
-    async fn put(&self, key: &str, content_type: &str, body: Bytes) -> Result<(), Error> {
-        let path = path(key)?;
-        self.put_payload(key, &path, content_type, body.into())
-            .await
-    }
-
-    async fn read(&self, key: &str, wanted: ByteRange) -> Result<Download, Error> {
-        let path = path(key)?;
-        let range = match wanted {
-            ByteRange::Whole => None,
-            ByteRange::Bounded(first, last) if first > last => return self.outside(key).await,
-            ByteRange::Last(0) => return self.outside(key).await,
-            ByteRange::Bounded(first, last) => {
-                Some(GetRange::Bounded(first..last.saturating_add(1)))
-            }
-            ByteRange::From(first) => Some(GetRange::Offset(first)),
-            ByteRange::Last(count) => Some(GetRange::Suffix(count)),
-        };
-        let options = GetOptions {
-            range,
-            ..GetOptions::default()
-        };
-        let reading = self.store().get_opts(&path, options);
-        let found = match self.send(GET, key, 0, reading).await {
-            Err(Error::Rejected { reason }) if reason == OUTSIDE => return self.outside(key).await,
-            found => found?,
-        };
-        let (bytes, range) = (found.meta.size, found.range.clone());
-        let stream = self.body(key, found.into_stream(), &range);
-        Ok(Download {
-            bytes,
-            range,
-            stream,
+    fn create<'a>(
+        &'a self,
+        key: &'a str,
+        content_type: &'a str,
+    ) -> BoxFuture<'a, Result<Box<dyn Writer>, Error>> {
+        Box::pin(async move {
+            Ok(Box::new(BucketUpload::new(
+                self.clone(),
+                key,
+                path(key)?,
+                content_type,
+            )) as Box<dyn Writer>)
         })
     }
 
-    async fn size(&self, key: &str) -> Result<u64, Error> {
-        let path = path(key)?;
-        let found = self.send(GET, key, 0, self.store().head(&path)).await?;
-        Ok(found.size)
+    fn put<'a>(
+        &'a self,
+        key: &'a str,
+        content_type: &'a str,
+        body: Bytes,
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let path = path(key)?;
+            self.put_payload(key, &path, content_type, body.into())
+                .await
+        })
     }
 
-    async fn delete(&self, key: &str) -> Result<(), Error> {
-        let path = path(key)?;
-        let deleted = self.send(DELETE, key, 0, self.store().delete(&path));
-        match deleted.await {
-            Err(Error::NotFound { .. }) => Ok(()),
-            done => done,
-        }
+    fn read<'a>(
+        &'a self,
+        key: &'a str,
+        wanted: ByteRange,
+    ) -> BoxFuture<'a, Result<Download, Error>> {
+        Box::pin(async move {
+            let path = path(key)?;
+            let range = match wanted {
+                ByteRange::Whole => None,
+                ByteRange::Bounded(first, last) if first > last => return self.outside(key).await,
+                ByteRange::Last(0) => return self.outside(key).await,
+                ByteRange::Bounded(first, last) => {
+                    Some(GetRange::Bounded(first..last.saturating_add(1)))
+                }
+                ByteRange::From(first) => Some(GetRange::Offset(first)),
+                ByteRange::Last(count) => Some(GetRange::Suffix(count)),
+            };
+            let options = GetOptions {
+                range,
+                ..GetOptions::default()
+            };
+            let reading = self.store().get_opts(&path, options);
+            let found = match self.send(GET, key, 0, reading).await {
+                Err(Error::Rejected { reason }) if reason == OUTSIDE => {
+                    return self.outside(key).await;
+                }
+                found => found?,
+            };
+            let (bytes, range) = (found.meta.size, found.range.clone());
+            let stream = self.body(key, found.into_stream(), &range);
+            Ok(Download {
+                bytes,
+                range,
+                stream,
+            })
+        })
+    }
+
+    fn size<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<u64, Error>> {
+        Box::pin(async move {
+            let path = path(key)?;
+            let found = self.send(GET, key, 0, self.store().head(&path)).await?;
+            Ok(found.size)
+        })
+    }
+
+    fn delete<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let path = path(key)?;
+            let deleted = self.send(DELETE, key, 0, self.store().delete(&path));
+            match deleted.await {
+                Err(Error::NotFound { .. }) => Ok(()),
+                done => done,
+            }
+        })
     }
 
     fn list(&self, prefix: &str) -> BoxStream<'static, Result<(String, u64), Error>> {

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, stream};
 use parking_lot::Mutex;
 use tokio::sync::OwnedRwLockReadGuard;
@@ -265,28 +265,29 @@ struct DiskWriter {
     unsynced: usize,
 }
 
-#[async_trait]
 impl Writer for DiskWriter {
-    async fn write(&mut self, chunk: Bytes) -> Result<(), Error> {
-        let unsynced = self.unsynced + chunk.len();
-        self.unsynced = unsynced % SYNC_BYTES;
-        let new = self.new.clone();
-        blocking(move || {
-            (&new.file).write_all(&chunk)?;
-            if unsynced >= SYNC_BYTES {
-                new.file.sync_data()?;
-            }
-            Ok(())
+    fn write(&mut self, chunk: Bytes) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let unsynced = self.unsynced + chunk.len();
+            self.unsynced = unsynced % SYNC_BYTES;
+            let new = self.new.clone();
+            blocking(move || {
+                (&new.file).write_all(&chunk)?;
+                if unsynced >= SYNC_BYTES {
+                    new.file.sync_data()?;
+                }
+                Ok(())
+            })
+            .await
         })
-        .await
     }
 
-    async fn finish(self: Box<Self>) -> Result<(), Error> {
-        blocking(move || self.new.commit()).await
+    fn finish(self: Box<Self>) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(async move { blocking(move || self.new.commit()).await })
     }
 
-    async fn abort(self: Box<Self>) -> Result<(), Error> {
-        Ok(())
+    fn abort(self: Box<Self>) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(async move { Ok(()) })
     }
 }
 

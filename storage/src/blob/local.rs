@@ -8,8 +8,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use tokio::sync::RwLock;
@@ -124,44 +124,66 @@ impl LocalBlobs {
     }
 }
 
-#[async_trait]
 impl Blobs for LocalBlobs {
-    async fn create(&self, key: &str, content_type: &str) -> Result<Box<dyn Writer>, Error> {
-        // Before the check, so that `unmoved` cannot miss this writer. It fails only if there is a bucket.
-        let guard = self.writers.clone().try_read_owned().ok();
-        let Some(bucket) = self.bucket.get() else {
-            return self.disk.create(key, guard).await;
-        };
-        drop(guard);
-        bucket.create(key, content_type).await
+    fn create<'a>(
+        &'a self,
+        key: &'a str,
+        content_type: &'a str,
+    ) -> BoxFuture<'a, Result<Box<dyn Writer>, Error>> {
+        Box::pin(async move {
+            // Before the check, so that `unmoved` cannot miss this writer. It fails only if there is a bucket.
+            let guard = self.writers.clone().try_read_owned().ok();
+            let Some(bucket) = self.bucket.get() else {
+                return self.disk.create(key, guard).await;
+            };
+            drop(guard);
+            bucket.create(key, content_type).await
+        })
     }
 
-    async fn put(&self, key: &str, content_type: &str, body: Bytes) -> Result<(), Error> {
-        let mut writer = self.create(key, content_type).await?;
-        writer.write(body).await?;
-        writer.finish().await
+    fn put<'a>(
+        &'a self,
+        key: &'a str,
+        content_type: &'a str,
+        body: Bytes,
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let mut writer = self.create(key, content_type).await?;
+            writer.write(body).await?;
+            writer.finish().await
+        })
     }
 
-    async fn read(&self, key: &str, wanted: ByteRange) -> Result<Download, Error> {
-        match self.disk.read(key, wanted).await? {
-            Some(download) => Ok(download),
-            None => self.bucket_with(key)?.read(key, wanted).await,
-        }
+    fn read<'a>(
+        &'a self,
+        key: &'a str,
+        wanted: ByteRange,
+    ) -> BoxFuture<'a, Result<Download, Error>> {
+        Box::pin(async move {
+            match self.disk.read(key, wanted).await? {
+                Some(download) => Ok(download),
+                None => self.bucket_with(key)?.read(key, wanted).await,
+            }
+        })
     }
 
-    async fn size(&self, key: &str) -> Result<u64, Error> {
-        match self.disk.read(key, ByteRange::Whole).await? {
-            Some(download) => Ok(download.bytes),
-            None => self.bucket_with(key)?.size(key).await,
-        }
+    fn size<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<u64, Error>> {
+        Box::pin(async move {
+            match self.disk.read(key, ByteRange::Whole).await? {
+                Some(download) => Ok(download.bytes),
+                None => self.bucket_with(key)?.size(key).await,
+            }
+        })
     }
 
-    async fn delete(&self, key: &str) -> Result<(), Error> {
-        self.disk.delete(key).await?;
-        match self.bucket.get() {
-            Some(bucket) => bucket.delete(key).await,
-            None => Ok(()),
-        }
+    fn delete<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            self.disk.delete(key).await?;
+            match self.bucket.get() {
+                Some(bucket) => bucket.delete(key).await,
+                None => Ok(()),
+            }
+        })
     }
 
     fn list(&self, prefix: &str) -> BoxStream<'static, Result<(String, u64), Error>> {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, StreamExt};
 use parking_lot::{Mutex, MutexGuard};
@@ -159,57 +159,77 @@ impl MemoryBlobsInner {
     }
 }
 
-#[async_trait]
 impl Blobs for MemoryBlobs {
-    async fn create(&self, key: &str, content_type: &str) -> Result<Box<dyn Writer>, Error> {
-        path(key)?;
-        self.lock().open_uploads += 1;
-        Ok(Box::new(MemoryUpload {
-            blobs: self.clone(),
-            key: key.into(),
-            content_type: content_type.into(),
-            body: BytesMut::new(),
-        }))
-    }
-
-    async fn put(&self, key: &str, content_type: &str, body: Bytes) -> Result<(), Error> {
-        path(key)?;
-        self.simulate_faults().await?;
-        let mut inner = self.lock();
-        inner.reserve(body.len())?;
-        inner.store(key, content_type, body);
-        Ok(())
-    }
-
-    async fn read(&self, key: &str, wanted: ByteRange) -> Result<Download, Error> {
-        let body = self.find(key).await?.body;
-        let bytes = body.len() as u64;
-        let range = wanted.of(bytes);
-        let place = |at: u64| usize::try_from(at).expect("within a body in memory");
-        let mut rest = body.slice(place(range.start)..place(range.end));
-        let pieces = stream::iter(std::iter::from_fn(move || {
-            let piece = rest.split_to(rest.len().min(PIECE_BYTES));
-            (!piece.is_empty()).then_some(Ok(piece))
-        }));
-        Ok(Download {
-            bytes,
-            range,
-            stream: pieces.boxed(),
+    fn create<'a>(
+        &'a self,
+        key: &'a str,
+        content_type: &'a str,
+    ) -> BoxFuture<'a, Result<Box<dyn Writer>, Error>> {
+        Box::pin(async move {
+            path(key)?;
+            self.lock().open_uploads += 1;
+            Ok(Box::new(MemoryUpload {
+                blobs: self.clone(),
+                key: key.into(),
+                content_type: content_type.into(),
+                body: BytesMut::new(),
+            }) as Box<dyn Writer>)
         })
     }
 
-    async fn size(&self, key: &str) -> Result<u64, Error> {
-        Ok(self.find(key).await?.body.len() as u64)
+    fn put<'a>(
+        &'a self,
+        key: &'a str,
+        content_type: &'a str,
+        body: Bytes,
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            path(key)?;
+            self.simulate_faults().await?;
+            let mut inner = self.lock();
+            inner.reserve(body.len())?;
+            inner.store(key, content_type, body);
+            Ok(())
+        })
     }
 
-    async fn delete(&self, key: &str) -> Result<(), Error> {
-        path(key)?;
-        self.simulate_faults().await?;
-        let mut inner = self.lock();
-        if let Some(blob) = inner.blobs.remove(key) {
-            inner.bytes -= blob.body.len();
-        }
-        Ok(())
+    fn read<'a>(
+        &'a self,
+        key: &'a str,
+        wanted: ByteRange,
+    ) -> BoxFuture<'a, Result<Download, Error>> {
+        Box::pin(async move {
+            let body = self.find(key).await?.body;
+            let bytes = body.len() as u64;
+            let range = wanted.of(bytes);
+            let place = |at: u64| usize::try_from(at).expect("within a body in memory");
+            let mut rest = body.slice(place(range.start)..place(range.end));
+            let pieces = stream::iter(std::iter::from_fn(move || {
+                let piece = rest.split_to(rest.len().min(PIECE_BYTES));
+                (!piece.is_empty()).then_some(Ok(piece))
+            }));
+            Ok(Download {
+                bytes,
+                range,
+                stream: pieces.boxed(),
+            })
+        })
+    }
+
+    fn size<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<u64, Error>> {
+        Box::pin(async move { Ok(self.find(key).await?.body.len() as u64) })
+    }
+
+    fn delete<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            path(key)?;
+            self.simulate_faults().await?;
+            let mut inner = self.lock();
+            if let Some(blob) = inner.blobs.remove(key) {
+                inner.bytes -= blob.body.len();
+            }
+            Ok(())
+        })
     }
 
     fn list(&self, prefix: &str) -> BoxStream<'static, Result<(String, u64), Error>> {
@@ -245,23 +265,26 @@ impl MemoryUpload {
     }
 }
 
-#[async_trait]
 impl Writer for MemoryUpload {
-    async fn write(&mut self, chunk: Bytes) -> Result<(), Error> {
-        self.blobs.simulate_faults().await?;
-        self.blobs.lock().reserve(chunk.len())?;
-        self.body.extend_from_slice(&chunk);
-        Ok(())
+    fn write(&mut self, chunk: Bytes) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            self.blobs.simulate_faults().await?;
+            self.blobs.lock().reserve(chunk.len())?;
+            self.body.extend_from_slice(&chunk);
+            Ok(())
+        })
     }
 
-    async fn finish(mut self: Box<Self>) -> Result<(), Error> {
-        self.blobs.simulate_faults().await?;
-        self.arrive();
-        Ok(())
+    fn finish(mut self: Box<Self>) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(async move {
+            self.blobs.simulate_faults().await?;
+            self.arrive();
+            Ok(())
+        })
     }
 
-    async fn abort(self: Box<Self>) -> Result<(), Error> {
-        Ok(())
+    fn abort(self: Box<Self>) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(async move { Ok(()) })
     }
 }
 

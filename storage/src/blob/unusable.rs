@@ -1,8 +1,8 @@
 //! A placeholder for a misconfigured bucket: it rejects every request with the reason.
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 
 use super::{Blobs, ByteRange, Download, Error, Writer};
@@ -28,26 +28,38 @@ impl UnusableBucket {
     }
 }
 
-#[async_trait]
 impl Blobs for UnusableBucket {
-    async fn create(&self, _key: &str, _content_type: &str) -> Result<Box<dyn Writer>, Error> {
-        self.reject()
+    fn create<'a>(
+        &'a self,
+        _key: &'a str,
+        _content_type: &'a str,
+    ) -> BoxFuture<'a, Result<Box<dyn Writer>, Error>> {
+        Box::pin(async move { self.reject() })
     }
 
-    async fn put(&self, _key: &str, _content_type: &str, _body: Bytes) -> Result<(), Error> {
-        self.reject()
+    fn put<'a>(
+        &'a self,
+        _key: &'a str,
+        _content_type: &'a str,
+        _body: Bytes,
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move { self.reject() })
     }
 
-    async fn read(&self, _key: &str, _wanted: ByteRange) -> Result<Download, Error> {
-        self.reject()
+    fn read<'a>(
+        &'a self,
+        _key: &'a str,
+        _wanted: ByteRange,
+    ) -> BoxFuture<'a, Result<Download, Error>> {
+        Box::pin(async move { self.reject() })
     }
 
-    async fn size(&self, _key: &str) -> Result<u64, Error> {
-        self.reject()
+    fn size<'a>(&'a self, _key: &'a str) -> BoxFuture<'a, Result<u64, Error>> {
+        Box::pin(async move { self.reject() })
     }
 
-    async fn delete(&self, _key: &str) -> Result<(), Error> {
-        self.reject()
+    fn delete<'a>(&'a self, _key: &'a str) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move { self.reject() })
     }
 
     fn list(&self, _prefix: &str) -> BoxStream<'static, Result<(String, u64), Error>> {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use object_store::path::Path;
 use object_store::{MultipartUpload, ObjectStore, PutMultipartOptions, PutPayload};
 use tokio::runtime::Handle;
@@ -197,35 +197,40 @@ impl PartsInFlight {
     }
 }
 
-#[async_trait]
 impl Writer for BucketUpload {
-    async fn write(&mut self, chunk: Bytes) -> Result<(), Error> {
-        if let Some(error) = &self.failed {
-            return Err(error.clone());
-        }
-        // If the caller drops this call before its end, it is unknown how much of the chunk was sent.
-        self.failed = Some(Error::unavailable("an earlier write was cancelled"));
-        let taken = self.take(chunk).await;
-        self.failed = taken.clone().err();
-        taken
+    fn write(&mut self, chunk: Bytes) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            if let Some(error) = &self.failed {
+                return Err(error.clone());
+            }
+            // If the caller drops this call before its end, it is unknown how much of the chunk was sent.
+            self.failed = Some(Error::unavailable("an earlier write was cancelled"));
+            let taken = self.take(chunk).await;
+            self.failed = taken.clone().err();
+            taken
+        })
     }
 
-    async fn finish(mut self: Box<Self>) -> Result<(), Error> {
-        // If this fails, dropping `self` aborts the upload in the background. The caller need not wait
-        // for that.
-        match self.failed.take() {
-            Some(error) => Err(error),
-            None => self.complete().await,
-        }
+    fn finish(mut self: Box<Self>) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(async move {
+            // If this fails, dropping `self` aborts the upload in the background. The caller need not wait
+            // for that.
+            match self.failed.take() {
+                Some(error) => Err(error),
+                None => self.complete().await,
+            }
+        })
     }
 
-    async fn abort(mut self: Box<Self>) -> Result<(), Error> {
-        let Some(parts) = &mut self.parts else {
-            return Ok(());
-        };
-        parts.abort(&self.bucket, &self.key).await?;
-        self.parts = None;
-        Ok(())
+    fn abort(mut self: Box<Self>) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(async move {
+            let Some(parts) = &mut self.parts else {
+                return Ok(());
+            };
+            parts.abort(&self.bucket, &self.key).await?;
+            self.parts = None;
+            Ok(())
+        })
     }
 }
 

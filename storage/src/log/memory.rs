@@ -8,8 +8,8 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -180,7 +180,6 @@ impl MemoryLog {
     }
 }
 
-#[async_trait]
 impl LogStore for MemoryLog {
     fn status(&self) -> LogStatus {
         let inner = self.inner.lock();
@@ -203,55 +202,65 @@ impl LogStore for MemoryLog {
             .sum()
     }
 
-    async fn append(&self, entries: Vec<(u64, Bytes)>, done: SyncCallback) -> io::Result<()> {
-        let check = |now: &LogContents| {
-            let mut next = now.next;
-            for (index, _) in &entries {
-                if next.is_some_and(|next| next != *index) {
-                    return Err(invalid(format!("entry {index} is not contiguous")));
+    fn append(
+        &self,
+        entries: Vec<(u64, Bytes)>,
+        done: SyncCallback,
+    ) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            let check = |now: &LogContents| {
+                let mut next = now.next;
+                for (index, _) in &entries {
+                    if next.is_some_and(|next| next != *index) {
+                        return Err(invalid(format!("entry {index} is not contiguous")));
+                    }
+                    next = Some(index + 1);
                 }
-                next = Some(index + 1);
-            }
-            let changes = entries.into_iter();
-            Ok(changes
-                .map(|(index, entry)| LogChange::Entry(index, entry))
-                .collect())
-        };
-        self.write(check, Some(done))
+                let changes = entries.into_iter();
+                Ok(changes
+                    .map(|(index, entry)| LogChange::Entry(index, entry))
+                    .collect())
+            };
+            self.write(check, Some(done))
+        })
     }
 
-    async fn save_vote(&self, vote: Bytes) -> io::Result<()> {
-        let (sender, synced) = oneshot::channel();
-        let done: SyncCallback = Box::new(|result| {
-            // If the caller was dropped, `send` fails, and that is fine.
-            let _unheard = sender.send(result);
-        });
-        self.write(|_| Ok(vec![LogChange::Vote(vote)]), Some(done))?;
-        synced
-            .await
-            .unwrap_or_else(|_| Err(io::Error::other("the log has stopped")))
+    fn save_vote(&self, vote: Bytes) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            let (sender, synced) = oneshot::channel();
+            let done: SyncCallback = Box::new(|result| {
+                // If the caller was dropped, `send` fails, and that is fine.
+                let _unheard = sender.send(result);
+            });
+            self.write(|_| Ok(vec![LogChange::Vote(vote)]), Some(done))?;
+            synced
+                .await
+                .unwrap_or_else(|_| Err(io::Error::other("the log has stopped")))
+        })
     }
 
-    async fn save_committed(&self, committed: Bytes) -> io::Result<()> {
-        self.write(|_| Ok(vec![LogChange::Committed(committed)]), None)
+    fn save_committed(&self, committed: Bytes) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move { self.write(|_| Ok(vec![LogChange::Committed(committed)]), None) })
     }
 
-    async fn truncate_from(&self, index: u64) -> io::Result<()> {
-        let check = |now: &LogContents| {
-            if now
-                .purged
-                .as_ref()
-                .is_some_and(|(purged, _)| index <= *purged)
-            {
-                return Err(invalid(format!("entry {index} is purged")));
-            }
-            Ok(vec![LogChange::Truncate(index)])
-        };
-        self.write(check, None)
+    fn truncate_from(&self, index: u64) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            let check = |now: &LogContents| {
+                if now
+                    .purged
+                    .as_ref()
+                    .is_some_and(|(purged, _)| index <= *purged)
+                {
+                    return Err(invalid(format!("entry {index} is purged")));
+                }
+                Ok(vec![LogChange::Truncate(index)])
+            };
+            self.write(check, None)
+        })
     }
 
-    async fn purge_to(&self, index: u64, marker: Bytes) -> io::Result<()> {
-        self.write(|_| Ok(vec![LogChange::Purge(index, marker)]), None)
+    fn purge_to(&self, index: u64, marker: Bytes) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move { self.write(|_| Ok(vec![LogChange::Purge(index, marker)]), None) })
     }
 
     fn read(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<(u64, Bytes)>> {

@@ -2,7 +2,7 @@
 //!
 //! A call changes the index in memory and queues a record, in one step under one lock. The writer thread turns
 //! the queue into batches. So the order on disk is the order of the calls.
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -10,16 +10,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
+use super::create::first_segment;
 use super::index::{EntrySlot, EntrySource, Location, LogIndex, check_follow, check_payloads};
 use super::lock::DirectoryLock;
 use super::read::{read_entries, read_error};
-use super::recover::{self, ActiveSegment, LastIndexes, Recovered};
-use super::segment_file::{self, HEADER_BYTES, LogSummary, SegmentHeader};
+use super::recover::{self, LastIndexes, Recovered};
+use super::segment_file::{self, LogSummary};
 use super::segment_pool::SegmentPool;
 use super::shared::{LogRecord, QueuedRecord, SharedLog};
 use super::synced_file::SyncedFile;
@@ -27,8 +28,6 @@ use super::writer::LogWriter;
 use super::{LogOpenError, LogStatus, LogStore, SyncCallback};
 use crate::directory_owner::DirectoryOwner;
 
-/// The first segment is small, so that a new log is ready quickly.
-const FIRST_SEGMENT_BYTES: u64 = 1 << 20;
 /// One permit allows this many unsynced bytes.
 const PERMIT_BYTES: usize = 1024;
 
@@ -91,7 +90,7 @@ impl SegmentLog {
         }
         segment_file::remove_prepared(dir)?;
         let synced_file = SyncedFile::create(dir)?;
-        let (file, active) = first_segment(dir, owner, &options)?;
+        let (file, active) = first_segment(dir, owner, options.segment_bytes)?;
         if let Some(parent) = dir.parent().filter(|path| !path.as_os_str().is_empty()) {
             segment_file::sync_dir(parent)?;
         }
@@ -245,7 +244,6 @@ impl SegmentLog {
     }
 }
 
-#[async_trait]
 impl LogStore for SegmentLog {
     fn corruption(&self) -> Option<String> {
         self.inner.shared.corruption.get().cloned()
@@ -259,68 +257,82 @@ impl LogStore for SegmentLog {
         self.inner.shared.lock().index.bytes(range)
     }
 
-    async fn append(&self, entries: Vec<(u64, Bytes)>, done: SyncCallback) -> io::Result<()> {
-        let mut done = Some(done);
-        let result = self.append_now(entries, &mut done).await;
-        if let (Err(error), Some(done)) = (&result, done) {
-            done(Err(io::Error::new(error.kind(), error.to_string())));
-        }
-        result
-    }
-
-    async fn save_vote(&self, vote: Bytes) -> io::Result<()> {
-        check_payloads([&vote])?;
-        self.write_synced(vote.len(), |index| {
-            index.vote = Some(vote.clone());
-            LogRecord::Vote(vote)
-        })
-        .await
-    }
-
-    async fn save_committed(&self, committed: Bytes) -> io::Result<()> {
-        check_payloads([&committed])?;
-        self.inner.shared.enqueue(|state| {
-            state.index.committed = Some(committed.clone());
-            Ok(Some(QueuedRecord {
-                record: LogRecord::Committed(committed),
-                done: None,
-                permit: None,
-            }))
-        })
-    }
-
-    async fn truncate_from(&self, index: u64) -> io::Result<()> {
-        let permit = self.permit(0).await?;
-        self.inner.shared.enqueue(|state| {
-            let purged = state.index.purged.as_ref().map(|(purged, _)| *purged);
-            if purged.is_some_and(|purged| index <= purged) {
-                return Err(io::Error::new(
-                    io::ErrorKind::InvalidInput,
-                    format!("entry {index} is purged and cannot be truncated"),
-                ));
+    fn append(
+        &self,
+        entries: Vec<(u64, Bytes)>,
+        done: SyncCallback,
+    ) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            let mut done = Some(done);
+            let result = self.append_now(entries, &mut done).await;
+            if let (Err(error), Some(done)) = (&result, done) {
+                done(Err(io::Error::new(error.kind(), error.to_string())));
             }
-            if state.index.next().is_none_or(|next| index >= next) {
-                return Ok(None);
-            }
-            state.index.truncate_from(index);
-            Ok(Some(QueuedRecord {
-                record: LogRecord::Truncate(index),
-                done: None,
-                permit: Some(permit),
-            }))
+            result
         })
     }
 
-    async fn purge_to(&self, index: u64, marker: Bytes) -> io::Result<()> {
-        check_payloads([&marker])?;
-        let permit = self.permit(marker.len()).await?;
-        self.inner.shared.enqueue(|state| {
-            let is_new = state.index.purge_to(index, marker.clone());
-            Ok(is_new.then_some(QueuedRecord {
-                record: LogRecord::Purge { index, marker },
-                done: None,
-                permit: Some(permit),
-            }))
+    fn save_vote(&self, vote: Bytes) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            check_payloads([&vote])?;
+            self.write_synced(vote.len(), |index| {
+                index.vote = Some(vote.clone());
+                LogRecord::Vote(vote)
+            })
+            .await
+        })
+    }
+
+    fn save_committed(&self, committed: Bytes) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            check_payloads([&committed])?;
+            self.inner.shared.enqueue(|state| {
+                state.index.committed = Some(committed.clone());
+                Ok(Some(QueuedRecord {
+                    record: LogRecord::Committed(committed),
+                    done: None,
+                    permit: None,
+                }))
+            })
+        })
+    }
+
+    fn truncate_from(&self, index: u64) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            let permit = self.permit(0).await?;
+            self.inner.shared.enqueue(|state| {
+                let purged = state.index.purged.as_ref().map(|(purged, _)| *purged);
+                if purged.is_some_and(|purged| index <= purged) {
+                    return Err(io::Error::new(
+                        io::ErrorKind::InvalidInput,
+                        format!("entry {index} is purged and cannot be truncated"),
+                    ));
+                }
+                if state.index.next().is_none_or(|next| index >= next) {
+                    return Ok(None);
+                }
+                state.index.truncate_from(index);
+                Ok(Some(QueuedRecord {
+                    record: LogRecord::Truncate(index),
+                    done: None,
+                    permit: Some(permit),
+                }))
+            })
+        })
+    }
+
+    fn purge_to(&self, index: u64, marker: Bytes) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            check_payloads([&marker])?;
+            let permit = self.permit(marker.len()).await?;
+            self.inner.shared.enqueue(|state| {
+                let is_new = state.index.purge_to(index, marker.clone());
+                Ok(is_new.then_some(QueuedRecord {
+                    record: LogRecord::Purge { index, marker },
+                    done: None,
+                    permit: Some(permit),
+                }))
+            })
         })
     }
 
@@ -362,37 +374,6 @@ impl LogStore for SegmentLog {
         }
         Ok(entries)
     }
-}
-
-fn first_segment(
-    dir: &Path,
-    owner: &DirectoryOwner,
-    options: &Options,
-) -> io::Result<(File, ActiveSegment)> {
-    let summary = LogSummary {
-        base: 1,
-        ..LogSummary::default()
-    };
-    let summary_batch = segment_file::summary_batch(&summary, 1)?;
-    let header = SegmentHeader {
-        sequence: 1,
-        previous_end: 0,
-        owner: owner.clone(),
-    };
-    let capacity = options
-        .segment_bytes
-        .min(FIRST_SEGMENT_BYTES)
-        .max(segment_file::bytes_needed(summary_batch.len(), 0));
-    let path = dir.join(segment_file::ROLLING);
-    let file = segment_file::prepare(&path, capacity)?;
-    segment_file::activate(dir, &path, &file, &header, &summary_batch)?;
-    let active = ActiveSegment {
-        sequence: 1,
-        end: (HEADER_BYTES + summary_batch.len()) as u64,
-        capacity,
-        next_batch: 2,
-    };
-    Ok((file, active))
 }
 
 fn start(

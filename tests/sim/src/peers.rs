@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use api::federation::client::{HttpClient, Request, Response, SendError};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use harness::rng::Rng;
 use jobs::federation::Timing;
 use parking_lot::Mutex;
@@ -95,41 +95,42 @@ impl Peers {
     }
 }
 
-#[async_trait]
 impl HttpClient for Peers {
-    async fn send(&self, request: Request) -> Result<Response, SendError> {
-        let (inbox, body) = (request.url.as_str(), request.body.unwrap_or_default());
-        let activity: Value = serde_json::from_slice(&body).expect("an activity is JSON");
-        if let Some(title) = title(&activity) {
-            let known_ms = clock::now_ms().saturating_sub(REQUEST_MS / 2 + 1);
-            let checked = self.permitted.lock().check_sent(title, known_ms);
-            self.watch
-                .evaluate("no peer receives a restricted video", checked);
-        }
-        let luck = self.rng.lock().below(20);
-        sleep(Duration::from_millis(luck)).await;
-        let is_failing = !self.have_returned.load(Ordering::Relaxed);
-        let reset = Err(SendError::Failed("connection reset".to_owned()));
-        let respond = |status| {
-            Ok(Response {
-                status,
-                ..Response::default()
-            })
-        };
-        match (inbox, is_failing, luck) {
-            (HANGING, ..) | (FLAKY, true, 0) => return std::future::pending().await,
-            (BROKEN, ..) | (FLAKY, true, 1) => return respond(500),
-            (FLAKY, true, 2) => return respond(429),
-            (FLAKY, true, 3) => sleep(TIMING.request * 3 / 4).await,
-            // It first gets some videos, which it must delete later.
-            (DOWN, true, _) if self.watch.coverage().withdrawals > 5 => return reset,
-            _ => {}
-        }
-        self.apply(inbox, &activity);
-        match (inbox, is_failing, luck) {
-            (FLAKY, true, 4) => reset,
-            _ => respond(202),
-        }
+    fn send(&self, request: Request) -> BoxFuture<'_, Result<Response, SendError>> {
+        Box::pin(async move {
+            let (inbox, body) = (request.url.as_str(), request.body.unwrap_or_default());
+            let activity: Value = serde_json::from_slice(&body).expect("an activity is JSON");
+            if let Some(title) = title(&activity) {
+                let known_ms = clock::now_ms().saturating_sub(REQUEST_MS / 2 + 1);
+                let checked = self.permitted.lock().check_sent(title, known_ms);
+                self.watch
+                    .evaluate("no peer receives a restricted video", checked);
+            }
+            let luck = self.rng.lock().below(20);
+            sleep(Duration::from_millis(luck)).await;
+            let is_failing = !self.have_returned.load(Ordering::Relaxed);
+            let reset = Err(SendError::Failed("connection reset".to_owned()));
+            let respond = |status| {
+                Ok(Response {
+                    status,
+                    ..Response::default()
+                })
+            };
+            match (inbox, is_failing, luck) {
+                (HANGING, ..) | (FLAKY, true, 0) => return std::future::pending().await,
+                (BROKEN, ..) | (FLAKY, true, 1) => return respond(500),
+                (FLAKY, true, 2) => return respond(429),
+                (FLAKY, true, 3) => sleep(TIMING.request * 3 / 4).await,
+                // It first gets some videos, which it must delete later.
+                (DOWN, true, _) if self.watch.coverage().withdrawals > 5 => return reset,
+                _ => {}
+            }
+            self.apply(inbox, &activity);
+            match (inbox, is_failing, luck) {
+                (FLAKY, true, 4) => reset,
+                _ => respond(202),
+            }
+        })
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use api::processing::{Capacity, ProcessError, Processor};
 use api::runtime::Random;
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use model::engine::record::Video;
 use model::moderation::copies::FrameHash;
 use model::video::BlobRef;
@@ -57,7 +57,6 @@ impl FakeProcessor {
     }
 }
 
-#[async_trait]
 impl Processor for FakeProcessor {
     fn capacity(&self) -> Capacity {
         Capacity::Ample
@@ -71,56 +70,84 @@ impl Processor for FakeProcessor {
         true
     }
 
-    async fn transcribe(&self, video: &Video, _: &str) -> Result<Captions, ProcessError> {
-        let cue = Cue {
-            start_ms: 0,
-            end_ms: 1,
-            text: video.title.clone(),
-        };
-        let (language, cues) = ("en".to_owned(), Cues(vec![cue]));
-        Ok(Captions { language, cues })
-    }
-
-    async fn clean(&self, _: &Video) -> Result<(Option<BlobRef>, Properties), ProcessError> {
-        let properties = Properties {
-            width: 16,
-            height: 9,
-            duration_ms: 1,
-            need: Need::Playable,
-        };
-        Ok((Some(self.store(1).await?), properties))
-    }
-
-    async fn transcode(&self, video: &Video, _: &AtomicU8) -> Result<Transcoded, ProcessError> {
-        Ok(Transcoded {
-            properties: video
-                .media
-                .as_ref()
-                .map(|it| it.original)
-                .unwrap_or_default(),
-            largest: Some(self.rendition("avc1", 8).await?),
-            cover: None,
-            needs_smaller: true,
+    fn transcribe<'a>(
+        &'a self,
+        video: &'a Video,
+        _: &'a str,
+    ) -> BoxFuture<'a, Result<Captions, ProcessError>> {
+        Box::pin(async move {
+            let cue = Cue {
+                start_ms: 0,
+                end_ms: 1,
+                text: video.title.clone(),
+            };
+            let (language, cues) = ("en".to_owned(), Cues(vec![cue]));
+            Ok(Captions { language, cues })
         })
     }
 
-    async fn downscale(&self, _: &Video) -> Result<Vec<Rendition>, ProcessError> {
-        Ok(vec![self.rendition("avc1", 2).await?])
+    fn clean<'a>(
+        &'a self,
+        _: &'a Video,
+    ) -> BoxFuture<'a, Result<(Option<BlobRef>, Properties), ProcessError>> {
+        Box::pin(async move {
+            let properties = Properties {
+                width: 16,
+                height: 9,
+                duration_ms: 1,
+                need: Need::Playable,
+            };
+            Ok((Some(self.store(1).await?), properties))
+        })
     }
 
-    async fn encode_av1(&self, _: &Video) -> Result<Rendition, ProcessError> {
-        self.rendition("av01", 2).await
+    fn transcode<'a>(
+        &'a self,
+        video: &'a Video,
+        _: &'a AtomicU8,
+    ) -> BoxFuture<'a, Result<Transcoded, ProcessError>> {
+        Box::pin(async move {
+            Ok(Transcoded {
+                properties: video
+                    .media
+                    .as_ref()
+                    .map(|it| it.original)
+                    .unwrap_or_default(),
+                largest: Some(self.rendition("avc1", 8).await?),
+                cover: None,
+                needs_smaller: true,
+            })
+        })
     }
 
-    async fn thumbnail(&self, _: &Video) -> Result<BlobRef, ProcessError> {
-        self.store(1).await
+    fn downscale<'a>(
+        &'a self,
+        _: &'a Video,
+    ) -> BoxFuture<'a, Result<Vec<Rendition>, ProcessError>> {
+        Box::pin(async move { Ok(vec![self.rendition("avc1", 2).await?]) })
     }
 
-    async fn frame_hashes(&self, video: &Video, _: u32) -> Result<Vec<FrameHash>, ProcessError> {
-        Ok(vec![video.video.sha256])
+    fn encode_av1<'a>(&'a self, _: &'a Video) -> BoxFuture<'a, Result<Rendition, ProcessError>> {
+        Box::pin(async move { self.rendition("av01", 2).await })
     }
 
-    async fn cover(&self, _: &Video, _: Option<u64>) -> Result<BlobRef, ProcessError> {
-        self.store(1).await
+    fn thumbnail<'a>(&'a self, _: &'a Video) -> BoxFuture<'a, Result<BlobRef, ProcessError>> {
+        Box::pin(self.store(1))
+    }
+
+    fn frame_hashes<'a>(
+        &'a self,
+        video: &'a Video,
+        _: u32,
+    ) -> BoxFuture<'a, Result<Vec<FrameHash>, ProcessError>> {
+        Box::pin(async move { Ok(vec![video.video.sha256]) })
+    }
+
+    fn cover<'a>(
+        &'a self,
+        _: &'a Video,
+        _: Option<u64>,
+    ) -> BoxFuture<'a, Result<BlobRef, ProcessError>> {
+        Box::pin(self.store(1))
     }
 }

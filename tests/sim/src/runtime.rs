@@ -2,6 +2,7 @@
 //! inline.
 
 use api::runtime::{BlockingExecutor, Random};
+use futures_util::future::BoxFuture;
 use jobs::rotation::KeyGenerator;
 use model::cluster::secrets::{RotateKeys, SigningSecret};
 use parking_lot::Mutex;
@@ -27,16 +28,17 @@ impl Random for Seeded {
 }
 
 /// Simulated nodes have no certificates, so only the signing secret has an effect.
-#[async_trait::async_trait]
 impl KeyGenerator for Seeded {
-    async fn generate(&mut self, rotation: u64) -> anyhow::Result<RotateKeys> {
-        let mut bytes = [0; 32];
-        self.fill(&mut bytes);
-        Ok(RotateKeys {
-            rotation,
-            signing: SigningSecret(bytes),
-            issuer: bytes,
-            sealed_ca_key: Vec::new(),
+    fn generate(&mut self, rotation: u64) -> BoxFuture<'_, anyhow::Result<RotateKeys>> {
+        Box::pin(async move {
+            let mut bytes = [0; 32];
+            self.fill(&mut bytes);
+            Ok(RotateKeys {
+                rotation,
+                signing: SigningSecret(bytes),
+                issuer: bytes,
+                sealed_ca_key: Vec::new(),
+            })
         })
     }
 }

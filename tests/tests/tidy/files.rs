@@ -58,6 +58,22 @@ fn sleeping_tests(file: &File) -> Vec<String> {
         .collect()
 }
 
+/// Files that implement a trait which another library declares with the macro.
+const ASYNC_TRAIT_USERS: [&str; 4] = [
+    "gossip/src/chitchat_transport.rs",
+    "node/dev-s3/src/durable.rs",
+    "storage/src/blob/credentials.rs",
+    "storage/src/blob/transport.rs",
+];
+
+/// Finds the macro `async_trait`. It adds lifetime bounds to each method, so rustc cannot reuse its proof that a future
+/// is `Send`, and examines all types behind `Replica` again (rust-lang/rust issue 87012).
+fn async_trait_use(path: &str, text: &str) -> Option<String> {
+    let is_used = words(&code(text)).any(|word| word == "async_trait");
+    (is_used && !ASYNC_TRAIT_USERS.contains(&path))
+        .then(|| format!("{path}: `async_trait` is slow to compile: return a `BoxFuture` instead"))
+}
+
 /// Finds settings (fields that are read from the configuration file) that the example file does not
 /// show. A commented line counts as shown.
 fn settings_without_example(path: &str, source: &str, example: &str) -> Vec<String> {
@@ -164,6 +180,14 @@ mod rules_can_fail {
     }
 
     #[test]
+    fn an_async_trait() {
+        let text = "#[async_trait]\nimpl Job for A {}";
+        assert!(async_trait_use("a.rs", text).is_some());
+        assert!(async_trait_use(ASYNC_TRAIT_USERS[0], text).is_none());
+        assert!(async_trait_use("a.rs", "impl Job for A {}").is_none());
+    }
+
+    #[test]
     fn a_setting_without_example() {
         let source = "#[derive(Clone, Deserialize)]\npub struct A {\n    pub shown: u8,\n    \
                       pub(crate) table: B,\n    pub hidden: u8,\n}\n\
@@ -204,6 +228,14 @@ fn unreadable_is_not_missing() {
 #[test]
 fn no_test_sleeps() {
     assert_none("sleeps", &violations_of(File::is_rust, sleeping_tests));
+}
+
+#[test]
+fn our_traits_return_boxed_futures() {
+    let violations = violations_of(File::is_rust, |file| {
+        async_trait_use(&file.path, &file.text)
+    });
+    assert_none("async_trait", &violations);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use api::federation::client;
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use model::federation::delivery::{self, SettleDeliveries};
 use model::federation::policy::Policy;
 use model::federation::{change, site};
@@ -42,31 +42,34 @@ impl Deliver {
     }
 }
 
-#[async_trait]
 impl Job for Deliver {
     fn spec(&self) -> Spec {
         super::spec("federation-deliver", self.node.timing.poll)
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let (node, number) = (&self.node, self.node.replica.leader_term());
-        let mut term = match self.term.take().filter(|it| it.number == number) {
-            Some(term) => term,
-            None => Term::begin(node, number).await?,
-        };
-        while let Some(ended) = term.ended.take().or_else(|| term.requests.try_join_next()) {
-            // After a panic, the next run resumes from the stored progress.
-            let (id, outcome) = ended.context("sending an activity")?;
-            term.cursors.finish(&id, outcome, Instant::now());
-        }
-        self.term.insert(term).work(node).await
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let (node, number) = (&self.node, self.node.replica.leader_term());
+            let mut term = match self.term.take().filter(|it| it.number == number) {
+                Some(term) => term,
+                None => Term::begin(node, number).await?,
+            };
+            while let Some(ended) = term.ended.take().or_else(|| term.requests.try_join_next()) {
+                // After a panic, the next run resumes from the stored progress.
+                let (id, outcome) = ended.context("sending an activity")?;
+                term.cursors.finish(&id, outcome, Instant::now());
+            }
+            self.term.insert(term).work(node).await
+        })
     }
 
-    async fn wait(&mut self) {
-        match self.term.as_mut().filter(|it| !it.requests.is_empty()) {
-            Some(term) => term.ended = term.requests.join_next().await,
-            None => std::future::pending().await,
-        }
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            match self.term.as_mut().filter(|it| !it.requests.is_empty()) {
+                Some(term) => term.ended = term.requests.join_next().await,
+                None => std::future::pending().await,
+            }
+        })
     }
 }
 

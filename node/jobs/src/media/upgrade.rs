@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use api::processing::Capacity;
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use model::cluster::site;
 use model::engine::level;
 use model::engine::view::View;
@@ -64,7 +64,6 @@ impl UpgradeVideos {
     }
 }
 
-#[async_trait]
 impl Job for UpgradeVideos {
     fn spec(&self) -> Spec {
         Spec::leader("upgrade-videos")
@@ -72,38 +71,41 @@ impl Job for UpgradeVideos {
             .from_level(level::V0_10)
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let view = self.shared.read().await?.view;
-        if self.shared.processor.capacity() != Capacity::Ample
-            || !job::has_transcoder(&view, time::request_time(&view)?)?
-        {
-            return Ok(Progress::Done);
-        }
-        let has_transcriber = !details::transcribers(&view)?.0.is_empty();
-        let needs = (site::limit(&view, &site::AV1_VIEWS)?, has_transcriber);
-        if let Some(after) = self.cursor {
-            self.scan(&view, after)?;
-        } else if let Some(&(_, video)) = self.candidates.last() {
-            let is_waiting = |task| job::next(&view, task, UserId(0)).map(|it| it.is_some());
-            if is_waiting(Task::Backfill)? || (has_transcriber && is_waiting(Task::Transcribe)?) {
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let view = self.shared.read().await?.view;
+            if self.shared.processor.capacity() != Capacity::Ample
+                || !job::has_transcoder(&view, time::request_time(&view)?)?
+            {
                 return Ok(Progress::Done);
             }
-            drop(view);
-            self.shared
-                .propose(QueueJobs {
-                    video,
-                    repeats_failed: false,
-                })
-                .await?;
-            self.candidates.pop_last();
-        } else if self
-            .scanned
-            .is_none_or(|(at, then)| at.elapsed() > RESCAN_AFTER || then != needs)
-        {
-            (self.cursor, self.scanned) = (Some(VideoId(0)), Some((Instant::now(), needs)));
-        } else {
-            return Ok(Progress::Done);
-        }
-        Ok(Progress::More)
+            let has_transcriber = !details::transcribers(&view)?.0.is_empty();
+            let needs = (site::limit(&view, &site::AV1_VIEWS)?, has_transcriber);
+            if let Some(after) = self.cursor {
+                self.scan(&view, after)?;
+            } else if let Some(&(_, video)) = self.candidates.last() {
+                let is_waiting = |task| job::next(&view, task, UserId(0)).map(|it| it.is_some());
+                if is_waiting(Task::Backfill)? || (has_transcriber && is_waiting(Task::Transcribe)?)
+                {
+                    return Ok(Progress::Done);
+                }
+                drop(view);
+                self.shared
+                    .propose(QueueJobs {
+                        video,
+                        repeats_failed: false,
+                    })
+                    .await?;
+                self.candidates.pop_last();
+            } else if self
+                .scanned
+                .is_none_or(|(at, then)| at.elapsed() > RESCAN_AFTER || then != needs)
+            {
+                (self.cursor, self.scanned) = (Some(VideoId(0)), Some((Instant::now(), needs)));
+            } else {
+                return Ok(Progress::Done);
+            }
+            Ok(Progress::More)
+        })
     }
 }

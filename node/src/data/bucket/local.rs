@@ -5,8 +5,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use async_trait::async_trait;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use jobs::{Job, Progress, Spec};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -261,22 +260,25 @@ impl MoveVideos {
     }
 }
 
-#[async_trait]
 impl Job for MoveVideos {
     fn spec(&self) -> Spec {
         Spec::every_node("move-videos")
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        if !self.blobs.is_moving() || self.local.place.lock().is_moved {
-            return Ok(Progress::Done);
-        }
-        let result = self.step().await;
-        self.local.progress.lock().error = result.as_ref().err().map(|it| format!("{it:#}"));
-        result
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            if !self.blobs.is_moving() || self.local.place.lock().is_moved {
+                return Ok(Progress::Done);
+            }
+            let result = self.step().await;
+            self.local.progress.lock().error = result.as_ref().err().map(|it| format!("{it:#}"));
+            result
+        })
     }
 
-    async fn wait(&mut self) {
-        self.local.wake.notified().await;
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.local.wake.notified().await;
+        })
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use instant_acme::{
     Account, AuthorizationStatus, CertificateIdentifier, ChallengeStatus, ChallengeType, Error,
     Identifier, NewAccount, NewOrder, Order, OrderStatus,
@@ -61,59 +61,61 @@ struct Leaf {
     id: Option<CertificateIdentifier<'static>>,
 }
 
-#[async_trait]
 impl Job for OrderCertificate {
     fn spec(&self) -> Spec {
         Spec::every_node("order-https-certificate").every(Duration::from_secs(1))
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        self.commit().await?;
-        let is_leader = self.node.replica.status().role == Role::Leader;
-        let Some((state, secrets, _)) = self.load(Consistency::Local).await? else {
-            ensure!(
-                !is_leader,
-                "seal.json is missing or outdated: copy it from a voter"
-            );
-            return Ok(Progress::Done);
-        };
-        if !is_leader && (secrets.request != self.wanted || !is_overdue(&state.chain)?) {
-            return Ok(Progress::Done);
-        }
-        if secrets.request == self.wanted && !self.is_due(&state, &secrets).await? {
-            return Ok(Progress::Done);
-        }
-        // A new leader may not have applied the last step of its predecessor yet.
-        let current = self.load(Consistency::Linearizable).await?;
-        let (mut state, mut secrets, seal) = current.context("the seal key was just replaced")?;
-        if secrets.request != self.wanted {
-            let may_order = secrets.adopt(&self.wanted, unix_s(SystemTime::now()));
-            state.failure = (!may_order).then(|| {
-                format!(
-                    "the https.acme settings keep changing, so the next HTTPS certificate is ordered at {}: use \
-                     the same settings on all nodes",
-                    calendar(secrets.paused_until_s)
-                )
-            });
-        } else if !self.is_due(&state, &secrets).await? {
-            return Ok(Progress::Done);
-        } else if let Err(error) = self.step(&mut state, &mut secrets).await {
-            if secrets.order.is_none()
-                && secrets.omit(&failed_names(&error), is_overdue(&state.chain)?)
-            {
-                tracing::warn!(
-                    error = format!("{error:#}"),
-                    "ordering the HTTPS certificate without the names that failed"
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            self.commit().await?;
+            let is_leader = self.node.replica.status().role == Role::Leader;
+            let Some((state, secrets, _)) = self.load(Consistency::Local).await? else {
+                ensure!(
+                    !is_leader,
+                    "seal.json is missing or outdated: copy it from a voter"
                 );
-            } else {
-                state.failure = Some(record_failure(&mut secrets, &error));
+                return Ok(Progress::Done);
+            };
+            if !is_leader && (secrets.request != self.wanted || !is_overdue(&state.chain)?) {
+                return Ok(Progress::Done);
             }
-        }
-        state.revision += 1;
-        state.sealed = secrets.seal(&seal)?;
-        self.uncommitted = Some(state);
-        self.commit().await?;
-        Ok(Progress::More)
+            if secrets.request == self.wanted && !self.is_due(&state, &secrets).await? {
+                return Ok(Progress::Done);
+            }
+            // A new leader may not have applied the last step of its predecessor yet.
+            let current = self.load(Consistency::Linearizable).await?;
+            let (mut state, mut secrets, seal) =
+                current.context("the seal key was just replaced")?;
+            if secrets.request != self.wanted {
+                let may_order = secrets.adopt(&self.wanted, unix_s(SystemTime::now()));
+                state.failure = (!may_order).then(|| {
+                    format!(
+                        "the https.acme settings keep changing, so the next HTTPS certificate is ordered at {}: use \
+                         the same settings on all nodes",
+                        calendar(secrets.paused_until_s)
+                    )
+                });
+            } else if !self.is_due(&state, &secrets).await? {
+                return Ok(Progress::Done);
+            } else if let Err(error) = self.step(&mut state, &mut secrets).await {
+                if secrets.order.is_none()
+                    && secrets.omit(&failed_names(&error), is_overdue(&state.chain)?)
+                {
+                    tracing::warn!(
+                        error = format!("{error:#}"),
+                        "ordering the HTTPS certificate without the names that failed"
+                    );
+                } else {
+                    state.failure = Some(record_failure(&mut secrets, &error));
+                }
+            }
+            state.revision += 1;
+            state.sealed = secrets.seal(&seal)?;
+            self.uncommitted = Some(state);
+            self.commit().await?;
+            Ok(Progress::More)
+        })
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use api::edge::Edge;
 use api::edge::nodes::{EdgeNode, NodeMap};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use model::id::NodeId;
 use serde::{Deserialize, Serialize};
@@ -60,26 +60,27 @@ impl StoreUrls {
     }
 }
 
-#[async_trait]
 impl Job for StoreUrls {
     fn spec(&self) -> Spec {
         Spec::every_node("store-client-urls").every(Duration::from_secs(1))
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        let mut urls = BTreeMap::new();
-        for (id, it) in &self.edge.nodes().nodes {
-            if *id != self.me && !it.url.is_empty() {
-                let (url, zone) = (it.url.clone(), it.zone.clone());
-                let source = url_source_name(it.url_source).to_owned();
-                urls.insert(id.0, StoredUrl { url, source, zone });
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let mut urls = BTreeMap::new();
+            for (id, it) in &self.edge.nodes().nodes {
+                if *id != self.me && !it.url.is_empty() {
+                    let (url, zone) = (it.url.clone(), it.zone.clone());
+                    let source = url_source_name(it.url_source).to_owned();
+                    urls.insert(id.0, StoredUrl { url, source, zone });
+                }
             }
-        }
-        if urls != self.stored {
-            let directory = self.directory.clone();
-            let save = move || directory.save(FILE, &urls).map(|()| urls);
-            self.stored = tokio::task::spawn_blocking(save).await??;
-        }
-        Ok(Progress::Done)
+            if urls != self.stored {
+                let directory = self.directory.clone();
+                let save = move || directory.save(FILE, &urls).map(|()| urls);
+                self.stored = tokio::task::spawn_blocking(save).await??;
+            }
+            Ok(Progress::Done)
+        })
     }
 }

@@ -8,9 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use api::traces::{FinishedRequest, Traces};
-use async_trait::async_trait;
 use bytes::Bytes;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use gossip::members::MemberList;
 use jobs::{Job, Progress, Spec};
 use parking_lot::Mutex;
@@ -236,42 +235,47 @@ struct BuildTraces {
     exporter: Option<(Exporter, JoinHandle<()>)>,
 }
 
-#[async_trait]
 impl Job for BuildTraces {
     fn spec(&self) -> Spec {
         Spec::every_node("build-traces")
     }
 
-    async fn work(&mut self) -> anyhow::Result<Progress> {
-        let batch = std::mem::take(&mut self.batch);
-        tokio::time::sleep(SETTLE).await;
-        let members = self.members.borrow().clone();
-        let steps = self.traces.steps(&batch, &members).await;
-        for request in batch {
-            let (is_exported, is_shown) = (request.is_exported, request.is_shown);
-            let trace = Trace::new(self.traces.network.me().0, request, &steps, now_us());
-            if let Some((exporter, _)) = self.exporter.as_ref().filter(|_| is_exported) {
-                exporter.send(trace.clone());
+    fn work(&mut self) -> BoxFuture<'_, anyhow::Result<Progress>> {
+        Box::pin(async move {
+            let batch = std::mem::take(&mut self.batch);
+            tokio::time::sleep(SETTLE).await;
+            let members = self.members.borrow().clone();
+            let steps = self.traces.steps(&batch, &members).await;
+            for request in batch {
+                let (is_exported, is_shown) = (request.is_exported, request.is_shown);
+                let trace = Trace::new(self.traces.network.me().0, request, &steps, now_us());
+                if let Some((exporter, _)) = self.exporter.as_ref().filter(|_| is_exported) {
+                    exporter.send(trace.clone());
+                }
+                // Sampled requests would soon displace the slow and failed ones.
+                if is_shown {
+                    self.traces.keep(trace);
+                }
             }
-            // Sampled requests would soon displace the slow and failed ones.
-            if is_shown {
-                self.traces.keep(trace);
-            }
-        }
-        Ok(Progress::Done)
+            Ok(Progress::Done)
+        })
     }
 
-    async fn wait(&mut self) {
-        // The channel never closes, because `traces` holds a sender.
-        self.finished.recv_many(&mut self.batch, BATCH_MAX).await;
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            // The channel never closes, because `traces` holds a sender.
+            self.finished.recv_many(&mut self.batch, BATCH_MAX).await;
+        })
     }
 
-    async fn finish(&mut self) {
-        if let Some((exporter, sending)) = self.exporter.take() {
-            drop(exporter);
-            // Traces that the collector does not accept in time are lost.
-            let _ = tokio::time::timeout(LAST_TRACES, sending).await;
-        }
+    fn finish(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Some((exporter, sending)) = self.exporter.take() {
+                drop(exporter);
+                // Traces that the collector does not accept in time are lost.
+                let _ = tokio::time::timeout(LAST_TRACES, sending).await;
+            }
+        })
     }
 }
 

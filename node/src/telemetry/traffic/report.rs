@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use model::cluster::traffic;
 use model::engine::command::{Operation, Reply};
@@ -58,31 +58,34 @@ impl ReportTraffic {
     }
 }
 
-#[async_trait]
 impl Job for ReportTraffic {
     fn spec(&self) -> Spec {
         Spec::every_node("report-traffic").first_retry(REPORT_EVERY)
     }
 
-    async fn work(&mut self) -> Result<Progress> {
-        self.report(TIMEOUT).await.map(|()| Progress::Done)
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move { self.report(TIMEOUT).await.map(|()| Progress::Done) })
     }
 
-    async fn wait(&mut self) {
-        sleep_until(self.not_before).await;
-        while self.feeds.news(self.me).is_empty() {
-            sleep(POLL_EVERY).await;
-        }
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            sleep_until(self.not_before).await;
+            while self.feeds.news(self.me).is_empty() {
+                sleep(POLL_EVERY).await;
+            }
+        })
     }
 
-    async fn finish(&mut self) {
-        if let Err(error) = self.report(FINAL_TIMEOUT).await {
-            let error = format!("{error:#}");
-            tracing::info!(
-                error,
-                "the last feed requests before shutdown were not counted"
-            );
-        }
+    fn finish(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Err(error) = self.report(FINAL_TIMEOUT).await {
+                let error = format!("{error:#}");
+                tracing::info!(
+                    error,
+                    "the last feed requests before shutdown were not counted"
+                );
+            }
+        })
     }
 }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use storage::log::memory::MemoryLog;
 use storage::log::{LogStatus, LogStore, SyncCallback};
 
@@ -83,7 +83,6 @@ fn invalid(reason: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 
-#[async_trait]
 impl LogStore for SimLog {
     fn status(&self) -> LogStatus {
         self.memory.status()
@@ -93,62 +92,76 @@ impl LogStore for SimLog {
         self.memory.bytes(range)
     }
 
-    async fn append(&self, entries: Vec<(u64, Bytes)>, done: SyncCallback) -> io::Result<()> {
-        self.step()?;
-        let mut seen = Vec::new();
-        for (index, bytes) in &entries {
-            let entry = wire::entry(bytes).map_err(invalid)?;
-            let held = Held {
-                term: entry.id.term,
-                stamp: stamp(bytes),
-                configs: entry.configs,
-            };
-            if entry.id.index != *index {
-                return Err(invalid(format!("{:?} is appended at {index}", entry.id)));
+    fn append(
+        &self,
+        entries: Vec<(u64, Bytes)>,
+        done: SyncCallback,
+    ) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            self.step()?;
+            let mut seen = Vec::new();
+            for (index, bytes) in &entries {
+                let entry = wire::entry(bytes).map_err(invalid)?;
+                let held = Held {
+                    term: entry.id.term,
+                    stamp: stamp(bytes),
+                    configs: entry.configs,
+                };
+                if entry.id.index != *index {
+                    return Err(invalid(format!("{:?} is appended at {index}", entry.id)));
+                }
+                seen.push((entry.id, held));
             }
-            seen.push((entry.id, held));
-        }
-        self.memory.append(entries, done).await?;
-        for (id, held) in seen {
+            self.memory.append(entries, done).await?;
+            for (id, held) in seen {
+                self.disk_state
+                    .watch
+                    .appended(self.disk_state.node, id, held);
+            }
+            self.sync_soon();
+            Ok(())
+        })
+    }
+
+    fn save_vote(&self, vote: Bytes) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            self.step()?;
+            let decoded = wire::vote(&vote).map_err(invalid)?;
             self.disk_state
                 .watch
-                .appended(self.disk_state.node, id, held);
-        }
-        self.sync_soon();
-        Ok(())
+                .vote_written(self.disk_state.node, decoded);
+            self.sync_soon();
+            self.memory.save_vote(vote).await
+        })
     }
 
-    async fn save_vote(&self, vote: Bytes) -> io::Result<()> {
-        self.step()?;
-        let decoded = wire::vote(&vote).map_err(invalid)?;
-        self.disk_state
-            .watch
-            .vote_written(self.disk_state.node, decoded);
-        self.sync_soon();
-        self.memory.save_vote(vote).await
+    fn save_committed(&self, committed: Bytes) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            self.step()?;
+            self.memory.save_committed(committed).await?;
+            self.disk_state
+                .watch
+                .committed_written(self.disk_state.node);
+            Ok(())
+        })
     }
 
-    async fn save_committed(&self, committed: Bytes) -> io::Result<()> {
-        self.step()?;
-        self.memory.save_committed(committed).await?;
-        self.disk_state
-            .watch
-            .committed_written(self.disk_state.node);
-        Ok(())
+    fn truncate_from(&self, index: u64) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            self.step()?;
+            self.memory.truncate_from(index).await?;
+            self.disk_state.watch.truncated(self.disk_state.node, index);
+            Ok(())
+        })
     }
 
-    async fn truncate_from(&self, index: u64) -> io::Result<()> {
-        self.step()?;
-        self.memory.truncate_from(index).await?;
-        self.disk_state.watch.truncated(self.disk_state.node, index);
-        Ok(())
-    }
-
-    async fn purge_to(&self, index: u64, marker: Bytes) -> io::Result<()> {
-        self.step()?;
-        self.memory.purge_to(index, marker).await?;
-        self.disk_state.watch.purged(self.disk_state.node, index);
-        Ok(())
+    fn purge_to(&self, index: u64, marker: Bytes) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            self.step()?;
+            self.memory.purge_to(index, marker).await?;
+            self.disk_state.watch.purged(self.disk_state.node, index);
+            Ok(())
+        })
     }
 
     fn read(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<(u64, Bytes)>> {

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -215,7 +215,6 @@ async fn waited(peer: PeerId, response: oneshot::Receiver<Outcome>) -> Result<By
     }
 }
 
-#[async_trait]
 impl Network for SimTransport {
     fn me(&self) -> PeerId {
         PeerId(self.node)
@@ -235,97 +234,104 @@ impl Network for SimTransport {
         addresses.get(&peer).copied()
     }
 
-    async fn request(
+    fn request(
         &self,
         peer: PeerId,
         service: Service,
         body: Bytes,
         time_limit: Duration,
-    ) -> Result<Bytes, Error> {
-        if !["raft-peek", "raft-report", "raft-start"].contains(&service.name) {
-            let now = crate::clock::now_ms();
-            self.net.watch.count(|it| match it.faults {
-                0 => it.leader_requests_ms = (now, now),
-                _ => (it.leader_requests, it.leader_requests_ms.1) = (it.leader_requests + 1, now),
-            });
-        }
-        let send = |call| Load::Request {
-            call,
-            service,
-            body,
-            left: time_limit,
-        };
-        let Some((call, response)) = self.net.call(self, peer.0, send) else {
-            return Err(self.unreachable(peer, time_limit).await);
-        };
-        let _forget = CancelOnDrop {
-            sim_transport: self,
-            call,
-            stream_to: None,
-        };
-        match timeout(time_limit, waited(peer, response)).await {
-            Ok(response) => {
-                if service.number == wire::START && response.is_ok() {
-                    self.net.watch.start_announced(self.node, peer.0);
-                }
-                response
+    ) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(async move {
+            if !["raft-peek", "raft-report", "raft-start"].contains(&service.name) {
+                let now = crate::clock::now_ms();
+                self.net.watch.count(|it| match it.faults {
+                    0 => it.leader_requests_ms = (now, now),
+                    _ => {
+                        (it.leader_requests, it.leader_requests_ms.1) =
+                            (it.leader_requests + 1, now)
+                    }
+                });
             }
-            Err(_) => Err(lost(peer, "timed out")),
-        }
+            let send = |call| Load::Request {
+                call,
+                service,
+                body,
+                left: time_limit,
+            };
+            let Some((call, response)) = self.net.call(self, peer.0, send) else {
+                return Err(self.unreachable(peer, time_limit).await);
+            };
+            let _forget = CancelOnDrop {
+                sim_transport: self,
+                call,
+                stream_to: None,
+            };
+            match timeout(time_limit, waited(peer, response)).await {
+                Ok(response) => {
+                    if service.number == wire::START && response.is_ok() {
+                        self.net.watch.start_announced(self.node, peer.0);
+                    }
+                    response
+                }
+                Err(_) => Err(lost(peer, "timed out")),
+            }
+        })
     }
 
-    async fn transfer(
+    fn transfer(
         &self,
         peer: PeerId,
         service: Service,
         head: Bytes,
         mut chunks: mpsc::Receiver<Bytes>,
         stalled: Duration,
-    ) -> Result<Bytes, Error> {
-        let begin = |call| Load::Head {
-            call,
-            service,
-            head,
-        };
-        let Some((call, response)) = self.net.call(self, peer.0, begin) else {
-            return Err(self.unreachable(peer, stalled).await);
-        };
-        let mut forget = CancelOnDrop {
-            sim_transport: self,
-            call,
-            stream_to: Some(peer.0),
-        };
-        let sending = async {
-            loop {
-                let Ok(chunk) = timeout(stalled, chunks.recv()).await else {
-                    return;
-                };
-                let is_last = chunk.is_none();
-                self.net.send(self, peer.0, Load::Chunk { call, chunk });
-                if is_last {
-                    return;
+    ) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(async move {
+            let begin = |call| Load::Head {
+                call,
+                service,
+                head,
+            };
+            let Some((call, response)) = self.net.call(self, peer.0, begin) else {
+                return Err(self.unreachable(peer, stalled).await);
+            };
+            let mut forget = CancelOnDrop {
+                sim_transport: self,
+                call,
+                stream_to: Some(peer.0),
+            };
+            let sending = async {
+                loop {
+                    let Ok(chunk) = timeout(stalled, chunks.recv()).await else {
+                        return;
+                    };
+                    let is_last = chunk.is_none();
+                    self.net.send(self, peer.0, Load::Chunk { call, chunk });
+                    if is_last {
+                        return;
+                    }
+                    // As slow as a bad line, so that crashes hit transfers half way.
+                    sleep(Duration::from_millis(1)).await;
                 }
-                // As slow as a bad line, so that crashes hit transfers half way.
-                sleep(Duration::from_millis(1)).await;
-            }
-        };
-        let responded = waited(peer, response);
-        tokio::pin!(responded);
-        tokio::select! {
-            biased;
-            early = &mut responded => {
-                if !matches!(early, Err(Error::NoResponse { .. })) {
-                    forget.stream_to = None;
+            };
+            let responded = waited(peer, response);
+            tokio::pin!(responded);
+            tokio::select! {
+                biased;
+                early = &mut responded => {
+                    if !matches!(early, Err(Error::NoResponse { .. })) {
+                        forget.stream_to = None;
+                    }
+                    return early;
                 }
-                return early;
+                () = sending => {}
             }
-            () = sending => {}
-        }
-        let response = timeout(stalled, responded).await;
-        if matches!(response, Ok(Ok(_) | Err(Error::Rejected { .. }))) {
-            forget.stream_to = None;
-        }
-        response.unwrap_or_else(|_| Err(lost(peer, "timed out")))
+            let response = timeout(stalled, responded).await;
+            if matches!(response, Ok(Ok(_) | Err(Error::Rejected { .. }))) {
+                forget.stream_to = None;
+            }
+            response.unwrap_or_else(|_| Err(lost(peer, "timed out")))
+        })
     }
 
     fn message(&self, _address: SocketAddr, _body: Bytes) {
@@ -348,7 +354,9 @@ impl Network for SimTransport {
         self.handlers.send_replace(Some(handlers));
     }
 
-    async fn close(&self) {
-        self.net.unplug(self.node);
+    fn close(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.net.unplug(self.node);
+        })
     }
 }
