@@ -8,9 +8,8 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use image::codecs::jpeg::JpegEncoder;
-use image::imageops::{flip_horizontal_in_place, rotate90, rotate180, rotate270};
-use image::{ExtendedColorType, RgbImage};
+use image::RgbImage;
+use pixels::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX, ColorSpace, Picture, YuvFrame, turned};
 
 use crate::avc::Avc;
 use crate::clip::{Clip, VideoLimits};
@@ -18,12 +17,8 @@ use crate::cover_outcome::CoverError;
 use crate::decoder::RustH264;
 use crate::inspect::read;
 use crate::invalid::InvalidVideo;
-use crate::movie::{CodedPicture, ColorSpace, Movie, Orientation};
-use crate::picture::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX, Picture};
+use crate::movie::{CodedPicture, Movie};
 use crate::sps::Sps;
-use crate::yuv_frame::YuvFrame;
-
-const JPEG_QUALITY: u8 = 80;
 
 /// Decodes the picture that players begin with, or the first light one of a video that fades in: H.264
 /// only, turned upright, at most 540x960, as a JPEG.
@@ -81,7 +76,8 @@ fn find_cover(movie: &Movie, file: &mut File) -> Result<FoundCover, CoverError> 
         // Corruption behind it does not matter.
         Some(best) => Ok(FoundCover {
             is_dark_so_far: best.lightness < DARK && !is_complete,
-            picture: jpeg(&turned(best.picture, movie.orientation))?,
+            picture: Picture::jpeg(&turned(best.picture, movie.orientation))
+                .map_err(CoverError::undecodable)?,
         }),
         None => Err(end
             .err()
@@ -252,19 +248,6 @@ impl<'m> CoverSearch<'m> {
     }
 }
 
-fn turned(picture: RgbImage, orientation: Orientation) -> RgbImage {
-    let mut turned = match orientation {
-        Orientation::Upright | Orientation::Mirrored => picture,
-        Orientation::By90 | Orientation::By90Mirrored => rotate90(&picture),
-        Orientation::By180 | Orientation::By180Mirrored => rotate180(&picture),
-        Orientation::By270 | Orientation::By270Mirrored => rotate270(&picture),
-    };
-    if orientation.is_mirrored() {
-        flip_horizontal_in_place(&mut turned);
-    }
-    turned
-}
-
 /// The largest size of the same shape within limits; never larger than it is.
 fn fit(size: (u32, u32), limits: (u32, u32)) -> (u32, u32) {
     let (width, height) = (u64::from(size.0.max(1)), u64::from(size.1.max(1)));
@@ -280,44 +263,9 @@ fn fit(size: (u32, u32), limits: (u32, u32)) -> (u32, u32) {
     (side(fitted.0), side(fitted.1))
 }
 
-fn jpeg(picture: &RgbImage) -> Result<Picture, CoverError> {
-    let mut bytes = Vec::new();
-    JpegEncoder::new_with_quality(&mut bytes, JPEG_QUALITY)
-        .encode(
-            picture,
-            picture.width(),
-            picture.height(),
-            ExtendedColorType::Rgb8,
-        )
-        .map_err(CoverError::undecodable)?;
-    Ok(Picture::jpeg(bytes))
-}
-
 #[cfg(test)]
 mod tests {
-    use image::RgbImage;
-
-    use super::{fit, turned};
-    use crate::movie::Orientation;
-
-    #[test]
-    fn eight_ways_to_turn_a_picture() {
-        for (orientation, expected) in [
-            (Orientation::Upright, b"ABCD"),
-            (Orientation::By90, b"CADB"),
-            (Orientation::By180, b"DCBA"),
-            (Orientation::By270, b"BDAC"),
-            (Orientation::Mirrored, b"BADC"),
-            (Orientation::By90Mirrored, b"ACBD"),
-            (Orientation::By180Mirrored, b"CDAB"),
-            (Orientation::By270Mirrored, b"DBCA"),
-        ] {
-            let corners = b"ABCD".iter().flat_map(|corner| [*corner; 3]).collect();
-            let picture = turned(RgbImage::from_raw(2, 2, corners).unwrap(), orientation);
-            let found: Vec<u8> = picture.pixels().map(|pixel| pixel.0[0]).collect();
-            assert_eq!(found, expected, "{orientation:?}");
-        }
-    }
+    use super::fit;
 
     #[test]
     fn fits_without_growing() {

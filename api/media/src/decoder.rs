@@ -6,12 +6,12 @@
 use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use pixels::{Plane, YuvFrame};
 use rust_h264::decoder::Frame as RustH264Frame;
 use rust_h264::nal::{NalUnit, NalUnitType, parse_annex_b};
 
 use crate::avc::Avc;
 use crate::cover_outcome::CoverError;
-use crate::yuv_frame::{Plane, YuvFrame};
 
 /// Decodes the pictures of one video in the order in which they are coded.
 pub(crate) struct RustH264(rust_h264::decoder::Decoder);

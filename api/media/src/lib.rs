@@ -7,12 +7,10 @@
 //! Read `clip` (the metadata), then `mp4` and `webm` (the parsers), then `cover` and `worker`. [`clean_file`] writes
 //! the file that is stored. This crate knows nothing about users, buckets or HTTP.
 
-mod avatar;
 mod avc;
 mod byte_reader;
 mod clean;
 mod clip;
-mod color;
 mod container;
 mod cover;
 mod cover_outcome;
@@ -23,7 +21,6 @@ mod invalid;
 mod movie;
 mod mp4;
 mod pause;
-mod picture;
 mod process;
 mod programs;
 mod samples;
@@ -33,9 +30,7 @@ mod sniff;
 mod sps;
 mod webm;
 pub mod worker;
-mod yuv_frame;
 
-pub use avatar::InvalidImage;
 pub use clean::{Cleaned, clean_file, compare_samples};
 pub use clip::{Clip, Layout, VideoLimits};
 pub use container::Container;
@@ -49,6 +44,8 @@ pub use inspect::{Input, inspect, inspect_file};
 pub use invalid::InvalidVideo;
 pub use mp4::{Segment, segments};
 pub use pause::pausable;
-pub use picture::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX, Picture, avatar, background, poster};
+pub use pixels::{
+    COVER_HEIGHT_MAX, COVER_WIDTH_MAX, InvalidImage, Picture, avatar, background, poster,
+};
 pub use sandbox::{ResourceLimits, limit_process};
 pub use sniff::{SNIFF_BYTES, sniff};

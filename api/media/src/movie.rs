@@ -3,6 +3,8 @@
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 
+use pixels::{ColorSpace, Orientation};
+
 use crate::avc::Avc;
 use crate::clip::Clip;
 use crate::invalid::InvalidVideo;
@@ -32,56 +34,6 @@ pub(crate) struct CodedPicture {
     pub(crate) shown_us: i64,
     /// It is a keyframe: a decoder can begin with it.
     pub(crate) is_key: bool,
-}
-
-/// How the numbers of a picture become colours: the codes of ISO/IEC 23091-2, as in `colr` boxes and
-/// H.264.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ColorSpace {
-    /// 1 is BT.709, 5 and 6 are BT.601, 9 is BT.2020.
-    pub(crate) matrix: u8,
-    /// Black is 0 and white 255, instead of 16 and 235.
-    pub(crate) is_full_range: bool,
-    /// The meaning of red, green and blue: 1 is that of screens, 5 of European television, 9 of BT.2020.
-    pub(crate) primaries: u8,
-}
-
-/// What to do with a decoded picture before it is shown: turn it clockwise, then swap left and right if it
-/// is mirrored.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Orientation {
-    #[default]
-    Upright,
-    By90,
-    By180,
-    By270,
-    Mirrored,
-    By90Mirrored,
-    By180Mirrored,
-    By270Mirrored,
-}
-
-impl Orientation {
-    /// Whether it swaps width and height.
-    pub(crate) fn is_sideways(self) -> bool {
-        matches!(
-            self,
-            Orientation::By90
-                | Orientation::By270
-                | Orientation::By90Mirrored
-                | Orientation::By270Mirrored
-        )
-    }
-
-    pub(crate) fn is_mirrored(self) -> bool {
-        matches!(
-            self,
-            Orientation::Mirrored
-                | Orientation::By90Mirrored
-                | Orientation::By180Mirrored
-                | Orientation::By270Mirrored
-        )
-    }
 }
 
 impl Movie {

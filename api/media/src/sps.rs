@@ -3,6 +3,8 @@
 
 mod bit_reader;
 
+use pixels::VideoSignal;
+
 use self::bit_reader::{BitReader, unescaped};
 
 /// A corrupt one is none: its video may still be a video.
@@ -20,14 +22,6 @@ pub(crate) struct Sps {
     /// `profile_idc`.
     profile: u32,
     is_interlaced: bool,
-}
-
-/// What the numbers of a picture mean.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct VideoSignal {
-    pub(crate) is_full_range: bool,
-    /// Codes of the primaries, the transfer and the matrix.
-    pub(crate) codes: Option<[u8; 3]>,
 }
 
 /// Of the first byte of a unit.

@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use pixels::InvalidImage;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::avatar::InvalidImage;
 use crate::clip::{Clip, VideoLimits};
 use crate::cover::inspect_with_cover;
 use crate::cover_outcome::CoverError;
@@ -260,10 +260,9 @@ fn decode(input: &Path, output: &Path) -> std::io::Result<()> {
 
 fn avatar(input: &Path, output: &Path, icon_side: Option<u32>) -> std::io::Result<()> {
     let (input, mut output) = enter_sandbox(input, output)?;
-    let input = std::io::BufReader::new(input);
     let encoded = match icon_side {
-        Some(side) => crate::avatar::encode_icon(input, side),
-        None => crate::avatar::encode(input),
+        Some(side) => pixels::encode_icon(input, side),
+        None => pixels::encode_avatar(input),
     };
     if let Ok(file) = &encoded {
         output.write_all(file)?;

@@ -1,10 +1,11 @@
 //! The tables for `architecture.rs`: allowed dependencies and libraries.
 
 /// A package, its folder, and the workspace packages that it may use. There are no cycles.
-pub(crate) const LAYERS: [(&str, &str, &[&str]); 24] = [
+pub(crate) const LAYERS: [(&str, &str, &[&str]); 25] = [
     ("model", "storage/model", &[]),
     ("activitypub", "api/activitypub", &[]),
-    ("media", "api/media", &[]),
+    ("pixels", "api/media/pixels", &[]),
+    ("media", "api/media", &["pixels"]),
     ("dev-s3", "node/dev-s3", &[]),
     ("transport", "raft/transport", &[]),
     ("storage", "storage", &["model"]),

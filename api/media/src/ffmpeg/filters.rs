@@ -1,7 +1,8 @@
 //! The filters for covers, and the colours that ffmpeg's description of a stream implies.
 
+use pixels::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX};
+
 use super::tone_map::TableFile;
-use crate::picture::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX};
 
 /// The filters of one run. What ffmpeg prints in the first run shows whether others are needed.
 #[derive(Clone, Copy)]

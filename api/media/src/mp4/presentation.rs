@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 
+use pixels::Orientation;
+
 use super::boxes::{child, list};
 use crate::byte_reader::ByteReader;
 use crate::invalid::InvalidVideo;
-use crate::movie::Orientation;
 
 const PAUSES_MAX: usize = 64;
 
@@ -213,8 +214,9 @@ pub(super) fn ms(ticks: u64, timescale: u32) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use pixels::Orientation;
+
     use super::{EditList, Matrix, MovieHeader};
-    use crate::movie::Orientation;
 
     const ONE: i64 = 1 << 16;
 

@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use pixels::{ColorSpace, Orientation};
+
 use super::audio::{is_aac, pcm_frame_bytes};
 use super::boxes::{FourCc, child, children, needed, word};
 use super::presentation::{EditList, Matrix, MovieHeader, ms};
@@ -9,7 +11,6 @@ use super::sample_table::{SampleTable, Samples};
 use crate::avc::Avc;
 use crate::byte_reader::ByteReader;
 use crate::invalid::InvalidVideo;
-use crate::movie::{ColorSpace, Orientation};
 use crate::sei::NalFormat;
 use crate::sps::Sps;
 

@@ -2,13 +2,15 @@
 
 use std::io::Write;
 
+use pixels::{ColorSpace, Orientation};
+
 use super::ebml::{number, parts};
 use super::read;
 use crate::clean::clean_file;
 use crate::clip::VideoLimits;
 use crate::container::Container;
 use crate::invalid::InvalidVideo;
-use crate::movie::{CodedPicture, ColorSpace, Movie, Orientation};
+use crate::movie::{CodedPicture, Movie};
 
 const SEGMENT: &[u8] = &[0x18, 0x53, 0x80, 0x67];
 const CLUSTER: &[u8] = &[0x1F, 0x43, 0xB6, 0x75];

@@ -3,9 +3,10 @@
 //! Size, rotation and colours are interpreted as in Chromium (which uses ffmpeg), so that the cover matches the
 //! player's first frame.
 
+use pixels::{ColorSpace, Orientation};
+
 use super::ebml::{float, letters, number, parts};
 use crate::invalid::InvalidVideo;
-use crate::movie::{ColorSpace, Orientation};
 
 pub(super) mod id {
     pub(crate) const NUMBER: u32 = 0xD7;

@@ -2,11 +2,12 @@
 
 use image::codecs::jpeg::JpegEncoder;
 use image::codecs::png::{CompressionType, FilterType, PngEncoder};
-use image::{ExtendedColorType, ImageEncoder, Rgb, RgbImage};
+use image::{ExtendedColorType, ImageEncoder, ImageError, Rgb, RgbImage};
 
 /// A phone's screen at half of its pixels: what a feed shows before the video plays.
 pub const COVER_WIDTH_MAX: u32 = 540;
 pub const COVER_HEIGHT_MAX: u32 = 960;
+const JPEG_QUALITY: u8 = 80;
 
 /// An encoded picture.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,12 +20,20 @@ pub struct Picture {
 }
 
 impl Picture {
-    pub(crate) fn jpeg(bytes: Vec<u8>) -> Self {
-        Self {
+    /// Encodes `picture` as a JPEG.
+    ///
+    /// # Errors
+    /// If it is empty, or has more than 65,535 pixels on a side.
+    pub fn jpeg(picture: &RgbImage) -> Result<Self, ImageError> {
+        let mut bytes = Vec::new();
+        let (width, height) = picture.dimensions();
+        let mut encoder = JpegEncoder::new_with_quality(&mut bytes, JPEG_QUALITY);
+        encoder.encode(picture, width, height, ExtendedColorType::Rgb8)?;
+        Ok(Self {
             content_type: "image/jpeg",
             extension: "jpg",
             bytes,
-        }
+        })
     }
 }
 
@@ -50,7 +59,7 @@ pub fn poster(seed: u64, width: u32, height: u32) -> Picture {
             rgb(color)
         }
     });
-    encode_jpeg(&picture)
+    Picture::jpeg(&picture).expect("a default image has a valid size")
 }
 
 /// Returns the largest allowed size with the same shape. A very long shape is shortened, so that there is
@@ -121,7 +130,7 @@ pub fn background(seed: u64) -> Picture {
             .count();
         mix(color, [255.0; 3], light as f32 * 0.12)
     });
-    encode_jpeg(&picture)
+    Picture::jpeg(&picture).expect("a default image has a valid size")
 }
 
 /// The values that a seed is turned into.
@@ -186,20 +195,6 @@ fn mix(color: [f32; 3], with: [f32; 3], part: f32) -> Rgb<u8> {
 )]
 fn rgb(color: [f32; 3]) -> Rgb<u8> {
     Rgb(color.map(|channel| channel.round() as u8))
-}
-
-fn encode_jpeg(picture: &RgbImage) -> Picture {
-    const QUALITY: u8 = 80;
-    let mut bytes = Vec::new();
-    JpegEncoder::new_with_quality(&mut bytes, QUALITY)
-        .encode(
-            picture,
-            picture.width(),
-            picture.height(),
-            ExtendedColorType::Rgb8,
-        )
-        .expect("a picture of fixed size is written to memory");
-    Picture::jpeg(bytes)
 }
 
 #[cfg(test)]

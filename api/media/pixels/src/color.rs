@@ -4,8 +4,25 @@
 //! guesses (`OnNewFrame` in `media/filters/ffmpeg_video_decoder.cc`, `AVStreamToVideoDecoderConfig` in
 //! `media/ffmpeg/ffmpeg_common.cc`).
 
-use crate::movie::ColorSpace;
-use crate::sps::VideoSignal;
+/// How the numbers of a picture become colours: the codes of ISO/IEC 23091-2, as in `colr` boxes and
+/// H.264.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ColorSpace {
+    /// 1 is BT.709, 5 and 6 are BT.601, 9 is BT.2020.
+    pub matrix: u8,
+    /// Black is 0 and white 255, instead of 16 and 235.
+    pub is_full_range: bool,
+    /// The meaning of red, green and blue: 1 is that of screens, 5 of European television, 9 of BT.2020.
+    pub primaries: u8,
+}
+
+/// What the numbers of a picture mean.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct VideoSignal {
+    pub is_full_range: bool,
+    /// Codes of the primaries, the transfer and the matrix.
+    pub codes: Option<[u8; 3]>,
+}
 
 /// Codes of matrices.
 const RGB: u8 = 0;
@@ -14,11 +31,11 @@ const UNKNOWN: u8 = 2;
 const BT601: u8 = 6;
 
 /// The primaries of screens, and of videos that name none.
-pub(crate) const SCREEN: u8 = 1;
+const SCREEN: u8 = 1;
 
 impl ColorSpace {
     /// Makes a description from the codes of primaries, transfer and matrix; `None` if one is missing.
-    pub(crate) fn described(codes: [u8; 3], is_full_range: bool) -> Option<Self> {
+    pub fn described(codes: [u8; 3], is_full_range: bool) -> Option<Self> {
         let [primaries, transfer, matrix] = codes;
         // 0 and 3 are reserved, except 0 as a matrix.
         let is_known = |code: u8| !matches!(code, 0 | UNKNOWN | 3);
@@ -32,7 +49,7 @@ impl ColorSpace {
     }
 
     /// Returns the colours of a video with so many lines, from its stream, its container, or a guess.
-    pub(crate) fn of(stream: Option<VideoSignal>, container: Option<Self>, lines: u32) -> Self {
+    pub fn of(stream: Option<VideoSignal>, container: Option<Self>, lines: u32) -> Self {
         const HD_LINES: u32 = 720;
         let limited = |matrix: u8| Self {
             matrix,
@@ -229,9 +246,7 @@ fn whole(part: f32) -> u8 {
 
 #[cfg(test)]
 mod tests {
-    use super::{BT601, BT709, RgbConverter, SCREEN};
-    use crate::movie::ColorSpace;
-    use crate::sps::VideoSignal;
+    use super::{BT601, BT709, ColorSpace, RgbConverter, SCREEN, VideoSignal};
 
     fn color(matrix: u8, is_full_range: bool) -> ColorSpace {
         ColorSpace {

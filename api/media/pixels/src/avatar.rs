@@ -1,5 +1,6 @@
-//! Re-encodes an uploaded image as an avatar, or as the site's icon. Runs in the sandboxed child process; see [`crate::worker`].
-use std::io::{BufRead, Seek};
+//! Re-encodes an uploaded image as an avatar, or as the site's icon. Runs in the sandboxed child process.
+use std::fs::File;
+use std::io::BufReader;
 
 use image::codecs::jpeg::JpegEncoder;
 use image::codecs::png::{self, CompressionType, PngEncoder};
@@ -39,19 +40,16 @@ impl From<ImageError> for InvalidImage {
 
 /// Returns the centre square of an image as an upright JPEG without metadata. Transparent areas become
 /// white. Of an animation, the first frame is used.
-pub(crate) fn encode(input: impl BufRead + Seek) -> Result<Vec<u8>, InvalidImage> {
+pub fn encode_avatar(input: File) -> Result<Vec<u8>, InvalidImage> {
     let mut jpeg = Vec::new();
     JpegEncoder::new_with_quality(&mut jpeg, JPEG_QUALITY)
         .encode_image(&square(input, AVATAR_SIDE_MAX)?)?;
     Ok(jpeg)
 }
 
-/// Like [`encode`], but returns a PNG file that is at most `side_max` pixels wide. Browsers install no app whose icon
+/// Like [`encode_avatar`], but returns a PNG file that is at most `side_max` pixels wide. Browsers install no app whose icon
 /// is a JPEG.
-pub(crate) fn encode_icon(
-    input: impl BufRead + Seek,
-    side_max: u32,
-) -> Result<Vec<u8>, InvalidImage> {
+pub fn encode_icon(input: File, side_max: u32) -> Result<Vec<u8>, InvalidImage> {
     let mut png = Vec::new();
     let encoder = PngEncoder::new_with_quality(
         &mut png,
@@ -62,8 +60,8 @@ pub(crate) fn encode_icon(
     Ok(png)
 }
 
-fn square(input: impl BufRead + Seek, side_max: u32) -> Result<RgbImage, InvalidImage> {
-    let reader = ImageReader::new(input).with_guessed_format();
+fn square(input: File, side_max: u32) -> Result<RgbImage, InvalidImage> {
+    let reader = ImageReader::new(BufReader::new(input)).with_guessed_format();
     let mut decoder = reader.map_err(ImageError::from)?.into_decoder()?;
     if decoder.total_bytes() > DECODED_BYTES_MAX {
         return Err(InvalidImage::TooLarge);
@@ -103,14 +101,21 @@ fn on_white(image: DynamicImage) -> RgbImage {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Cursor;
+    use std::io::{Cursor, Seek as _, Write as _};
 
     use image::{ImageEncoder, ImageFormat, Rgba, RgbaImage};
 
     use super::*;
 
+    fn encode(bytes: &[u8]) -> Result<Vec<u8>, InvalidImage> {
+        let mut file = tempfile::tempfile().unwrap();
+        file.write_all(bytes).unwrap();
+        file.rewind().unwrap();
+        encode_avatar(file)
+    }
+
     fn avatar(file: &[u8]) -> RgbImage {
-        let jpeg = encode(Cursor::new(file)).unwrap();
+        let jpeg = encode(file).unwrap();
         assert!(!jpeg.windows(4).any(|it| it == b"Exif" || it == b"home"));
         let decoded = image::load_from_memory_with_format(&jpeg, ImageFormat::Jpeg);
         decoded.unwrap().into_rgb8()
@@ -143,10 +148,10 @@ mod tests {
             assert!(avatar.get_pixel(15, 15)[0] > 250, "{format:?}");
 
             let half = &file.get_ref()[..file.get_ref().len() / 2];
-            assert_eq!(encode(Cursor::new(half)), Err(InvalidImage::Corrupt));
+            assert_eq!(encode(half), Err(InvalidImage::Corrupt));
         }
         for other in [&b""[..], b"<svg/>", b"\0\0\0\x18ftypheic\0\0\0\0mif1heic"] {
-            assert_eq!(encode(Cursor::new(other)), Err(InvalidImage::Unsupported));
+            assert_eq!(encode(other), Err(InvalidImage::Unsupported));
         }
     }
 }

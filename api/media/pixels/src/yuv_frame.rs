@@ -3,11 +3,10 @@
 
 use image::RgbImage;
 
-use crate::color::RgbConverter;
-use crate::movie::ColorSpace;
+use crate::color::{ColorSpace, RgbConverter};
 
 /// The shown part of a decoded picture.
-pub(crate) struct YuvFrame<'a> {
+pub struct YuvFrame<'a> {
     luma: Plane<'a>,
     /// The differences of blue and of red; grey pictures have none.
     chroma: Option<[Plane<'a>; 2]>,
@@ -15,7 +14,7 @@ pub(crate) struct YuvFrame<'a> {
 
 /// Numbers in rows.
 #[derive(Clone, Copy)]
-pub(crate) struct Plane<'a> {
+pub struct Plane<'a> {
     numbers: &'a [u8],
     /// From the beginning of a row to that of the next.
     stride: usize,
@@ -25,20 +24,20 @@ pub(crate) struct Plane<'a> {
 
 impl<'a> YuvFrame<'a> {
     /// `None` if there is nothing in it, or less than its size says.
-    pub(crate) fn new(luma: Plane<'a>, chroma: Option<[Plane<'a>; 2]>) -> Option<Self> {
+    pub fn new(luma: Plane<'a>, chroma: Option<[Plane<'a>; 2]>) -> Option<Self> {
         let is_whole = luma.is_whole() && chroma.iter().flatten().all(Plane::is_whole);
         is_whole.then_some(Self { luma, chroma })
     }
 
     /// Width and height.
-    pub(crate) fn size(&self) -> (u32, u32) {
+    pub fn size(&self) -> (u32, u32) {
         let side = |side: usize| u32::try_from(side).unwrap_or(u32::MAX);
         (side(self.luma.width), side(self.luma.height))
     }
 
     /// How light the picture is where it is lightest, but for a hundredth of its pixels: a few of them may
     /// be noise, or the sign of a television station. 0 is black, 255 is white.
-    pub(crate) fn lightness(&self, color: ColorSpace) -> u8 {
+    pub fn lightness(&self, color: ColorSpace) -> u8 {
         /// A sample of the rows, and of the numbers in each.
         const SEEN_MAX: usize = 200;
         let mut counts = [0_u32; 256];
@@ -60,11 +59,7 @@ impl<'a> YuvFrame<'a> {
     }
 
     /// The picture in another size, which is not zero, with its colours mixed.
-    pub(crate) fn scaled(
-        &self,
-        (width, height): (u32, u32),
-        color: ColorSpace,
-    ) -> Option<RgbImage> {
+    pub fn scaled(&self, (width, height): (u32, u32), color: ColorSpace) -> Option<RgbImage> {
         let size = (usize::try_from(width).ok()?, usize::try_from(height).ok()?);
         let luma = self.luma.scaled(size);
         let [blue, red] = match &self.chroma {
@@ -82,7 +77,7 @@ impl<'a> YuvFrame<'a> {
 
 impl<'a> Plane<'a> {
     /// `stride` counts from the beginning of a row to that of the next.
-    pub(crate) fn new(numbers: &'a [u8], stride: usize, (width, height): (usize, usize)) -> Self {
+    pub fn new(numbers: &'a [u8], stride: usize, (width, height): (usize, usize)) -> Self {
         Self {
             numbers,
             stride,
