@@ -43,6 +43,8 @@ use crate::write::batcher;
 use crate::write::proposer;
 
 /// The handle on this node's replica. Clones share it; when the last is dropped, it stops.
+///
+/// Its methods return boxed futures, so that openraft is compiled only here, and not in each crate that awaits them.
 #[derive(Clone)]
 pub struct Replica {
     shared: Arc<SharedReplica>,
@@ -71,7 +73,6 @@ impl Replica {
         options: Options,
         parts: Parts,
     ) -> BoxFuture<'static, Result<(Self, Handlers), Error>> {
-        // Boxed, so that openraft is compiled here only, and not in each crate that awaits it.
         Box::pin(Self::open(options, parts))
     }
 
@@ -150,8 +151,8 @@ impl Replica {
     ///
     /// # Errors
     /// [`Error::Stopped`]; [`Error::Unavailable`] when this node did not become leader in time.
-    pub async fn bootstrap(&self, address: SocketAddr) -> Result<(), Error> {
-        membership::bootstrap(&self.shared.core, address).await
+    pub fn bootstrap(&self, address: SocketAddr) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(membership::bootstrap(&self.shared.core, address))
     }
 
     /// Applies a change: here if this node leads, otherwise in one hop at the leader. Retries with
@@ -163,10 +164,16 @@ impl Replica {
     /// # Errors
     /// [`Error::Unavailable`] when certainly nothing was changed, [`Error::Unknown`] when that is not
     /// certain, [`Error::Stopped`].
-    pub async fn write(&self, proposal: Proposal, timeout: Duration) -> Result<Written, Error> {
-        let core = &self.shared.core;
-        let writing = write::write(core, proposal, timeout);
-        leader_breaker::call(core, self.requester, writing).await
+    pub fn write(
+        &self,
+        proposal: Proposal,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<Written, Error>> {
+        Box::pin(async move {
+            let core = &self.shared.core;
+            let writing = write::write(core, proposal, timeout);
+            leader_breaker::call(core, self.requester, writing).await
+        })
     }
 
     /// Like [`Replica::write`], for an operation of the node itself: it has no actor, and gets a new request
@@ -174,14 +181,20 @@ impl Replica {
     ///
     /// # Errors
     /// As [`Replica::write`].
-    pub async fn propose(&self, operation: Operation, timeout: Duration) -> Result<Reply, Error> {
-        let proposal = Proposal {
-            request: self.shared.core.next_request(),
-            issued: None,
-            actor: None,
-            operation,
-        };
-        Ok(self.write(proposal, timeout).await?.reply)
+    pub fn propose(
+        &self,
+        operation: Operation,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<Reply, Error>> {
+        Box::pin(async move {
+            let proposal = Proposal {
+                request: self.shared.core.next_request(),
+                issued: None,
+                actor: None,
+                operation,
+            };
+            Ok(self.write(proposal, timeout).await?.reply)
+        })
     }
 
     /// Returns a view that is as fresh as `consistency` requests, or an error; never an older view.
@@ -189,12 +202,17 @@ impl Replica {
     /// # Errors
     /// [`Error::Unavailable`] when there is none within `timeout`, [`Error::FuturePosition`],
     /// [`Error::Stopped`].
-    pub async fn read(
+    pub fn read(
         &self,
         consistency: Consistency,
         timeout: Duration,
-    ) -> Result<Reading, Error> {
-        read::read(&self.shared.core, self.requester, consistency, timeout).await
+    ) -> BoxFuture<'_, Result<Reading, Error>> {
+        Box::pin(read::read(
+            &self.shared.core,
+            self.requester,
+            consistency,
+            timeout,
+        ))
     }
 
     /// As [`Replica::read`] with [`Consistency::Token`], but without waiting. Returns `None` when this node
@@ -291,9 +309,13 @@ impl Replica {
     /// # Errors
     /// [`Error::Unavailable`] (also when another membership change does not end in time), [`Error::Unknown`],
     /// [`Error::Stopped`].
-    pub async fn add_learner(&self, node: NodeId, address: SocketAddr) -> Result<(), Error> {
+    pub fn add_learner(
+        &self,
+        node: NodeId,
+        address: SocketAddr,
+    ) -> BoxFuture<'_, Result<(), Error>> {
         let node = node.0;
-        self.change(Admin::AddLearner { node, address }).await
+        self.change(Admin::AddLearner { node, address })
     }
 
     /// Makes exactly `voters` the voters, by joint consensus. They must be members already. Former voters
@@ -301,47 +323,53 @@ impl Replica {
     ///
     /// # Errors
     /// As [`Replica::add_learner`].
-    pub async fn set_voters(&self, voters: BTreeSet<NodeId>) -> Result<(), Error> {
+    pub fn set_voters(&self, voters: BTreeSet<NodeId>) -> BoxFuture<'_, Result<(), Error>> {
         let voters = voters.into_iter().map(|node| node.0).collect();
-        self.change(Admin::SetVoters { voters }).await
+        self.change(Admin::SetVoters { voters })
     }
 
     /// Removes a voter or learner from the cluster's membership.
     ///
     /// # Errors
     /// As [`Replica::add_learner`].
-    pub async fn remove(&self, node: NodeId) -> Result<(), Error> {
-        self.change(Admin::Remove { node: node.0 }).await
+    pub fn remove(&self, node: NodeId) -> BoxFuture<'_, Result<(), Error>> {
+        self.change(Admin::Remove { node: node.0 })
     }
 
     /// Sets the address of a member.
     ///
     /// # Errors
     /// As [`Replica::add_learner`].
-    pub async fn set_address(&self, node: NodeId, address: SocketAddr) -> Result<(), Error> {
+    pub fn set_address(
+        &self,
+        node: NodeId,
+        address: SocketAddr,
+    ) -> BoxFuture<'_, Result<(), Error>> {
         let node = node.0;
-        self.change(Admin::SetAddress { node, address }).await
+        self.change(Admin::SetAddress { node, address })
     }
 
     /// Makes `node` a member with this `address`. Does nothing if it is one already.
     ///
     /// # Errors
     /// As [`Replica::add_learner`].
-    pub async fn settle(&self, node: NodeId, address: SocketAddr) -> Result<(), Error> {
-        match self.status().addresses.get(&node) {
-            Some(known) if *known == address => Ok(()),
-            Some(_) => self.set_address(node, address).await,
-            None => self.add_learner(node, address).await,
-        }
+    pub fn settle(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            match self.status().addresses.get(&node) {
+                Some(known) if *known == address => Ok(()),
+                Some(_) => self.set_address(node, address).await,
+                None => self.add_learner(node, address).await,
+            }
+        })
     }
 
     /// Hands leadership to `to`, or to the voter that has replicated most. Returns when another node leads.
     ///
     /// # Errors
     /// As [`Replica::add_learner`].
-    pub async fn transfer_leader(&self, to: Option<NodeId>) -> Result<(), Error> {
+    pub fn transfer_leader(&self, to: Option<NodeId>) -> BoxFuture<'_, Result<(), Error>> {
         let to = to.map(|node| node.0);
-        self.change(Admin::TransferLeader { to }).await
+        self.change(Admin::TransferLeader { to })
     }
 
     /// Moves the cluster's time to the clocks of a majority of voters, even beyond the 7 days by which it
@@ -349,8 +377,8 @@ impl Replica {
     ///
     /// # Errors
     /// As [`Replica::add_learner`].
-    pub async fn accept_clocks(&self) -> Result<(), Error> {
-        self.change(Admin::AcceptClocks).await
+    pub fn accept_clocks(&self) -> BoxFuture<'_, Result<(), Error>> {
+        self.change(Admin::AcceptClocks)
     }
 
     /// Returns the cluster's feature level, as far as this node has applied the log.
@@ -378,8 +406,8 @@ impl Replica {
     ///
     /// # Errors
     /// [`Error::Stopped`], [`Error::Unavailable`].
-    pub async fn snapshot_now(&self) -> Result<(), Error> {
-        snapshot_schedule::take_now(&self.shared.core).await
+    pub fn snapshot_now(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(snapshot_schedule::take_now(&self.shared.core))
     }
 
     /// Starts to purge the log up to and including `index`, but not beyond the latest snapshot. A leader
@@ -387,26 +415,30 @@ impl Replica {
     ///
     /// # Errors
     /// [`Error::Stopped`], [`Error::Unavailable`].
-    pub async fn purge_log(&self, index: u64) -> Result<(), Error> {
-        let core = &self.shared.core;
-        let triggered = core.raft()?.trigger().purge_log(index).await;
-        triggered.map_err(|fatal| core.unavailable(fatal.to_string()))
+    pub fn purge_log(&self, index: u64) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let core = &self.shared.core;
+            let triggered = core.raft()?.trigger().purge_log(index).await;
+            triggered.map_err(|fatal| core.unavailable(fatal.to_string()))
+        })
     }
 
     /// Stops the replica, and waits until no part of it runs any more, so that the stores may be
     /// closed. Call [`Replica::transfer_leader`] first to avoid an election.
-    pub async fn stop(&self) {
-        self.shared.core.stopping.send_replace(true);
-        let tasks = std::mem::take(&mut *self.shared.tasks.lock());
-        for task in tasks {
-            if let Err(error) = task.await {
-                tracing::error!(%error, "a replica task failed");
+    pub fn stop(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.shared.core.stopping.send_replace(true);
+            let tasks = std::mem::take(&mut *self.shared.tasks.lock());
+            for task in tasks {
+                if let Err(error) = task.await {
+                    tracing::error!(%error, "a replica task failed");
+                }
             }
-        }
-        self.shared.core.stopping.closed().await;
+            self.shared.core.stopping.closed().await;
+        })
     }
 
-    async fn change(&self, admin: Admin) -> Result<(), Error> {
-        membership::change(&self.shared.core, admin).await
+    fn change(&self, admin: Admin) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(membership::change(&self.shared.core, admin))
     }
 }

@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 
 use axum::response::Response;
 use axum::routing::MethodRouter;
+use futures_util::future::BoxFuture;
 use http::Method;
 use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder, ParameterIn, PathItem};
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
@@ -13,8 +14,10 @@ use utoipa::openapi::{self, Content, Info, OpenApi, Ref, RefOr, Required, Schema
 use utoipa::{PartialSchema, ToSchema};
 use utoipa_axum::router::UtoipaMethodRouter;
 
+use crate::http::error::HandlerResult;
 use crate::http::response::json;
 use crate::http::route::{Access, Route, RouteClass, Row, Tag};
+use crate::v1::call::V1Call;
 use crate::v1::event::Event;
 use crate::v1::problem::{self, Problem};
 use crate::v1::{ENDPOINTS, V1};
@@ -52,7 +55,22 @@ pub(super) struct Endpoint {
     handler: MethodRouter<V1>,
 }
 
-/// Returns the row for `|| routes!(handler)`, with a single handler.
+/// A handler whose future has been boxed.
+pub(super) type BoxedHandler = fn(V1Call) -> BoxFuture<'static, HandlerResult>;
+
+/// Like `routes!`, for an `async fn(V1Call) -> HandlerResult`. All such handlers get one type, so that axum's code for
+/// a handler is compiled once.
+macro_rules! handler {
+    ($module:ident::$name:ident) => {{
+        // `routes!` finds the description by the handler's name.
+        use $module::*;
+        let $name: openapi::BoxedHandler = |call| Box::pin($module::$name(call));
+        routes!($name)
+    }};
+}
+pub(super) use handler;
+
+/// Returns the row for `|| handler!(…)`, or for `|| routes!(…)` with a single handler.
 ///
 /// The closure gives each row its own stack frame. Without optimisation, one frame for all rows takes 1.5 MB.
 pub(super) fn endpoint(
