@@ -11,8 +11,8 @@ $(error yin builds only on Linux. Use a development container: see "Setup" in CO
 endif
 
 ENV := source deploy/env.sh
-# The release build links RocksDB statically and uses jemalloc.
-RELEASE_ENV := export YIN_ROCKSDB=static; $(ENV)
+# The release build links RocksDB statically and uses jemalloc. `yin --version` prints its commit.
+RELEASE_ENV := export YIN_ROCKSDB=static YIN_COMMIT=$${YIN_COMMIT:-$$(git --git-dir=.git rev-parse HEAD 2>/dev/null)}; $(ENV)
 RELEASE = cargo build --release --locked --features node/jemalloc
 MEASURED = $(RELEASE),micro/jemalloc
 # rustc's allocator is jemalloc. With this setting it asks Linux for huge pages, which saves about 6 % of
@@ -32,6 +32,10 @@ CHAOS_FLAGS = --yin "$(or $(BINARY),$$CARGO_TARGET_DIR/debug/yin)" --clip $(CLIP
 # These run long enough to repay the optimisation of our own crates (Cargo.toml).
 sim model-runs explore mutants chaos chaos-profiles distance test-long $(if $(filter 1,$(ALL)),test): \
 	export CARGO_PROFILE_DEV_OPT_LEVEL := 1
+
+# Incremental state pays only from the second build on. To edit Rust between two runs, set CARGO_INCREMENTAL=1: they then
+# share the output of `make build`, `make check` and plain cargo.
+demo test: export CARGO_INCREMENTAL ?= 0
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
@@ -133,7 +137,7 @@ release: release-rocksdb ## builds an optimized `yin` for servers, with RocksDB 
 build: rocksdb ## builds all programs with the development profile
 	@$(ENV); $(HUGE_PAGES) cargo build --workspace --locked --bins --test tidy
 
-# The unit tests of all libraries, the model's suite and 20 histories, the HTTP API on in-process nodes, and the
+# The unit tests of all libraries, the model's suite and four histories, the HTTP API on in-process nodes, and the
 # repository rules.
 CHECK_TESTS := --lib --test suite --test model_runs --test contract --test tidy
 check-web: check-packages ## checks the web app: format, lints, types, translations and unit tests

@@ -53,6 +53,8 @@ fetch_shared() {
         return 1
     fi
     log_step "fetching the library that the RocksDB team publishes ($version, 32 MB, about 15 s)"
+    # Maven runs for seconds, which does not repay Java's optimising compiler.
+    export MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}"
     # In a separate folder, because the plugin leaves a marker file in the current one.
     if ! cd "$work" || ! timeout 180 mvn --batch-mode --strict-checksums --quiet -Dmaven.repo.local="$work/maven" \
         org.apache.maven.plugins:maven-dependency-plugin:3.8.1:unpack \

@@ -1,13 +1,16 @@
 //! What `yin --version` prints.
 use std::sync::LazyLock;
 
-/// For example `0.9.0 (commit 930114cb04c2, feature level 10)`. `build.rs` determines the commit. The level is the
-/// highest that this build supports.
+/// For example `0.9.0 (commit 930114cb04c2, feature level 10)`. The level is the highest that this build supports.
+///
+/// The commit is `YIN_COMMIT` at compile time, or else `unknown`. Only releases set it, because each new value
+/// recompiles this crate.
 pub(crate) static VERSION: LazyLock<String> = LazyLock::new(|| {
+    let commit = option_env!("YIN_COMMIT").filter(|it| !it.is_empty());
     format!(
-        "{} (commit {}, feature level {})",
+        "{} (commit {:.12}, feature level {})",
         env!("CARGO_PKG_VERSION"),
-        env!("YIN_BUILD_COMMIT"),
+        commit.unwrap_or("unknown"),
         model::engine::level::LATEST
     )
 });
