@@ -183,12 +183,9 @@ impl Edge {
             return last;
         }
         let nodes = self.nodes();
-        let sources = nodes.usable_sources(own()?.as_str());
+        let is_usable = nodes.usable_from(own()?.as_str());
         let mut estimates = self.estimates(me, place);
-        estimates.retain(|id, _| {
-            let source = nodes.nodes.get(id).map(|node| node.url_source);
-            *id == me || source.is_some_and(|source| sources.contains(&source))
-        });
+        estimates.retain(|id, _| *id == me || nodes.nodes.get(id).is_some_and(&is_usable));
         let node = hint::choose(last, me, &estimates, &nodes, lag_max);
         self.0.hints.lock().set(client, node, now);
         node

@@ -7,13 +7,14 @@
     feed/captions.js feed/feed.js feed/keys.js feed/players.js feed/slide.js feed/tabs.js feed/timeline.js
     feed/session.js feed/videos.js feed/views.js
     lib/account.js lib/keys.js lib/reactions.js lib/records.js lib/route.js lib/server.js lib/site.js lib/store.js
-    lib/changes.js lib/list.js lib/outage.js lib/texts.js lib/times.js lib/video.js
+    lib/changes.js lib/code.js lib/list.js lib/outage.js lib/texts.js lib/times.js lib/video.js
     playback/link.js playback/policy.js playback/scheduler.js playback/stream.js
     ui/cover.js ui/html.js ui/icon.js ui/later.js ui/linked.js ui/modal.js ui/navigation.js ui/notice.js ui/share.js
     ui/theme.js
   `
     .trim()
     .split(/\s+/);
+  globalThis.firstModules = [...modules];
   /** The app loads after this time, even if no video has begun. */
   const TIMEOUT_MS = 3_000;
   /** If a request with a token takes this long, the node may be cut off. The limit is that of lib/server.js. */
@@ -45,8 +46,16 @@
     );
     await Promise.all(files).then(
       () => location.reload(),
-      () => recover(names, tries - 1),
+      () => openElsewhere().catch(() => recover(names, tries - 1)),
     );
+  };
+  /** Opens the app at another node that responds, because this one has failed before the app could start. */
+  const openElsewhere = async () => {
+    const nodes = document.querySelector("meta[name=yin-nodes]").getAttribute("content").split(" ").filter(Boolean);
+    const probes = nodes.map((node) =>
+      fetch(`${node}/healthz`, { signal: AbortSignal.timeout(TIMEOUT_MS) }).then((it) => (it.ok ? node : Promise.reject())),
+    );
+    location.href = `${await Promise.any(probes)}/${location.hash}`;
   };
   let scheduler;
   const startApp = () => {

@@ -7,6 +7,7 @@ import { pauseAll } from "./feed/players.js";
 import { Tabs } from "./feed/tabs.js";
 import { FEEDS, startingWith } from "./feed/videos.js";
 import { account, confirmationRequest, departures, loginRequest } from "./lib/account.js";
+import { importModule } from "./lib/code.js";
 import { isCutOff } from "./lib/outage.js";
 import { knownUser, knownVideo, nameOf, useRecords } from "./lib/records.js";
 import { decoded, query, route } from "./lib/route.js";
@@ -93,7 +94,7 @@ function Background() {
   const [hasFailed, setFailed] = useState(false);
   useEffect(() => {
     untilBuffered(BACKGROUND_AFTER_S)
-      .then(() => import("./pages/background.js"))
+      .then(() => importModule("pages/background.js"))
       .catch(() => setFailed(true));
   }, []);
   return hasFailed && html`<${Later} page="pages/background#Background" onClose=${() => setFailed(false)} />`;
@@ -151,7 +152,7 @@ textsLoaded.then(() => render(html`<${App} />`, document.getElementById("app")))
 setTimeout(
   () =>
     untilBuffered(BACKGROUND_AFTER_S)
-      .then(() => import("./ui/prefetch.js"))
+      .then(() => importModule("ui/prefetch.js"))
       .catch(console.warn),
   PREFETCH_AFTER_MS,
 );

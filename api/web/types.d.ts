@@ -146,6 +146,7 @@ declare global {
   // Set by boot.js.
   var firstVideo: { id: string; element: HTMLVideoElement; stream: any; source: any } | undefined;
   var firstIndex: { url: string; response: Promise<Response | null> } | undefined;
+  var firstModules: string[] | undefined;
   var firstTexts: Record<string, Promise<object | null>> | undefined;
   var firstRequest: { path: string; body: Promise<any> } | undefined;
   var matchLanguage: (preferred: string[]) => string;

@@ -25,6 +25,27 @@ async function checkModules() {
   assert.deepEqual([...new Set(named)].sort(), needed.sort());
 }
 
+/** lib/code.js must recognize every relative import of the other modules, and cannot load a cycle. */
+async function checkLaterModules() {
+  const read = (name) => readFile(new URL(name, WEB), "utf8");
+  const boot = await read("boot.js");
+  const recognized = new RegExp((await read("lib/code.js")).match(/^const IMPORT = \/(.*)\/gm;$/m)[1], "gm");
+  const checked = new Set(boot.match(/[\w/]+\.m?js\b/g));
+  const visit = async (name, importers) => {
+    assert.ok(!importers.includes(name), `a cycle of imports: ${[...importers, name].join(" → ")}`);
+    if (checked.has(name)) return;
+    const code = (await read(name)).replace(/^\s*(\/\/|\/?\*).*/gm, "");
+    assert.doesNotMatch(code.replace(recognized, ""), /(from|import) ?"\.|\bimport\("\./, `${name}: use importModule`);
+    for (const [, , path] of code.matchAll(recognized)) {
+      await visit(new URL(path, new URL(name, WEB)).href.slice(WEB.href.length), [...importers, name]);
+    }
+    checked.add(name);
+  };
+  for (const name of await readdir(WEB, { recursive: true })) {
+    if (name.endsWith(".js")) await visit(name, []);
+  }
+}
+
 /** Each `t("name")` must exist in English. A translation needs the same placeholders, and its plural forms. */
 async function checkTexts() {
   const read = (name) => readFile(new URL(name, WEB), "utf8");
@@ -88,5 +109,6 @@ async function checkNames() {
 }
 
 await checkModules();
+await checkLaterModules();
 await checkNames();
 await checkTexts();

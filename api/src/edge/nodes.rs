@@ -4,8 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::id::NodeId;
+use url::Url;
 
 use crate::http::base_url::BaseUrl;
+
+const LOCALHOST: &str = "localhost";
 
 /// This node's view of all nodes, including itself.
 #[derive(Clone, Debug, Default)]
@@ -82,6 +85,17 @@ impl EdgeNode {
             round_trips: BTreeMap::new(),
         }
     }
+
+    /// Returns whether `url` is this node's URL, however either is spelled.
+    pub(crate) fn has_url(&self, url: &str) -> bool {
+        canonical(url).is_some_and(|url| Some(url) == canonical(&self.url))
+    }
+
+    /// Like [`Self::has_url`], but ignores paths: a request does not show the prefix that a proxy has removed.
+    pub(crate) fn has_origin_of(&self, url: &str) -> bool {
+        let origin = |url| canonical(url).map(|url| url.origin());
+        origin(url).is_some_and(|it| Some(it) == origin(&self.url))
+    }
 }
 
 impl NodeMap {
@@ -120,31 +134,32 @@ impl NodeMap {
         measured(one, other).or_else(|| measured(other, one))
     }
 
-    /// Returns which addresses of nodes are open to a client that reached this node at `own`, by their source.
+    /// Returns a test for whether a node's URL is open to a client that reached this node at `own`.
     ///
-    /// These are the advertised ones, and those with the same source as `own`. All others stay private. For
-    /// example, a client behind a balancer never learns where the nodes listen, also while only some of them
-    /// have an advertised address.
-    pub(crate) fn usable_sources(&self, own: &str) -> BTreeSet<UrlSource> {
-        let own = plain(own);
-        let same = self.living().filter(|node| node.url == own);
-        let sources = same.map(|node| node.url_source);
-        sources.chain([UrlSource::Advertised]).collect()
+    /// These are the advertised URLs, those with the same source as `own`, and those on loopback if `own` is. All
+    /// others stay private. For example, a client behind a balancer never learns where the nodes listen, also while
+    /// only some of them have an advertised address.
+    pub(crate) fn usable_from(&self, own: &str) -> impl Fn(&EdgeNode) -> bool + use<> {
+        let same = self.living().filter(|node| node.has_origin_of(own));
+        let sources: BTreeSet<UrlSource> = same.map(|node| node.url_source).collect();
+        let is_local = !sources.is_empty() && is_loopback(own);
+        move |node| {
+            node.url_source == UrlSource::Advertised
+                || sources.contains(&node.url_source)
+                || is_local && is_loopback(&node.url)
+        }
     }
 
     /// Returns the addresses of the other members, for a client that reached this one at `own`. Addresses
     /// that the client cannot use are omitted. Unreachable members come last: this node may be the one that is cut off.
     pub(crate) fn others(&self, own: &str) -> Vec<String> {
-        let usable = self.usable_sources(own);
-        let own = plain(own);
+        let is_usable = self.usable_from(own);
         let nodes = self.living().chain(self.unreachable().map(|it| it.node));
-        let urls = nodes
-            .filter(|node| usable.contains(&node.url_source))
-            .map(|node| &node.url);
-        let others = urls.filter(|url| **url != own && check_url(url).is_ok());
+        let usable = nodes.filter(|node| is_usable(node) && check_url(&node.url).is_ok());
         // Several nodes can share an address.
-        let mut seen = BTreeSet::new();
-        others.filter(|url| seen.insert(*url)).cloned().collect()
+        let mut seen = BTreeSet::from([canonical(own)]);
+        let others = usable.filter(|node| seen.insert(canonical(&node.url)));
+        others.map(|node| node.url.clone()).collect()
     }
 
     /// Returns the nodes that a client calls `name`: an id or an address.
@@ -158,9 +173,7 @@ impl NodeMap {
                 .into_iter()
                 .collect();
         }
-        let url = name.trim_end_matches('/');
-        let nodes = self.nodes.iter().filter(|_| !url.is_empty());
-        let named = nodes.filter(|(_, node)| node.url == url);
+        let named = self.nodes.iter().filter(|(_, node)| node.has_url(name));
         named.map(|(id, _)| *id).collect()
     }
 
@@ -170,13 +183,27 @@ impl NodeMap {
     }
 }
 
-/// Two names of the own machine are the same place.
-fn plain(url: &str) -> String {
-    url.replacen("//localhost", "//127.0.0.1", 1)
+/// Returns the form in which URLs are compared; `None` if `url` is invalid. It has a host in lower case without a final
+/// dot, no default port, no trailing slash, and `localhost` for each usual name of the loopback interface.
+fn canonical(url: &str) -> Option<Url> {
+    let mut url = Url::parse(url.trim_end_matches('/')).ok()?;
+    let host = match url.host_str()?.trim_end_matches('.') {
+        "127.0.0.1" | "[::1]" | "0.0.0.0" => LOCALHOST,
+        host => host,
+    };
+    let host = host.to_owned();
+    url.set_host(Some(&host)).ok()?;
+    Some(url)
+}
+
+fn is_loopback(url: &str) -> bool {
+    canonical(url).is_some_and(|url| url.host_str() == Some(LOCALHOST))
 }
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use std::iter::repeat;
+
     use super::*;
 
     pub(crate) fn serving_node(round_trips: BTreeMap<NodeId, Duration>) -> EdgeNode {
@@ -255,6 +282,63 @@ pub(crate) mod tests {
             node.url_source = UrlSource::Advertised;
         }
         assert_eq!(map.others("https://balancer.example").len(), 2);
+    }
+
+    #[test]
+    fn a_node_is_recognized_however_its_url_is_spelled() {
+        let loopback = [
+            "localhost",
+            "LocalHost.",
+            "127.0.0.1",
+            "[::1]",
+            "[0::1]",
+            "0.0.0.0",
+        ];
+        let loopback = loopback.map(|host| format!("http://{host}:8080"));
+        let named = ["a.example", "A.Example", "a.example:443", "a.example."];
+        let named = named.map(|host| format!("https://{host}"));
+        for spellings in [&loopback[..], &named] {
+            for (configured, reached) in spellings.iter().flat_map(|it| repeat(it).zip(spellings)) {
+                for source in [
+                    UrlSource::Advertised,
+                    UrlSource::Shared,
+                    UrlSource::Listening,
+                ] {
+                    let mut map = map(&[(1, &[]), (2, &[])]);
+                    for (node, url) in map
+                        .nodes
+                        .values_mut()
+                        .zip([configured.as_str(), "https://b.example"])
+                    {
+                        node.url = url.to_owned();
+                        node.url_source = source;
+                    }
+                    let case = format!("{configured} ({source:?}) as {reached}");
+                    assert_eq!(map.others(reached), ["https://b.example"], "{case}");
+                    assert_eq!(map.named(reached), [NodeId(1)], "{case}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_path_prefix_does_not_hide_the_other_nodes() {
+        let mut map = map(&[(1, &[]), (2, &[])]);
+        for (id, node) in &mut map.nodes {
+            node.url = format!("https://n{id}.example/yin");
+            node.url_source = UrlSource::Shared;
+        }
+        let others = map.others("https://n1.example");
+        assert!(others.contains(&"https://n2.example/yin".to_owned()));
+    }
+
+    #[test]
+    fn a_client_on_this_machine_may_use_all_nodes_on_loopback() {
+        let mut map = map(&[(1, &[]), (2, &[]), (3, &[])]);
+        map.nodes.get_mut(&NodeId(1)).unwrap().url_source = UrlSource::Shared;
+        map.nodes.get_mut(&NodeId(3)).unwrap().url = "http://10.0.0.3:3".to_owned();
+        assert_eq!(map.others("http://localhost:1"), ["http://127.0.0.1:2"]);
+        assert!(map.others("http://localhost:9").is_empty(), "a proxy");
     }
 
     #[test]

@@ -77,8 +77,8 @@ pub(crate) async fn nearest(State(app): State<App>, request: Request) -> Handler
     let nodes = edge.nodes();
     let own = BaseUrl::of_request(&head.uri, &head.headers, &call.origin);
     let own = own.unwrap_or_else(BaseUrl::localhost);
-    let sources = nodes.usable_sources(own.as_str());
-    let is_usable = |found: &ServingNode<'_>| sources.contains(&found.node.url_source);
+    let is_open = nodes.usable_from(own.as_str());
+    let is_usable = |found: &ServingNode<'_>| is_open(found.node);
     let serving = nodes.serving(READY_LAG_ENTRIES_MAX);
     let serving = serving.chain(nodes.unreachable().filter(|_| cut_off));
     // A client that cannot use the address of this node learns that it is right where it is.
@@ -153,11 +153,9 @@ pub(crate) fn nearer_node(
     let (own, nodes) = (own()?, edge.nodes());
     let node = nodes.nodes.get(&node)?;
     // Since it was chosen, the node may have gone, or the client may have come at another address.
-    let is_usable = node.availability == Availability::Serving
-        && nodes
-            .usable_sources(own.as_str())
-            .contains(&node.url_source);
-    if !is_usable || own.as_str() == node.url {
+    let is_usable =
+        node.availability == Availability::Serving && nodes.usable_from(own.as_str())(node);
+    if !is_usable || node.has_url(own.as_str()) {
         return None;
     }
     metrics::counter!("yin_edge_hints_total").increment(1);

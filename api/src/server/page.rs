@@ -18,6 +18,7 @@ use model::moderation::admin::ICON_SIDES;
 use rust_embed::Embed;
 use sha2::{Digest, Sha256};
 
+use crate::edge::nodes::check_url;
 use crate::http::address::Origin;
 use crate::http::base_url::BaseUrl;
 use crate::http::error::{ApiError, Code, HandlerResult};
@@ -46,7 +47,7 @@ static PAGE: LazyLock<ArcSwapOption<Page>> = LazyLock::new(|| ArcSwapOption::new
 struct Page {
     /// A hash of all files, which is part of their URLs.
     version: String,
-    /// Complete except for the list of nodes.
+    /// Complete except for the URLs of the nodes.
     html: String,
     /// The hashes of the inline scripts, for the content security policy.
     scripts: String,
@@ -180,12 +181,17 @@ pub(crate) fn render(
     })?;
     let origin = Origin::of(&head.extensions, &head.headers, &app.parsed.proxies);
     let own = BaseUrl::of_request(&head.uri, &head.headers, &origin);
-    let nodes = match &own {
-        Some(own) => app.parts.edge.nodes().others(own.as_str()),
-        None => Vec::new(),
-    };
+    let map = app.parts.edge.nodes();
+    let reached = own.as_ref().map_or("", BaseUrl::as_str);
+    // Links have this spelling of the node's URL, which may differ from the client's.
+    let me = map.nodes.get(&app.parts.node);
+    let me = me.filter(|me| me.has_origin_of(reached) && check_url(&me.url).is_ok());
+    let own_url = me.map_or("", |me| &me.url);
+    let mut nodes = own.as_ref().map_or_else(Vec::new, |_| map.others(reached));
+    nodes.retain(|url| url != own_url);
     let mut policy = policy(&page.scripts, &nodes, &app.media_base(own));
-    let mut html = page.html.replace("{nodes}", &nodes.join(" "));
+    let html = page.html.replacen("{ownUrl}", &escape_html(own_url), 1);
+    let mut html = html.replace("{nodes}", &nodes.join(" "));
     if let Some(root) = root {
         policy = policy.replace("base-uri 'none'", "base-uri 'self'");
         html = html.replacen(CHARSET, &format!("{CHARSET}\n<base href=\"{root}\">"), 1);
@@ -261,14 +267,14 @@ fn complete_translation(english: &[u8], translation: &[u8]) -> serde_json::Resul
     serde_json::to_vec(&texts)
 }
 
-/// The page may run only its own scripts, and talk only to this cluster. `lib/push.js` needs the Trusted Types
-/// policy `worker` to register the service worker.
+/// The page may run only its own scripts, and talk only to this cluster. `lib/code.js` imports modules as blobs.
+/// `lib/push.js` needs the Trusted Types policy `worker` to register the service worker.
 fn policy(scripts: &str, nodes: &[String], media: &BaseUrl) -> String {
     // With a slash at the end, a URL stands for all that begins with it.
     let hosts = nodes.iter().map(String::as_str).chain([media.as_str()]);
     let hosts: String = hosts.map(|host| format!(" {host}/")).collect();
     format!(
-        "default-src 'none'; script-src 'self' {scripts}; style-src 'self'; connect-src 'self'{hosts}; \
+        "default-src 'none'; script-src 'self' blob: {scripts}; style-src 'self'; connect-src 'self'{hosts}; \
          img-src 'self'{hosts}; media-src 'self' blob:{hosts}; manifest-src 'self'; base-uri 'none'; \
          form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types worker"
     )

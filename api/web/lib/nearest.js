@@ -1,7 +1,7 @@
 // Selects the nearest node. Latency is measured after the first video has started, when the network changes, and
 // when a response names a nearer node.
 import { cutOffNodes } from "./outage.js";
-import { currentNode, nearerNode, nodes, request } from "./server.js";
+import { currentNode, failOverTo, nearerNode, nodes, request } from "./server.js";
 
 /** Another node must be nearer by so much, and by a quarter, to be worth a change. */
 const MARGIN_MS = 20;
@@ -34,7 +34,10 @@ async function lookForNearest() {
   const here = ways[0].time;
   const [nearest] = measured;
   const isNearer = here - nearest.time >= Math.max(MARGIN_MS, here / 4);
-  if (isNearer && currentNode.value === current) currentNode.value = nearest.node;
+  if (isNearer && currentNode.value === current) {
+    if (here === Infinity) failOverTo(nearest.node);
+    else currentNode.value = nearest.node;
+  }
   const times = Object.fromEntries(measured.map(({ id, time }) => [id, time]));
   await fetch(`${currentNode.value}edge/probe`, { method: "POST", body: JSON.stringify(times) });
 }

@@ -1,7 +1,7 @@
 // Notices that the current node is cut off from its cluster, and moves to one that is not. Such a node still serves
 // guests, but lets each request with a token wait until it fails.
 import { announce } from "./changes.js";
-import { currentNode, isLagging, laggingResponses, nodes } from "./server.js";
+import { currentNode, failOverTo, isLagging, laggingResponses, nodes } from "./server.js";
 import { Store } from "./store.js";
 
 /** While a request waits, the node is checked at this interval. */
@@ -51,7 +51,7 @@ async function leave(node) {
   const found = await Promise.any(working).catch(() => null);
   clearTimeout(grace);
   if (!found) return stay();
-  currentNode.value = found;
+  failOverTo(found);
   interrupt();
   recover();
 }

@@ -27,9 +27,13 @@ const PROVIDER_UNAVAILABLE = 5010;
 /** The URL of this page, with a slash at the end. */
 export const home = new URL("./", document.baseURI).href;
 /** All nodes, in the order in which they are asked: see lib/nearest.js. */
-export const nodes = [home, ...otherNodes()];
+export const nodes = [...new Set([home, ...urlsIn("yin-nodes")])];
+/** This page's node as it calls itself in links, such as `localhost` for a page that was opened at 127.0.0.1. */
+const [homeAlias = home] = urlsIn("yin-url");
 /** The node that is asked first. */
 export const currentNode = new Store(home);
+/** Whether the app has left a node that failed for one that works. */
+export const hasFailedOver = new Store(false);
 /** The node that the last response called nearer, or null. */
 export const nearerNode = new Store(null);
 /** Counts the responses that pass `isLagging`: see lib/outage.js. */
@@ -136,7 +140,7 @@ export function withFailover(send, { isSlow = false, isOnce = false, signal = un
       send(node, ends).then(
         (body) => {
           // An old request must not lead back to the node that it asked first.
-          if (!ends.aborted && node !== ring[first]) currentNode.value = node;
+          if (!ends.aborted && node !== ring[first]) failOverTo(node);
           resolve(body);
         },
         (failure) => {
@@ -180,13 +184,29 @@ export function checked(status, body, retryAfter) {
 
 /** Returns the address of a video or picture at the node that responds now. A CDN's address stays as it is. */
 export function reachable(url) {
-  const node = nodes.find((node) => url.startsWith(node));
+  const node = [...nodes, homeAlias].find((node) => url.startsWith(node));
   return node ? currentNode.value + url.slice(node.length) : url;
+}
+
+/** Continues at `node`, which has responded, because the current node has failed. */
+export function failOverTo(node) {
+  currentNode.value = node;
+  hasFailedOver.value = true;
 }
 
 /** Continues at the next node, because this one does not send a video. */
 export function leaveNode() {
-  currentNode.value = nodes[(nodes.indexOf(currentNode.value) + 1) % nodes.length];
+  const next = nodes[(nodes.indexOf(currentNode.value) + 1) % nodes.length];
+  if (next === currentNode.value) return;
+  currentNode.value = next;
+  if (hasFailedOver.value) return;
+  // Without a response, the network has failed and not the node.
+  fetch(`${next}healthz`, { cache: "no-store" }).then(
+    ({ ok }) => {
+      hasFailedOver.value ||= ok && currentNode.value !== home;
+    },
+    () => {},
+  );
 }
 
 /** Returns whether a response comes from a node that has not heard from a leader recently. */
@@ -212,8 +232,9 @@ function given(parameters) {
   return Object.entries(parameters).filter(([, value]) => value);
 }
 
-function otherNodes() {
-  const list = document.querySelector("meta[name=yin-nodes]")?.getAttribute("content") ?? "";
+/** Returns the URLs in a `<meta>` element of the page, each with a slash at the end. */
+function urlsIn(name) {
+  const list = document.querySelector(`meta[name=${name}]`)?.getAttribute("content") ?? "";
   return list
     .split(" ")
     .filter(Boolean)

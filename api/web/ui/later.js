@@ -5,6 +5,7 @@ import { html } from "./html.js";
 import { Icon, Spinner } from "./icon.js";
 import { closeModal, modal } from "./modal.js";
 import { showNotice } from "./notice.js";
+import { fetchFile, importModule } from "../lib/code.js";
 import { route } from "../lib/route.js";
 import { currentNode, home, withFailover } from "../lib/server.js";
 import { t } from "../lib/texts.js";
@@ -20,7 +21,7 @@ let styles = null;
 /** Loads a module, such as "pages/comments", and the style sheets of all pages. */
 export async function loadPage(name) {
   styles ??= loadStyles();
-  const [module] = await Promise.all([import(`../${name}.js`), styles]);
+  const [module] = await Promise.all([importModule(`${name}.js`), styles]);
   modules.set(name, module);
 }
 
@@ -58,8 +59,8 @@ function Loaded({ page, onClose, properties }) {
   }, []);
   if (modules.has(name)) return html`<${modules.get(name)[component]} ...${properties} />`;
   if (state === "loading") return html`<div class="later"><${Spinner} /></div>`;
-  // Browsers may remember a failed import until the page is reloaded, and one from a silent node never ends.
-  const retry = () => (currentNode.value === home ? load(reload) : reload());
+  // The nodes that work may all run another release by now.
+  const retry = () => load(reload);
   return html`<${Failed} text="notLoaded" onRetry=${retry} onClose=${onClose} />`;
 }
 
@@ -75,23 +76,16 @@ function Failed({ text, onRetry, onClose }) {
 }
 
 async function loadStyles() {
-  const links = STYLES.map((name) =>
-    Object.assign(document.createElement("link"), {
-      rel: "stylesheet",
-      href: new URL(`../style/${name}.css`, import.meta.url).href,
-    }),
-  );
-  document.head.append(...links);
   try {
-    await Promise.all(links.map((link) => new Promise((onload, onerror) => Object.assign(link, { onload, onerror }))));
+    const texts = await Promise.all(STYLES.map((name) => fetchFile(`style/${name}.css`)));
+    document.adoptedStyleSheets = await Promise.all(texts.map((text) => new CSSStyleSheet().replace(text)));
   } catch (error) {
-    for (const link of links) link.remove();
     styles = null;
     throw error;
   }
 }
 
-/** Opens the app again if a node responds, if need be at another one: this page's policy allows no scripts from there. */
+/** Opens the app again if a node responds, if need be at another one. */
 async function reload() {
   // First here, where the person is logged in.
   currentNode.value = home;

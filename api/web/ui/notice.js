@@ -2,8 +2,9 @@
 import { html } from "./html.js";
 import { accountStore } from "../lib/changes.js";
 import { route } from "../lib/route.js";
+import { hasFailedOver } from "../lib/server.js";
 import { useStore } from "../lib/store.js";
-import { t } from "../lib/texts.js";
+import { t, textsLoaded } from "../lib/texts.js";
 
 const SHOWN_MS = 4_000;
 
@@ -31,6 +32,9 @@ export function Notice() {
   const button = undo && html` <button onClick=${onClick}>${t("undo")}</button>`;
   return html`<div class="notice" role="status">${text && html`<span>${text}${button}</span>`}</div>`;
 }
+
+// boot.js reports texts that do not load.
+hasFailedOver.subscribe(() => textsLoaded.then(() => showNotice(t("switchedServer"))).catch(() => {}));
 
 // What could be undone is no longer on the screen.
 route.subscribe(() => {
