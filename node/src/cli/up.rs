@@ -1,5 +1,6 @@
 //! `yin up`: runs a site on one machine, from an empty directory.
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
@@ -11,7 +12,8 @@ use crate::serve::site;
 #[derive(Debug, Args)]
 pub(crate) struct UpArgs {
     /// The site's DNS name or public IP address. Serves HTTPS on ports 443 and 80 with an automatic certificate,
-    /// which accepts the CA's terms of service. Without it, the site is served as plain HTTP on loopback.
+    /// which accepts the CA's terms of service. Without it, the site is served as plain HTTP on loopback, and its
+    /// data directory defaults to ~/.local/share/yin.
     #[arg(long, env = "YIN_DOMAIN")]
     domain: Option<String>,
     /// Serves plain HTTP to a reverse proxy, which provides HTTPS for --domain, and trusts the client addresses that it
@@ -35,6 +37,11 @@ pub(crate) fn prepare(
         domain.as_ref().is_none_or(|it| !it.contains('/')),
         "--domain takes a name such as videos.example.org, not a URL"
     );
+    let is_local = domain.is_none() && behind_proxy.is_empty() && serve.join.is_empty();
+    // A server's operator chooses the directory. Otherwise a forgotten flag would start an empty site.
+    if is_local && serve.data.is_none() && serve.config.is_none() {
+        serve.data = Some(local_data()?);
+    }
     match domain {
         Some(domain) if behind_proxy.is_empty() => serve_domain(domain, &mut serve)?,
         Some(domain) => {
@@ -58,6 +65,17 @@ pub(crate) fn prepare(
     );
     site::initialise(&config)?;
     Ok(config)
+}
+
+/// Returns the data directory of a local site: `yin` in `$XDG_DATA_HOME`, or else in `~/.local/share`.
+fn local_data() -> Result<PathBuf> {
+    let absolute = |name| {
+        let path = PathBuf::from(std::env::var_os(name)?);
+        path.is_absolute().then_some(path)
+    };
+    let parent = absolute("XDG_DATA_HOME").or_else(|| Some(absolute("HOME")?.join(".local/share")));
+    let parent = parent.context("no data directory, and HOME is not set: specify --data DIR")?;
+    Ok(parent.join("yin"))
 }
 
 /// Adds the flags that `--domain` implies, unless other flags or the configuration file set those values.

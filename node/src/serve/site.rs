@@ -100,6 +100,11 @@ pub(crate) async fn welcome(
             );
         }
     }
+    let data = std::path::absolute(&config.data)?;
+    text += &format!(
+        "\nOther commands, such as `yin status`, need its data directory: --data {}\n",
+        data.display()
+    );
     // Not logged, because log files are collected.
     writeln!(std::io::stdout(), "{text}").context("printing the site's address")
 }
