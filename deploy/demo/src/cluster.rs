@@ -11,22 +11,20 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use harness::cluster::{hide_settings, s3, serve};
 use harness::process::{last_lines, run_within};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
-use crate::http::{Api, unready_reason};
+use crate::http::{Api, STEP_TIMEOUT, unready_reason};
 use crate::layout::{Layout, NODES, Part, loopback};
 use crate::process::{Running, spawn};
 use crate::progress::print_line;
 use crate::state::State;
 
-/// Time limit until a node is ready. Electing a leader and joining take a few seconds.
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
+/// A step that takes longer is reported at this interval.
+const REPORT_EVERY: Duration = Duration::from_secs(30);
 /// Pause between two checks of a port.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// A stopping node finishes running requests and hands over leadership.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
-/// `yin init` and `yin token` response at once or never.
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 const BUCKET: &str = "yin";
 
 pub(crate) struct Cluster {
@@ -276,19 +274,29 @@ impl Cluster {
             .args(s3(address, &folder));
         self.spawn(Part::S3, command)?;
         self.wait_for(Part::S3, || async {
-            tokio::net::TcpStream::connect(address)
-                .await
-                .map(drop)
-                .map_err(|error| error.to_string())
+            tokio::net::TcpStream::connect(address).await?;
+            Ok(())
         })
         .await
     }
 
     pub(crate) async fn appoint_admin(&self, name: &str) -> anyhow::Result<()> {
-        let mut command = self.command()?;
-        command.args(["user", "role", name, "admin", "--data"]);
-        command.arg(self.layout.data_of(Part::Node(0)));
-        run_within(COMMAND_TIMEOUT, command).await.map(drop)
+        self.administer(&["user", "role", name, "admin"])
+            .await
+            .map(drop)
+    }
+
+    /// Runs an operator's command at the first node, and returns its output. The command must be safe to repeat: it
+    /// fails while there is no leader.
+    async fn administer(&self, arguments: &[&str]) -> anyhow::Result<String> {
+        let first = Part::Node(0);
+        self.wait_for(first, || async {
+            let mut command = self.command()?;
+            command.args(arguments);
+            command.arg("--data").arg(self.layout.data_of(first));
+            run_within(STEP_TIMEOUT, command).await
+        })
+        .await
     }
 
     /// Makes the first node's identity, once per cluster.
@@ -299,7 +307,7 @@ impl Cluster {
         let mut command = self.command()?;
         command.args(["init", "--zone", "zone1", "--data"]);
         command.arg(self.layout.data_of(Part::Node(0)));
-        run_within(COMMAND_TIMEOUT, command).await.map(drop)
+        run_within(STEP_TIMEOUT, command).await.map(drop)
     }
 
     /// Returns whether the node is a member. Otherwise it has to join first.
@@ -312,8 +320,7 @@ impl Cluster {
 
     /// Lets a new node join, with a token from the first node that can be used once.
     async fn join(&self, node: usize) -> anyhow::Result<()> {
-        let mut command = self.command()?;
-        command.args([
+        let arguments = [
             "token",
             "--uses",
             "1",
@@ -321,10 +328,8 @@ impl Cluster {
             "1",
             "--output",
             "json",
-            "--data",
-        ]);
-        command.arg(self.layout.data_of(Part::Node(0)));
-        let printed = run_within(COMMAND_TIMEOUT, command).await?;
+        ];
+        let printed = self.administer(&arguments).await?;
         let made: serde_json::Value = serde_json::from_str(&printed)
             .with_context(|| format!("`yin token` printed: {printed}"))?;
         let token = made["token"].as_str();
@@ -346,7 +351,6 @@ impl Cluster {
             .args(serve(&self.layout.data_of(part), http, &cluster, s3))
             .args(["--zone", &format!("zone{}", node + 1)])
             .args(["--s3-bucket", BUCKET])
-            // The web app fails over only to nodes whose URL is of the same kind as the one that it was opened at.
             .args(["--public-url", &self.layout.http_url(node)])
             .args([
                 "--admin-listen",
@@ -378,8 +382,8 @@ impl Cluster {
         self.wait_for(Part::Node(node), || async {
             match client.get(&url).send().await {
                 Ok(response) if response.status().is_success() => Ok(()),
-                Ok(_) => Err(unready_reason(&data).await),
-                Err(error) => Err(error.to_string()),
+                Ok(_) => bail!(unready_reason(&data).await),
+                Err(error) => Err(error.into()),
             }
         })
         .await?;
@@ -391,32 +395,34 @@ impl Cluster {
         Ok(())
     }
 
-    /// Repeats `is_there` until it succeeds, the process ends, or the time has ended.
-    async fn wait_for<F>(&self, part: Part, is_there: impl Fn() -> F) -> anyhow::Result<()>
+    /// Repeats `attempt` until it succeeds, the process ends, or [`STEP_TIMEOUT`] has passed.
+    async fn wait_for<T, F>(&self, part: Part, attempt: impl Fn() -> F) -> anyhow::Result<T>
     where
-        F: Future<Output = Result<(), String>>,
+        F: Future<Output = anyhow::Result<T>>,
     {
-        let deadline = Instant::now() + READY_TIMEOUT;
+        let name = part.name();
+        let log = self.layout.log_of(part);
+        let begun = Instant::now();
+        let mut reported = begun;
         loop {
             let Some(running) = self.running(part)? else {
-                bail!(
-                    "{} exited during startup. {}",
-                    part.name(),
-                    last_lines(&self.layout.log_of(part))
-                );
+                bail!("{name} exited during startup. {}", last_lines(&log));
             };
-            let reason = match timeout(READY_TIMEOUT, is_there()).await {
-                Ok(Ok(())) => return Ok(()),
-                Ok(Err(reason)) => reason,
-                Err(_) => "no answer".to_owned(),
+            let reason = match attempt().await {
+                Ok(value) => return Ok(value),
+                Err(reason) => format!("{reason:#}"),
             };
-            if Instant::now() >= deadline {
-                let waited = READY_TIMEOUT.as_secs();
-                let log = last_lines(&self.layout.log_of(part));
-                bail!(
-                    "{} is not ready after {waited} s: {reason}. {log}",
-                    part.name()
-                );
+            let reason = reason.trim_end();
+            let waited = begun.elapsed();
+            ensure!(
+                waited < STEP_TIMEOUT,
+                "{name} is not ready after {} s: {reason}. {}",
+                waited.as_secs(),
+                last_lines(&log)
+            );
+            if reported.elapsed() >= REPORT_EVERY {
+                print_line(format_args!("still waiting for {name}: {reason}"));
+                reported = Instant::now();
             }
             // Wait for the end of the process between two checks.
             running.ended_within(LOOK_EVERY).await?;

@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use harness::client::admin_request;
-use reqwest::header::RETRY_AFTER;
+use harness::retry;
 use reqwest::multipart::{Form, Part};
-use reqwest::{Client, Method, RequestBuilder, Response, StatusCode};
+use reqwest::{Client, Method, RequestBuilder, StatusCode};
 use serde_json::Value;
 
 use crate::layout::{Layout, NODES};
 
-/// A phone waits five seconds. This is longer, because the machine may be busy with a build.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How often a request is repeated after "try again later" (429, 503).
-const TRIES_MAX: u32 = 15;
+/// Longer than the nodes' own timeouts.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the demo waits for one step. Only an overloaded machine needs more than a few seconds.
+pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub(crate) fn client() -> anyhow::Result<Client> {
     Client::builder()
@@ -165,16 +165,14 @@ impl Api {
 
     /// Returns the file at the absolute `url`.
     pub(crate) async fn download(&self, url: &str) -> anyhow::Result<Vec<u8>> {
-        let response = self.client.get(url).send().await?.error_for_status()?;
+        let response = retry::send(STEP_TIMEOUT, || self.client.get(url)).await?;
+        let response = response.error_for_status()?;
         Ok(response.bytes().await?.to_vec())
     }
 
     /// Returns whether the absolute `url` (of a clip or cover) can be fetched.
     pub(crate) async fn is_there(&self, url: &str) -> anyhow::Result<bool> {
-        let response = self
-            .client
-            .head(url)
-            .send()
+        let response = retry::send(STEP_TIMEOUT, || self.client.head(url))
             .await
             .with_context(|| format!("requesting {url}"))?;
         Ok(response.status().is_success())
@@ -200,63 +198,31 @@ impl Api {
             .with_context(|| format!("building {base}"))
     }
 
-    /// Sends a request, waits and repeats it on "try again later", and checks the status code in
-    /// the body.
+    /// Sends a request with retries, and checks the status code in the body.
     async fn execute(
         &self,
         path: &str,
         request: impl Fn() -> RequestBuilder,
     ) -> anyhow::Result<ApiResponse> {
-        for _ in 0..TRIES_MAX {
-            let response = request()
-                .send()
-                .await
-                .with_context(|| format!("asking {path}"))?;
-            let status = response.status();
-            if is_put_off(&response) {
-                tokio::time::sleep(retry_after(&response)).await;
-                continue;
-            }
-            if matches!(
-                status,
-                StatusCode::CREATED | StatusCode::ACCEPTED | StatusCode::NO_CONTENT
-            ) {
-                return Ok(ApiResponse::Done(Value::Null));
-            }
-            let body = response
-                .text()
-                .await
-                .with_context(|| format!("reading the response to {path}"))?;
-            ensure!(status == StatusCode::OK, "{path} returned {status}: {body}");
-            let body: Value =
-                serde_json::from_str(&body).with_context(|| format!("{path} returned: {body}"))?;
-            return Ok(match body["status_code"].as_i64() {
-                Some(0) => ApiResponse::Done(body),
-                _ => ApiResponse::Rejected(
-                    body["status_msg"].as_str().unwrap_or_default().to_owned(),
-                ),
-            });
+        let response = retry::send(STEP_TIMEOUT, request).await;
+        let response = response.with_context(|| format!("requesting {path}"))?;
+        let status = response.status();
+        if matches!(
+            status,
+            StatusCode::CREATED | StatusCode::ACCEPTED | StatusCode::NO_CONTENT
+        ) {
+            return Ok(ApiResponse::Done(Value::Null));
         }
-        bail!("{path} is still unavailable after {TRIES_MAX} attempts")
+        let body = response
+            .text()
+            .await
+            .with_context(|| format!("reading the response to {path}"))?;
+        ensure!(status == StatusCode::OK, "{path} returned {status}: {body}");
+        let body: Value =
+            serde_json::from_str(&body).with_context(|| format!("{path} returned: {body}"))?;
+        Ok(match body["status_code"].as_i64() {
+            Some(0) => ApiResponse::Done(body),
+            _ => ApiResponse::Rejected(body["status_msg"].as_str().unwrap_or_default().to_owned()),
+        })
     }
-}
-
-/// Returns `true` if the request certainly had no effect and may be repeated. After an unknown
-/// outcome, a repeated message could appear twice.
-fn is_put_off(response: &Response) -> bool {
-    let is_unknown = response
-        .headers()
-        .get("x-yin-outcome")
-        .is_some_and(|outcome| outcome == "unknown");
-    matches!(
-        response.status(),
-        StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE
-    ) && !is_unknown
-}
-
-/// Returns the wait that the service requests, limited to 1 to 10 s.
-fn retry_after(response: &Response) -> Duration {
-    let header = response.headers().get(RETRY_AFTER);
-    let seconds: Option<u64> = header.and_then(|value| value.to_str().ok()?.parse().ok());
-    Duration::from_secs(seconds.unwrap_or(1).clamp(1, 10))
 }

@@ -1,20 +1,22 @@
 //! Sends requests the way existing apps do: POST parameters are in the query.
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use reqwest::multipart::{Form, Part};
-use reqwest::{Method, RequestBuilder, StatusCode};
+use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde_json::Value;
 
-use crate::wait::{PAUSE, TIMEOUT};
+use crate::retry;
+use crate::wait::TIMEOUT;
 
-/// One client at one node.
+/// One client at one node. Unless a method says otherwise, it [retries](retry::send) for at most [`TIMEOUT`].
 #[derive(Clone)]
 pub struct Client {
     http: reqwest::Client,
     pub base: String,
+    retries: bool,
 }
 
 /// A user with a token.
@@ -45,11 +47,15 @@ pub struct Exchange {
 
 /// Sends a request and sorts its result by what it says about the effect.
 pub async fn send(request: RequestBuilder) -> Exchange {
+    classify(request.send().await).await
+}
+
+async fn classify(result: reqwest::Result<Response>) -> Exchange {
     let without_response = |outcome| Exchange {
         outcome,
         position: None,
     };
-    let response = match request.send().await {
+    let response = match result {
         Ok(response) => response,
         Err(error) if error.is_connect() => {
             return without_response(Outcome::NotApplied(format!("{error:?}")));
@@ -133,7 +139,20 @@ impl Client {
             .pool_max_idle_per_host(64)
             .build()
             .expect("a client can be made");
-        Self { http, base }
+        Self {
+            http,
+            base,
+            retries: true,
+        }
+    }
+
+    /// Returns the same client without retries, for a test that examines a failure.
+    #[must_use]
+    pub fn once(&self) -> Self {
+        Self {
+            retries: false,
+            ..self.clone()
+        }
     }
 
     /// Returns the same client with connections of another kind, for example HTTPS.
@@ -146,23 +165,38 @@ impl Client {
     #[must_use]
     pub fn at(&self, base: &str) -> Self {
         Self {
-            http: self.http.clone(),
             base: base.to_owned(),
+            ..self.clone()
         }
     }
 
+    /// Sends the request that `request` returns.
+    ///
+    /// # Errors
+    /// If there is no response.
+    pub async fn fetch(&self, request: impl Fn() -> RequestBuilder) -> reqwest::Result<Response> {
+        match self.retries {
+            true => retry::send(TIMEOUT, request).await,
+            false => request().send().await,
+        }
+    }
+
+    async fn outcome(&self, request: impl Fn() -> RequestBuilder) -> Outcome {
+        classify(self.fetch(request).await).await.outcome
+    }
+
+    /// Sends a request once.
     pub async fn send(&self, request: RequestBuilder) -> Outcome {
         send(request).await.outcome
     }
 
-    /// Sends a GET and returns the body. While a new leader is elected, nodes respond with 503. Like any app, it
-    /// then asks again for a while. On a machine that stalls for a moment, that may happen at any time.
+    /// Sends a GET and returns the body.
     ///
     /// # Panics
     /// When there is no JSON response with HTTP 200.
     pub async fn get(&self, path: &str, parameters: &[(&str, &str)]) -> Value {
         let request = || self.http.get(self.url(path)).query(parameters);
-        self.retry(path, request, "").await
+        expect_response(path, self.outcome(request).await)
     }
 
     /// As [`Client::get`], with everything that is committed. With its token alone, a client only sees at once
@@ -175,36 +209,23 @@ impl Client {
             let request = self.http.get(self.url(path)).query(parameters);
             request.header("X-Yin-Consistency", "linearizable")
         };
-        self.retry(path, request, "").await
+        expect_response(path, self.outcome(request).await)
     }
 
-    /// Repeats a request for at most [`TIMEOUT`] while it gets a 503 that contains `cause`.
-    async fn retry(&self, path: &str, request: impl Fn() -> RequestBuilder, cause: &str) -> Value {
-        let begun = Instant::now();
-        loop {
-            match self.send(request()).await {
-                Outcome::NotApplied(reason) | Outcome::Unknown(reason)
-                    if reason.starts_with("503")
-                        && reason.contains(cause)
-                        && begun.elapsed() < TIMEOUT =>
-                {
-                    eprintln!("retrying {path}: {reason}");
-                    tokio::time::sleep(PAUSE).await;
-                }
-                outcome => return expect_response(path, outcome),
-            }
-        }
-    }
-
-    /// Sends a POST with the parameters in the query and returns the body. Retries while the node is overloaded.
+    /// Sends a POST with the parameters in the query and returns the body.
     ///
     /// # Panics
     /// When there is no JSON response with HTTP 200.
     pub async fn post(&self, path: &str, parameters: &[(&str, &str)]) -> Value {
-        let request = || self.http.post(self.url(path)).query(parameters);
-        self.retry(path, request, "overloaded").await
+        expect_response(path, self.act(path, parameters).await)
     }
 
+    async fn act(&self, path: &str, parameters: &[(&str, &str)]) -> Outcome {
+        self.outcome(|| self.http.post(self.url(path)).query(parameters))
+            .await
+    }
+
+    /// Sends a POST once.
     pub async fn try_post(&self, path: &str, parameters: &[(&str, &str)]) -> Outcome {
         self.send(self.http.post(self.url(path)).query(parameters))
             .await
@@ -230,11 +251,13 @@ impl Client {
     /// # Panics
     /// When the clip makes no multipart part.
     pub async fn publish(&self, login: &Login, title: &str, clip: Vec<u8>) -> Outcome {
-        let part = Part::bytes(clip).file_name("clip.mp4");
-        let part = part.mime_str("video/mp4").expect("a media type");
-        let form = upload(&login.token, title, part);
-        let request = self.http.post(self.url("/douyin/publish/action/"));
-        self.send(request.multipart(form)).await
+        self.outcome(|| {
+            let part = Part::bytes(clip.clone()).file_name("clip.mp4");
+            let part = part.mime_str("video/mp4").expect("a media type");
+            let request = self.http.post(self.url("/douyin/publish/action/"));
+            request.multipart(upload(&login.token, title, part))
+        })
+        .await
     }
 
     /// Likes a video, or removes the like.
@@ -246,7 +269,7 @@ impl Client {
             ("video_id", &video),
             ("action_type", action),
         ];
-        self.try_post("/douyin/favorite/action/", &parameters).await
+        self.act("/douyin/favorite/action/", &parameters).await
     }
 
     /// Comments on a video.
@@ -258,7 +281,7 @@ impl Client {
             ("action_type", "1"),
             ("comment_text", text),
         ];
-        self.try_post("/douyin/comment/action/", &parameters).await
+        self.act("/douyin/comment/action/", &parameters).await
     }
 
     /// Sends a chat message.
@@ -270,7 +293,7 @@ impl Client {
             ("action_type", "1"),
             ("content", content),
         ];
-        self.try_post("/douyin/message/action/", &parameters).await
+        self.act("/douyin/message/action/", &parameters).await
     }
 
     /// Follows a user, or stops following.
@@ -282,7 +305,34 @@ impl Client {
             ("to_user_id", &to),
             ("action_type", action),
         ];
-        self.try_post("/douyin/relation/action/", &parameters).await
+        self.act("/douyin/relation/action/", &parameters).await
+    }
+
+    /// Sends `route`, such as `GET /me`, to `/v1`. An empty `token` and a null `body` are omitted. Returns the status
+    /// and the body, which is null if it is not JSON.
+    ///
+    /// # Panics
+    /// When the node does not respond.
+    pub async fn v1(&self, token: &str, route: &str, body: Value) -> (u16, Value) {
+        let (method, path) = route.split_once(' ').expect("a method and a path");
+        let method: Method = method.parse().expect("a method");
+        let request = || {
+            let mut request = self.raw(method.clone(), &format!("/v1{path}"));
+            if !token.is_empty() {
+                request = request.bearer_auth(token);
+            }
+            if !body.is_null() {
+                request = request.body(body.to_string());
+            }
+            request
+        };
+        let response = self.fetch(request).await.expect("a response");
+        let status = response.status();
+        let text = response.text().await.expect("a body");
+        (
+            status.into(),
+            serde_json::from_str(&text).unwrap_or_default(),
+        )
     }
 
     /// Starts a request of any kind to this node.

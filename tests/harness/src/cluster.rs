@@ -193,27 +193,9 @@ impl Node {
         Client::new(self.url())
     }
 
-    /// Sends `route`, such as `GET /me`, to `/v1`. An empty `token` and a null `body` are omitted. Returns the status
-    /// and the body, which is null if it is not JSON.
-    ///
-    /// # Panics
-    /// When the node does not respond.
+    /// [`Client::v1`] at this node.
     pub async fn v1(&self, token: &str, route: &str, body: Value) -> (u16, Value) {
-        let (method, path) = route.split_once(' ').expect("a method and a path");
-        let method = method.parse().expect("a method");
-        let mut request = self.client().raw(method, &format!("/v1{path}"));
-        if !token.is_empty() {
-            request = request.bearer_auth(token);
-        }
-        if !body.is_null() {
-            request = request.body(body.to_string());
-        }
-        let response = request.send().await.expect("a response");
-        let (status, text) = (response.status(), response.text().await.expect("a body"));
-        (
-            status.into(),
-            serde_json::from_str(&text).unwrap_or_default(),
-        )
+        self.client().v1(token, route, body).await
     }
 
     /// Like [`Self::v1`], but asserts the `status`.

@@ -9,6 +9,7 @@ pub mod cluster;
 pub mod ports;
 pub mod preload;
 pub mod process;
+pub mod retry;
 pub mod rng;
 pub mod tier;
 pub mod viewers;
