@@ -32,7 +32,7 @@ async fn write_everywhere(cluster: &Cluster, text: &str) {
 
 /// Reports R3 and R5: every node takes writes while one clock is wrong, and after it is right again.
 #[tokio::test(start_paused = true)]
-async fn a_wrong_clock_rejects_no_write() {
+async fn slow_a_wrong_clock_rejects_no_write() {
     let cluster = Cluster::raised(3).await;
     let leader = cluster.leader().await;
     for wrong in [leader, cluster.follower().await] {

@@ -54,7 +54,7 @@ async fn leadership(cluster: &Cluster) -> (u64, u64) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_profile_elects_without_need_over_long_lines() {
+async fn slow_no_profile_elects_without_need_over_long_lines() {
     for make in [Options::new, wan, mixed] {
         let cluster = Cluster::with(3, make).await;
         spread(&cluster, FAR);
@@ -99,7 +99,7 @@ async fn far_writes_do_not_wait_for_each_other_with_the_profile_lan() {
 
 /// A binary search for the end of its log would take up to two round trips for each bit of the log's length.
 #[tokio::test(start_paused = true)]
-async fn a_far_node_that_is_behind_catches_up_with_a_new_leader_in_a_few_round_trips() {
+async fn slow_a_far_node_that_is_behind_catches_up_with_a_new_leader_in_a_few_round_trips() {
     let cluster = Cluster::raised(3).await;
     let old = cluster.leader().await;
     let others = Vec::from_iter(cluster.others(old));

@@ -56,7 +56,7 @@ async fn load(cluster: &Cluster, id: u64, seconds: u32) -> Duration {
 }
 
 #[tokio::test(start_paused = true)]
-async fn elections_finish_on_slow_disks_and_links() {
+async fn slow_elections_finish_on_slow_disks_and_links() {
     for (voters, sync_ms, delay_ms, limit_s) in [
         (3, 350, 0, 4),
         (5, 500, 0, 6),
@@ -89,7 +89,7 @@ async fn elections_finish_on_slow_disks_and_links() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_leader_is_replaced_unless_all_nodes_are_as_slow() {
+async fn slow_a_slow_leader_is_replaced_unless_all_nodes_are_as_slow() {
     let faults: [fn(&Cluster, u64); 2] = [
         |cluster, id| slow_disk(cluster, id, 1_500),
         |cluster, id| set_links_from(cluster, id, delay(400)),

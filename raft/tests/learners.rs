@@ -57,7 +57,7 @@ async fn request_rates(nodes: u64) -> [u64; 2] {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_learner_adds_a_constant_rate_of_requests() {
+async fn slow_each_learner_adds_a_constant_rate_of_requests() {
     let (few, many) = (request_rates(5).await, request_rates(25).await);
     // A voter gets more than 90.
     assert!(many[0] - few[0] <= 20 * 18, "{few:?}, {many:?}");

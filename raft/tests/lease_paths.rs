@@ -455,7 +455,7 @@ const STORIES: [(&[Action], &[Action]); 11] = [
 ];
 
 #[test]
-fn in_no_order_does_a_client_see_less_than_before() {
+fn slow_in_no_order_does_a_client_see_less_than_before() {
     for (first, second) in STORIES {
         let seen = explore(ModelState::new(first, second, TRUST), InjectedBug::None);
         let seen = seen.unwrap_or_else(|| panic!("{first:?} beside {second:?}"));
@@ -465,7 +465,7 @@ fn in_no_order_does_a_client_see_less_than_before() {
 }
 
 #[test]
-fn the_explorer_notices_mistakes() {
+fn slow_the_explorer_notices_mistakes() {
     let is_noticed = |bug, trust| {
         let is_broken =
             |(first, second)| explore(ModelState::new(first, second, trust), bug).is_none();

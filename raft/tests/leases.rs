@@ -55,7 +55,7 @@ async fn reads_of_a_client_that_stays_contact_no_other_node() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_is_read_at_another_node() {
+async fn slow_a_write_is_read_at_another_node() {
     let cluster = Cluster::raised(3).await;
     for number in 0..120_u64 {
         // Sometimes the client stays for a while, sometimes it changes its node for each request.
@@ -70,7 +70,7 @@ async fn a_write_is_read_at_another_node() {
 
 /// Four clients share a token, and replication is slow in some directions.
 #[tokio::test(start_paused = true)]
-async fn reads_with_one_token_never_go_back() {
+async fn slow_reads_with_one_token_never_go_back() {
     let cluster = Cluster::raised(3).await;
     for (from, to, ms) in [
         (1, 2, 1),

@@ -302,13 +302,13 @@ async fn snapshots_over_a_slow_line(count: usize) -> (usize, u64) {
 /// The leader's next snapshot was due after 50 entries. Then the log behind the first one would have been gone,
 /// and the learner would have needed the second one as well, and so on.
 #[tokio::test(start_paused = true)]
-async fn a_slow_peer_needs_one_snapshot_however_much_is_written_meanwhile() {
+async fn slow_a_slow_peer_needs_one_snapshot_however_much_is_written_meanwhile() {
     assert_eq!(snapshots_over_a_slow_line(120).await, (1, 0));
 }
 
 /// Otherwise, a slow peer would fill the leader's disk.
 #[tokio::test(start_paused = true)]
-async fn the_log_that_is_kept_for_a_slow_peer_has_a_limit() {
+async fn slow_the_log_that_is_kept_for_a_slow_peer_has_a_limit() {
     let (_, moved) = snapshots_over_a_slow_line(250).await;
     assert!(moved >= 200, "{moved}");
 }
@@ -330,7 +330,7 @@ async fn a_snapshot_that_cannot_be_taken_is_tried_again() {
 
 /// Neither the sender nor the receiver may stop.
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_that_cannot_be_sent_or_installed_is_tried_again() {
+async fn slow_a_snapshot_that_cannot_be_sent_or_installed_is_tried_again() {
     let short = |node| Options {
         limits: Limits {
             keep_entries: 5,

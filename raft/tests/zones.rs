@@ -83,7 +83,7 @@ fn votes_are_spread_over_zones() {
 
 /// Tries all clusters of six nodes in up to three zones, with any voters.
 #[test]
-fn the_plan_ends_with_voters_that_survive_the_loss_of_any_zone() {
+fn slow_the_plan_ends_with_voters_that_survive_the_loss_of_any_zone() {
     const NODES: u32 = 6;
     for zones in 0..3_u32.pow(NODES - 1) {
         let zone = |node: u32| ["eu", "us", "asia"][(zones / 3_u32.pow(node) % 3) as usize];

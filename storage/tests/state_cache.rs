@@ -136,7 +136,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_view_reads_past_the_cache_what_it_reads_through_it(
+    fn slow_every_view_reads_past_the_cache_what_it_reads_through_it(
         calls in prop::collection::vec(call(), 1..80),
         is_small in any::<bool>(),
     ) {

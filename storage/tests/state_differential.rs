@@ -112,7 +112,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 40, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn disk_and_memory_show_the_same(calls in prop::collection::vec(call(), 1..40)) {
+    fn slow_disk_and_memory_show_the_same(calls in prop::collection::vec(call(), 1..40)) {
         let dir = tempfile::tempdir().unwrap();
         let mut disk = RocksState::create(dir.path(), &owner(1), options()).unwrap();
         let mut memory = MemoryState::new();
@@ -141,7 +141,7 @@ proptest! {
 /// The filters know prefixes of nine bytes. Scans with a shorter one must find all keys, in files and
 /// in memory.
 #[test]
-fn scans_find_all_whatever_the_length_of_the_prefix() {
+fn slow_scans_find_all_whatever_the_length_of_the_prefix() {
     let dir = tempfile::tempdir().unwrap();
     let state = RocksState::create(dir.path(), &owner(1), options()).unwrap();
     let mut expected = BTreeMap::new();

@@ -41,7 +41,7 @@ fn keys_visited(state: &RocksState, tag: &[u8], moves: u64) -> u64 {
 }
 
 #[test]
-fn a_list_costs_at_most_three_times_as_much_after_ten_thousand_moves() {
+fn slow_a_list_costs_at_most_three_times_as_much_after_ten_thousand_moves() {
     let dir = tempfile::tempdir().unwrap();
     let state = RocksState::create(dir.path(), &owner(1), Options::default()).unwrap();
     assert_eq!(

@@ -133,7 +133,7 @@ proptest! {
 
     /// Checks that a corrupt stream is rejected and that no part of it is left.
     #[test]
-    fn a_corrupt_stream_is_rejected(
+    fn slow_a_corrupt_stream_is_rejected(
         cut in prop::option::of(any::<prop::sample::Index>()),
         flipped in any::<prop::sample::Index>(),
         bit in 0..8_u8,
@@ -255,7 +255,7 @@ fn a_received_snapshot_that_went_bad_on_the_disk_is_not_installed() {
 }
 
 #[test]
-fn readers_see_the_old_or_the_new_state_and_nothing_between() {
+fn slow_readers_see_the_old_or_the_new_state_and_nothing_between() {
     let dir = tempfile::tempdir().unwrap();
     let source = RocksState::create(&dir.path().join("s"), &owner(1), options()).unwrap();
     let target = RocksState::create(&dir.path().join("t"), &owner(2), options()).unwrap();
@@ -426,7 +426,7 @@ pub(crate) fn install_for_ever(dir: &Path) {
 }
 
 #[test]
-fn a_kill_during_installation_leaves_the_old_or_the_new_state() {
+fn slow_a_kill_during_installation_leaves_the_old_or_the_new_state() {
     let dir = tempfile::tempdir().unwrap();
     let target = dir.path().join("target");
     drop(RocksState::create(&target, &owner(1), options()).unwrap());

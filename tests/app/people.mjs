@@ -24,13 +24,13 @@ export function openBrowser(program, ...flags) {
     // Without this channel, Playwright expects a Firefox of its own.
     return firefox.launch({ executablePath: program, channel: "moz-firefox" });
   }
-  const args = [...QUIET, "--mute-audio", "--no-proxy-server", ...flags];
+  // Without a GPU, Chromium would emulate one, which takes a quarter of a story's CPU time.
+  const args = [...QUIET, "--disable-gpu", "--mute-audio", "--no-proxy-server", ...flags];
   return chromium.launch({ executablePath: program, args });
 }
 
-/** If the script fails, saves a screenshot and a trace of each open page in `out`, and exits with status 1. */
+/** If the script fails, saves a screenshot of each open page in `out`, and exits with status 1. */
 export function traceFailures(out) {
-  Person.isTraced = true;
   let hasFailed = false;
   process.on("uncaughtException", async (error) => {
     console.error(error);
@@ -38,9 +38,9 @@ export function traceFailures(out) {
     hasFailed = true;
     for (const [number, person] of Person.all.filter(({ page }) => !page.isClosed()).entries()) {
       const name = `${out}/failure-${number}`;
-      console.error(`${name}.png and .zip: ${person.page.url()}\n${person.faults.join("\n")}`);
+      console.error(`${name}.png: ${person.page.url()}\n${person.faults.join("\n")}`);
       await person.page.screenshot({ path: `${name}.png` }).catch(console.error);
-      if (!person.usesFirefox) await person.context.tracing.stop({ path: `${name}.zip` }).catch(console.error);
+      if (Person.isTraced && !person.usesFirefox) await person.context.tracing.stop({ path: `${name}.zip` }).catch(console.error);
     }
     process.exit(1);
   });
@@ -63,7 +63,8 @@ function emulateReducedMotion() {
 
 export class Person {
   static all = [];
-  static isTraced = false;
+  /** Whether a failure also saves a Playwright trace. Recording one takes much CPU time. */
+  static isTraced = Boolean(process.env.YIN_APP_TRACE);
   /** Faults of the page itself, such as errors, violations of its security policy, and requests to /douyin. */
   faults = [];
 

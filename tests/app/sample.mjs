@@ -1,5 +1,6 @@
 // People and videos that are there before the story begins. They come over the HTTP API.
 import { strict as assert } from "node:assert";
+import { randomUUID } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -60,12 +61,14 @@ export async function call(node, token, method, path, body) {
   const headers = {
     ...(token && { Authorization: `Bearer ${token}` }),
     ...(isJson && { "Content-Type": "application/json" }),
+    // Lets a write with an unknown outcome be repeated.
+    ...(method !== "GET" && { "Idempotency-Key": randomUUID() }),
   };
   for (let tries = 1; ; tries++) {
     const response = await fetch(`${node}/v1/${path}`, { method, headers, body: isJson ? JSON.stringify(body) : body });
     const text = await response.text();
     if (response.ok) return text && JSON.parse(text);
-    if (response.status !== 503 || !text.includes("overloaded") || tries === 10) {
+    if (response.status !== 503 || tries === 30) {
       throw Object.assign(new Error(`${method} ${path}: ${text}`), { status: response.status });
     }
     await sleep(1_000 * response.headers.get("Retry-After"));

@@ -3,7 +3,7 @@
 //   YIN_APP_STORY=NAME YIN_APP_MAILDIR=DIR YIN_APP_PROGRAM=YIN YIN_APP_DATA=DATA \
 //     node story.mjs BROWSER OUT URL=PID [URL=PID URL=PID]
 //
-// BROWSER is the path of the program. OUT gets the screenshots, and after a failure a Playwright trace for each user.
+// BROWSER is the path of the program. OUT gets the screenshots. With YIN_APP_TRACE=1, a failure also leaves traces.
 // The nodes' mail arrives in DIR. YIN is the server's program, and DATA the data directory of the first node.
 // `tests/tests/blackbox/social/app.rs` starts this.
 import { abuseStory } from "./abuse.mjs";

@@ -14,6 +14,9 @@
 #
 # Fails if a test fails, if a test binary crashes or does not build, or on timeout. The output, with the time of each
 # test, is also written to $CARGO_TARGET_DIR/test-log.txt.
+#
+# With cargo-nextest, it also names each test that needs more than 2 CPU seconds, unless its name begins with `slow_` or
+# `story_`. The CPU time of every test is in $CARGO_TARGET_DIR/test-cpu.txt.
 set -euo pipefail
 
 source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
@@ -21,7 +24,9 @@ cd "$YIN_ROOT"
 
 mkdir -p "$CARGO_TARGET_DIR"
 log=$CARGO_TARGET_DIR/test-log.txt
+cpu_log=$CARGO_TARGET_DIR/test-cpu.txt
 : >"$log"
+: >"$cpu_log"
 trap 'awk -v status="$?" -f tests/scripts/summary.awk "$log"' EXIT
 source tests/scripts/seed.sh
 
@@ -67,6 +72,13 @@ describe_machine() {
     done
 }
 
+# This is no failure, because CPU time depends on the machine.
+name_expensive_tests() {
+    awk '$1 + $2 > 2 && $4 !~ /(^|::)(slow|story)_[^:]*$/ {
+        printf "test: %s %s took %.1f CPU seconds: make it cheaper, or name it slow_…\n", $3, $4, $1 + $2
+    }' "$cpu_log"
+}
+
 # Most tests wait, so 2.5 run per core, but only one per 768 MiB of the machine's or the container's memory.
 memory=$(($(getconf _PHYS_PAGES) * $(getconf PAGESIZE)))
 container_memory=$(grep -sx '[0-9]*' /sys/fs/cgroup/memory.max || echo "$memory")
@@ -82,6 +94,7 @@ if [ -n "${YIN_LONG:-}" ]; then
 fi
 if nextest=$(tests/scripts/nextest.sh); then
     runner=("$nextest" nextest run --test-threads "${NEXTEST_TEST_THREADS:-$threads}")
+    runner+=(--config "target.'cfg(unix)'.runner = ['$YIN_ROOT/tests/scripts/cpu-time.sh']")
 else
     echo "test: cargo-nextest could not be installed; using \`cargo test\`, which is slower"
     runner=(cargo test --no-fail-fast)
@@ -107,18 +120,20 @@ elif [ "$mode" != all ]; then
 fi
 
 # Nodes run background transcodes at nice 19. Beside tests at nice 0, those would get a seventieth of a test's CPU
-# time, and might time out; this way they get a third. The long tier runs one test at a time, and measures priorities.
-[ -n "${YIN_LONG:-}" ] || runner=(nice -n 14 "${runner[@]}")
+# time, and might time out; this way they get a third. The quick tier waits for no such transcode, and must get its share
+# of a busy machine. The long tier runs one test at a time, and measures priorities.
+[ -n "${YIN_LONG:-}" ] || [ "$mode" != all ] || runner=(nice -n 14 "${runner[@]}")
 
 status=0
 # With --foreground, Ctrl-C reaches the runner.
-YIN_PREBUILT=1 YIN_SKIP_LOG=$log timeout --foreground --kill-after=30 "$limit" \
+YIN_PREBUILT=1 YIN_SKIP_LOG=$log YIN_CPU_LOG=$cpu_log timeout --foreground --kill-after=30 "$limit" \
     "${runner[@]}" "${cargo_flags[@]}" --color never "$@" "${test_flags[@]}" 2>&1 </dev/null |
     tee --append --ignore-interrupts "$log" || status=$?
 if [ "$status" -eq 124 ] || [ "$status" -eq 137 ]; then
     echo "test: timed out after $limit s (TEST_TIMEOUT); the preceding lines show which tests were running"
 fi
 [ "$status" -eq 0 ] || describe_machine
+[ -n "${YIN_LONG:-}" ] || name_expensive_tests
 echo "test: $((SECONDS - began)) s, YIN_SEED=$YIN_SEED"
 [ "$mode" != quick ] || echo "test: \`make test ALL=1\` also runs the slow tests"
 exit "$status"

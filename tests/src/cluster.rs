@@ -7,22 +7,41 @@ use harness::cluster::{Node, S3, command};
 use harness::process::{path, words, yin};
 use harness::wait::{self, TIMEOUT};
 use tempfile::TempDir;
+use toml::{Table, Value};
 
 use crate::process::{run, run_program};
 
-const UPLOAD_CONFIG: &str = "[api.upload]\nbytes_max = 3221225472\n";
-
-/// Small enough for the small disks of some tests.
-const STORAGE_CONFIG: &str = "
+/// The sizes fit the largest upload and the smallest disk of any test.
+const SIZES: &str = "
+[api.upload]
+bytes_max = 3221225472
 [storage]
 disk_reserve_bytes = 33554432
 spool_reserve_bytes = 33554432
 log_segment_bytes = 8388608
 ";
 
-/// Concurrent tests can delay an idle node by more than the default threshold of load shedding. The long tier, which
-/// runs one test at a time and measures floods, keeps the default.
-const SHEDDING_CONFIG: &str = "[api]\noverload_wait_ms = 10_000\n";
+/// Concurrent tests can delay an idle node by more than the default threshold of load shedding.
+const LATE_SHEDDING: &str = "[api]\noverload_wait_ms = 10_000\n";
+
+/// Timeouts that a busy machine does not reach, and cheap password hashes.
+const RELAXED: &str = "
+[raft]
+heartbeat_ms = 250
+election_min_ms = 1_500
+election_max_ms = 3_000
+[api]
+request_timeout_ms = 55_000
+read_timeout_ms = 25_000
+write_timeout_ms = 25_000
+ready_timeout_ms = 5_000
+[api.password]
+memory_kib = 64
+passes = 1
+wait_ms = 25_000
+[api.upload]
+wait_ms = 25_000
+";
 
 /// What the servers of a test log.
 const LOG: (&str, &str) = ("YIN_LOG", "info,openraft=warn");
@@ -33,11 +52,15 @@ fn init(data: &str) -> Vec<String> {
 }
 
 /// A cluster in a directory of its own.
+///
+/// Its nodes have long timeouts and cheap password hashes, so that a result does not depend on the machine's load. The
+/// long tier, which runs one test at a time and measures latencies, keeps the product's defaults.
 pub struct Cluster {
     pub dir: TempDir,
     pub s3: S3,
     pub nodes: Vec<Node>,
     pub token: String,
+    is_relaxed: bool,
 }
 
 impl Cluster {
@@ -73,18 +96,39 @@ impl Cluster {
         place: impl Fn(&Path, usize) -> PathBuf,
         equip: impl FnMut(&Path, &mut Node),
     ) -> Self {
-        let mut cluster = Self::prepare(count, lines, place, equip).await;
-        let data = path(&cluster.nodes[0].data).to_owned();
-        let program = cluster.nodes[0].program.clone().unwrap_or_else(yin);
+        Self::prepare(count, lines, place, equip)
+            .await
+            .launch()
+            .await
+    }
+
+    /// Like [`Self::start_as`], with the product's timeouts and password hashes, for a test that is about them.
+    pub async fn start_with_defaults(
+        count: usize,
+        lines: &str,
+        equip: impl FnMut(&Path, &mut Node),
+    ) -> Self {
+        let place = |dir: &Path, n| dir.join(format!("n{n}"));
+        let mut cluster = Self::prepare(count, "", place, equip).await;
+        cluster.is_relaxed = false;
+        cluster.configure(lines);
+        cluster.launch().await
+    }
+
+    /// Creates the cluster, and starts its nodes one after the other.
+    async fn launch(mut self) -> Self {
+        let count = self.nodes.len();
+        let data = path(&self.nodes[0].data).to_owned();
+        let program = self.nodes[0].program.clone().unwrap_or_else(yin);
         let (status, output, errors) = run_program(&program, &init(&data));
         assert!(status.success(), "yin init: {errors}");
-        output.trim().clone_into(&mut cluster.token);
+        output.trim().clone_into(&mut self.token);
         for n in 0..count {
-            cluster.run(n);
-            cluster.nodes[n].ready().await;
+            self.run(n);
+            self.nodes[n].ready().await;
         }
-        cluster.voters(count.min(3)).await;
-        cluster
+        self.voters(count.min(3)).await;
+        self
     }
 
     /// Starts only S3. The nodes' data directories do not exist yet.
@@ -106,6 +150,7 @@ impl Cluster {
             s3: s3.expect("a free port"),
             nodes,
             token: String::new(),
+            is_relaxed: true,
         };
         cluster.start_s3().await;
         cluster.configure(lines);
@@ -188,17 +233,17 @@ impl Cluster {
     /// # Panics
     /// When it cannot be written.
     pub fn configure(&self, lines: &str) {
-        // TOML allows each table only once.
-        let (lines, upload) = lines.split_once("[api.upload]\n").unwrap_or((lines, ""));
-        let text = format!("{UPLOAD_CONFIG}{upload}{STORAGE_CONFIG}{lines}");
-        let text = if harness::tier::is_long() {
-            text
-        } else if text.contains("[api]\n") {
-            text.replacen("[api]\n", SHEDDING_CONFIG, 1)
-        } else {
-            format!("{SHEDDING_CONFIG}{text}")
-        };
-        std::fs::write(self.dir.path().join("yin.toml"), text).expect("written");
+        let mut layers = vec![SIZES];
+        if !harness::tier::is_long() {
+            layers.push(LATE_SHEDDING);
+            layers.extend(self.is_relaxed.then_some(RELAXED));
+        }
+        let own = format!("[storage]\n{lines}");
+        let mut config = Table::new();
+        for layer in layers.into_iter().chain([own.as_str()]) {
+            merge(&mut config, layer.parse().expect("valid TOML"));
+        }
+        std::fs::write(self.dir.path().join("yin.toml"), config.to_string()).expect("written");
     }
 
     /// `kill -9` of node `n`.
@@ -268,6 +313,16 @@ impl Cluster {
     pub fn clients(&self) -> Vec<Client> {
         let running = self.nodes.iter().filter(|node| node.process.is_some());
         running.map(Node::client).collect()
+    }
+}
+
+/// Adds the settings of `layer` to `config`, in place of those with the same name.
+fn merge(config: &mut Table, layer: Table) {
+    for (name, value) in layer {
+        match (config.get_mut(&name), value) {
+            (Some(Value::Table(inner)), Value::Table(table)) => merge(inner, table),
+            (_, value) => drop(config.insert(name, value)),
+        }
     }
 }
 

@@ -38,14 +38,18 @@ async fn begin(to: SocketAddr, from: IpAddr, count: usize, bytes: &str) -> Vec<T
 }
 
 async fn all_is_served(client: &Client, name: &str) -> User {
+    let begun = Instant::now();
     let served = async {
         assert_eq!(client.get("/healthz").await.status, 200);
         client.get("/douyin/feed/").await.ok();
-        let user = client.register(name).await;
-        client.publish(&user, name).await;
-        user
+        client.register(name).await
     };
-    timeout(SOON, served).await.expect("served soon")
+    let user = timeout(SOON, served).await.expect("served soon");
+    // An upload waits for a child process of low priority.
+    let published = timeout(harness::wait::TIMEOUT, client.publish(&user, name));
+    published.await.expect("published");
+    harness::tier::assert_fast(begun.elapsed(), SOON);
+    user
 }
 
 #[tokio::test]
@@ -78,7 +82,7 @@ async fn idle_and_partial_connections_block_no_other_client() {
 async fn stalled_uploads_do_not_block_other_users() {
     let mut options = options();
     options.upload.parallel_max = 8;
-    options.upload.stall_ms = 60_000;
+    options.upload.stall_ms = 600_000;
     let cluster = Cluster::with(1, options).await;
     let slow = cluster.first().client_from(from(1));
     let user = slow.register("slow").await;
@@ -143,13 +147,14 @@ async fn paused_players_stay_until_the_node_stops_and_then_hold_it_up_no_longer_
     // One player continues after a pause and gets the whole video.
     let mut player = players.pop().unwrap();
     let mut played = Vec::new();
+    let clip = long_clip();
     let whole = async {
-        while !played.ends_with(&long_clip()) {
+        while !played.ends_with(&clip) {
             assert!(player.read_buf(&mut played).await.unwrap() > 0);
         }
     };
     timeout(SOON, whole).await.expect("it plays on");
-    assert!(played.ends_with(&long_clip()));
+    assert!(played.ends_with(&clip));
 
     let polling =
         tokio::spawn(async move { client.chat(&user, other.id, "1&wait_ms=20000").await });

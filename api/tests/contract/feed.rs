@@ -32,7 +32,7 @@ async fn an_empty_feed_has_a_time_of_now() {
 }
 
 #[tokio::test]
-async fn pages_show_every_video_once_also_while_others_publish() {
+async fn slow_pages_show_every_video_once_also_while_others_publish() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let user = client.register("anna").await;

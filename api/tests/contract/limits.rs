@@ -176,7 +176,7 @@ async fn addresses_behind_a_trusted_proxy_are_distinguished() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_full_reports_it_and_still_serves_health_checks() {
+async fn slow_a_node_that_is_full_reports_it_and_still_serves_health_checks() {
     let mut options = options();
     options.requests_max = 1;
     options.password.parallel_max = 1;
@@ -218,7 +218,7 @@ async fn a_node_that_is_full_reports_it_and_still_serves_health_checks() {
 }
 
 #[tokio::test]
-async fn a_timeout_reports_the_outcome() {
+async fn slow_a_timeout_reports_the_outcome() {
     let mut options = options();
     options.request_timeout_ms = 200;
     options.password.memory_kib = 64 * 1_024;

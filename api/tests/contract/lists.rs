@@ -35,7 +35,7 @@ async fn ids(client: &Client, video: u64, paging: &str) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn a_long_list_comes_whole_or_in_pages() {
+async fn slow_a_long_list_comes_whole_or_in_pages() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
     let user = client.register("anna").await;

@@ -399,13 +399,11 @@ async fn waiting_polls_are_bounded_and_freed_on_disconnect() {
         let first = waiting_poll(node, &anna, berta.id, 1, LONG_MS);
         // The second poll to arrive is served at once; it may be either.
         let second = waiting_poll(node, &berta, anna.id, 1, LONG_MS);
+        let either = futures_util::future::select(first, second);
+        let either = tokio::time::timeout(SOON, either).await.unwrap();
+        let (done, waits) = either.into_inner();
+        assert!(done.unwrap().is_empty());
         until_in_flight(node, 1).await;
-        let (done, waits) = if first.is_finished() {
-            (first, second)
-        } else {
-            (second, first)
-        };
-        assert!(got(done).await.is_empty());
         waits.abort();
         until_in_flight(node, 0).await;
     }

@@ -291,10 +291,10 @@ async fn an_oversized_upload_is_rejected_with_or_without_content_length() {
 }
 
 #[tokio::test]
-async fn forty_uploads_at_once_are_forty_videos() {
+async fn slow_forty_uploads_at_once_are_forty_videos() {
     // They wait for each other, which takes long on a busy machine.
     let mut options = options();
-    options.upload.wait_ms = 60_000;
+    options.upload.wait_ms = 600_000;
     let cluster = Cluster::with(1, options).await;
     let client = cluster.client();
     let user = client.register("anna").await;
@@ -307,7 +307,7 @@ async fn forty_uploads_at_once_are_forty_videos() {
     while let Some(done) = tasks.join_next().await {
         done.unwrap();
     }
-    assert!(start.elapsed() < Duration::from_secs(60));
+    harness::tier::assert_fast(start.elapsed(), Duration::from_secs(60));
     let list = published(&client, &user).await;
     let titles: std::collections::BTreeSet<_> = list
         .iter()

@@ -71,7 +71,7 @@ async fn a_node_without_a_bucket_is_ready_and_reports_it() {
 #[tokio::test]
 async fn a_node_is_ready_when_it_uses_the_settings_of_the_cluster() {
     let mut options = options();
-    options.ready_timeout_ms = 1_000;
+    options.ready_timeout_ms = 3_000;
     let cluster = Cluster::with(1, options).await;
     let node = cluster.first();
     node.health.set_settings_revision(None);

@@ -249,8 +249,7 @@ async fn a_client_that_stays_with_its_token_needs_no_other_node() {
 #[tokio::test]
 async fn every_response_reports_how_old_it_can_be() {
     let mut options = options();
-    options.read_timeout_ms = 1_000;
-    let cluster = Cluster::with(2, options).await;
+    let cluster = Cluster::with(2, options.clone()).await;
     let client = cluster.client();
     let user = client.register("anna").await;
     let age = |got: &TestResponse| {
@@ -284,6 +283,8 @@ async fn every_response_reports_how_old_it_can_be() {
             .is_none()
     );
 
+    options.read_timeout_ms = 1_000;
+    cluster.first().tuner.set(options).unwrap();
     cluster.cut(1, 2);
     let rejected = async { while send("bounded;ms=500").await.status == 200 {} };
     tokio::time::timeout(crate::support::node::TIMEOUT, rejected)
@@ -305,10 +306,8 @@ async fn every_response_reports_how_old_it_can_be() {
 #[tokio::test]
 async fn without_a_quorum_nothing_is_promised() {
     let mut options = options();
-    options.read_timeout_ms = 1_000;
-    options.write_timeout_ms = 1_500;
     options.ready_timeout_ms = 1_000;
-    let cluster = Cluster::with(2, options).await;
+    let cluster = Cluster::with(2, options.clone()).await;
     let client = cluster.client();
     let user = client.register("anna").await;
     let other = client.register("berta").await;
@@ -330,6 +329,9 @@ async fn without_a_quorum_nothing_is_promised() {
         .header("X-Yin-Consistency", "local");
     client.send(local).await.ok();
 
+    options.read_timeout_ms = 1_000;
+    options.write_timeout_ms = 1_500;
+    cluster.first().tuner.set(options).unwrap();
     // What needs a quorum fails clearly. For a moment, the node still holds the client's session.
     let is_held = async { while client.get(&path).await.status == 200 {} };
     tokio::time::timeout(crate::support::node::TIMEOUT, is_held)
@@ -367,10 +369,11 @@ async fn without_a_quorum_nothing_is_promised() {
 #[tokio::test]
 async fn a_replica_that_stopped_reports_it() {
     let mut options = options();
-    options.write_timeout_ms = 3_000;
-    let cluster = Cluster::with(1, options).await;
+    let cluster = Cluster::with(1, options.clone()).await;
     let client = cluster.client();
     let user = client.register("anna").await;
+    options.write_timeout_ms = 3_000;
+    cluster.first().tuner.set(options).unwrap();
     cluster.first().log.fail("the disk is gone");
     let write = client.follow(&user, 1, 1).await;
     assert_eq!(write.status, 503, "{}", write.text);

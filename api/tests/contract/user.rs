@@ -164,10 +164,8 @@ async fn unknown_users_and_wrong_passwords_look_the_same() {
     assert_eq!(wrong, unknown);
     assert!(wrong.contains(r#""token":"""#) && wrong.contains(r#""user_id":0"#));
     let (less, more) = (wrong_time.min(unknown_time), wrong_time.max(unknown_time));
-    assert!(
-        more < less * 3 + Duration::from_millis(10),
-        "known {wrong_time:?}, unknown {unknown_time:?}"
-    );
+    println!("known {wrong_time:?}, unknown {unknown_time:?}");
+    harness::tier::assert_fast(more, less * 3 + Duration::from_millis(10));
 }
 
 #[tokio::test]

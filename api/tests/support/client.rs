@@ -119,6 +119,8 @@ impl Client {
             base: base.to_owned(),
             http: reqwest::Client::builder()
                 .no_proxy()
+                // Loading the trusted roots costs more than most requests.
+                .tls_certs_only([])
                 .local_address(address)
                 .build()
                 .unwrap(),

@@ -16,6 +16,7 @@ use model::engine::command::{Operation, RequestId};
 use model::id::NodeId;
 use raft::clock::{Clock, SystemClock};
 use raft::interface::{Proposal, Role, Written};
+use raft::options::Timing;
 use raft::position::Position;
 use raft::replica::Replica;
 use sha2::{Digest as _, Sha256};
@@ -36,7 +37,7 @@ use super::internet::Internet;
 pub(crate) const CLUSTER: &str = "0123456789abcdef0123456789abcdef";
 pub(crate) const EPOCH: u32 = 3;
 pub(crate) const POSITION_KEY: [u8; 32] = [7; 32];
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) const CONNECTIONS_MAX: usize = 256;
 const GRACE: Duration = Duration::from_secs(10);
 
@@ -47,14 +48,17 @@ pub(crate) fn options() -> api::Options {
         password: api::PasswordOptions {
             memory_kib: 8,
             passes: 1,
-            wait_ms: 20_000,
+            wait_ms: 25_000,
             ..api::PasswordOptions::default()
         },
-        read_timeout_ms: 10_000,
-        write_timeout_ms: 10_000,
+        overload_wait_ms: 10_000,
+        read_timeout_ms: 25_000,
+        write_timeout_ms: 25_000,
+        request_timeout_ms: 60_000,
         ready_timeout_ms: 10_000,
         upload: api::UploadOptions {
             bucket_wait_ms: 300,
+            wait_ms: 25_000,
             ..api::UploadOptions::default()
         },
         ..api::Options::default()
@@ -326,6 +330,12 @@ async fn start_replica(
     };
     let options = raft::options::Options {
         level,
+        // A busy machine must not cause an election.
+        timing: Timing {
+            election_min_ms: 1_500,
+            election_max_ms: 3_000,
+            ..Timing::lan()
+        },
         ..raft::options::Options::new(NodeId(id))
     };
     let (replica, handlers) = Replica::start(options, parts).await.unwrap();

@@ -146,7 +146,7 @@ async fn send_invalid_parameters(api: &Api, operation: &Operation) {
 }
 
 #[tokio::test]
-async fn invalid_input_is_named_and_changes_nothing() {
+async fn slow_invalid_input_is_named_and_changes_nothing() {
     let (cluster, anonymous) = start(1).await;
     let anna = anonymous.register_as(&cluster, "anna", Role::Admin).await;
     let operations = operations(&anna).await;
@@ -299,9 +299,7 @@ async fn errors_outside_of_handlers_are_problems() {
 
 #[tokio::test]
 async fn a_cursor_belongs_to_its_list_and_is_never_read_from_older_data() {
-    let mut options = options();
-    options.read_timeout_ms = 3_000;
-    let cluster = Cluster::with(3, options).await;
+    let cluster = Cluster::with(3, options()).await;
     let (first, third) = (
         Api::new(cluster.client()),
         Api::new(cluster.nodes[2].client()),
@@ -326,10 +324,13 @@ async fn a_cursor_belongs_to_its_list_and_is_never_read_from_older_data() {
     assert_eq!(second.call(&next).await.is(200)["items"][0]["name"], "b");
     // The isolated node lacks the follows, and must not claim that the list has ended.
     assert_eq!(third.get(&path).await, json!({"items": []}));
+    let mut impatient = options();
+    impatient.read_timeout_ms = 1_000;
+    cluster.nodes[2].tuner.set(impatient).unwrap();
     third.call(&next).await.problem(503, "unavailable", "");
     for other in [
         next.replace("followers", "following"),
-        next.replace(&anna.id(), "7"),
+        format!("GET /users/7/followers?cursor={cursor}"),
         next.clone() + "AAAA",
     ] {
         first

@@ -325,7 +325,7 @@ async fn lists_with_fixed_keys_are_paged_completely() {
 }
 
 #[tokio::test]
-async fn cursors_neither_skip_nor_repeat_while_lists_change() {
+async fn slow_cursors_neither_skip_nor_repeat_while_lists_change() {
     let seed = harness::tier::seed();
     println!("YIN_SEED={seed}");
     let (cluster, api) = start(3).await;

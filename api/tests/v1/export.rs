@@ -229,7 +229,7 @@ async fn an_export_marks_a_deleted_message_and_does_not_call_it_unread() {
 }
 
 #[tokio::test]
-async fn an_export_url_needs_the_password_and_can_be_revoked() {
+async fn slow_an_export_url_needs_the_password_and_can_be_revoked() {
     let (cluster, guest) = start(1).await;
     let (anna, bob) = (guest.register("anna").await, guest.register("bob").await);
     let status = async |url: &str| guest.download_export(url).await.unwrap().status();

@@ -64,7 +64,7 @@ async fn a_handle_is_unique_and_permanent() {
 }
 
 #[tokio::test]
-async fn a_server_finds_a_creator_and_plays_a_video() {
+async fn slow_a_server_finds_a_creator_and_plays_a_video() {
     let site = Site::start(1).await;
     let finger = async |resource: &str| {
         let path = format!("/.well-known/webfinger?resource={resource}");

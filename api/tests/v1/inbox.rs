@@ -299,7 +299,7 @@ async fn an_undo_waits_for_the_activity_that_needs_a_key() {
 }
 
 #[tokio::test]
-async fn a_domain_has_a_limited_number_of_hosts() {
+async fn slow_a_domain_has_a_limited_number_of_hosts() {
     let site = Site::start(1).await;
     for number in 0..=256 {
         let eve = site.remote(&format!("s{number}.b.example"), "eve");
@@ -434,7 +434,8 @@ async fn only_listed_keys_count_and_alternating_them_costs_no_entries() {
 #[tokio::test]
 async fn a_hanging_server_causes_no_server_error() {
     let (site, mut options) = (Site::start(1).await, options());
-    options.request_timeout_ms = 200;
+    // The inbox gives up a tenth earlier, and that margin must outlast a pause of this process.
+    options.request_timeout_ms = 5_000;
     site.cluster.first().tuner.set(options).unwrap();
     let eve = site.remote("hangs.example", "eve");
     eve.gets(429, "Like", &*site.note).await;

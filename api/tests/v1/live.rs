@@ -237,7 +237,7 @@ async fn a_mention_ends_at_a_change_of_script() {
 }
 
 #[tokio::test]
-async fn a_stream_resumes_after_every_event_at_any_node() {
+async fn slow_a_stream_resumes_after_every_event_at_any_node() {
     let (cluster, guest) = start(3).await;
     let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
     let (cat, video) = (guest.register("cat").await, bob.publish("one").await);
@@ -284,7 +284,7 @@ async fn a_stream_resumes_after_every_event_at_any_node() {
 }
 
 #[tokio::test]
-async fn a_stream_ends_with_its_session_at_a_drain_and_in_a_partition() {
+async fn slow_a_stream_ends_with_its_session_at_a_drain_and_in_a_partition() {
     let (mut cluster, guest) = start(3).await;
     let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
     let mut revoked = ann.events("", "ping").await;

@@ -304,7 +304,7 @@ async fn a_token_is_listed_apart_from_sessions_until_it_is_revoked() {
 
 /// Sends every route of both APIs with each single scope, for each role.
 #[tokio::test]
-async fn every_route_enforces_its_scope_for_every_role() {
+async fn slow_every_route_enforces_its_scope_for_every_role() {
     let (cluster, guest) = start(1).await;
     let document = guest.get("/openapi.json").await;
     for role in Role::ALL {

@@ -161,7 +161,7 @@ async fn leaving_early_is_a_view_but_no_approval() {
 }
 
 #[tokio::test]
-async fn quality_is_a_smoothed_rate() {
+async fn slow_quality_is_a_smoothed_rate() {
     // The duration, long views and impressions of a better video, and of a newer one.
     for videos in [
         [(END, 10, 10), (END, 12, 60)],
@@ -208,7 +208,7 @@ async fn taste_follows_watching_until_the_history_is_cleared() {
 }
 
 #[tokio::test]
-async fn the_ranking_continues_behind_many_hidden_videos() {
+async fn slow_the_ranking_continues_behind_many_hidden_videos() {
     let mut site = Nodes::start(&[END; 2]).await;
     for video in 0..60 {
         site.publish(100 + video % 2, 2 + video % 2, END).await;

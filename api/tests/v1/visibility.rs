@@ -361,7 +361,7 @@ async fn check_video(case: &Case, viewer: &Api, letter: char) {
 }
 
 #[tokio::test]
-async fn every_route_shows_each_video_to_its_audience_only() {
+async fn slow_every_route_shows_each_video_to_its_audience_only() {
     let (cluster, guest) = start(1).await;
     let (follower, blocked) = (
         guest.register("follower").await,
@@ -501,9 +501,11 @@ async fn links_and_signed_urls_work_on_every_node_until_access_ends() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_cut_off_stops_serving_media_after_the_limit() {
+async fn slow_a_node_that_is_cut_off_stops_serving_media_after_the_limit() {
     let options = api::Options {
         media_stale_s_max: 5,
+        // The node that is cut off responds when this has passed.
+        read_timeout_ms: 10_000,
         ..options()
     };
     let cluster = Cluster::with(3, options).await;

@@ -9,12 +9,13 @@ use std::time::{Duration, Instant};
 
 use harness::client::provide_tls;
 use harness::ports::free_address;
-use harness::process::yin;
+use harness::process::{run, yin};
+use harness::tier;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 /// Long, because this may be a debug build on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
@@ -178,8 +179,34 @@ fn eventually(what: &str, holds: impl Fn() -> bool) {
     }
 }
 
+/// Follows `docs/tutorials/first-cluster.md` in a browser.
 #[test]
-fn a_demo_starts_survives_and_stops() {
+fn story_the_app_continues_when_its_node_is_killed() {
+    let Some(browser) = tier::require("chromium").filter(|_| !tier::lacks(&["node", "npm"])) else {
+        return;
+    };
+    let tools = run(Command::new(
+        Path::new(ROOT).join("tests/scripts/app-tools.sh"),
+    ))
+    .unwrap();
+    let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join("app/chromium/tutorial");
+    std::fs::create_dir_all(&out).unwrap();
+    let demo = Demo::new();
+    demo.succeeds(&["up", "--detach", "--videos", "3"]);
+    let [first, other, _] = demo.http.map(|port| format!("http://localhost:{port}"));
+    let kill = demo.command(&["kill", "1"]);
+    let mut story = Command::new("node");
+    story
+        .args([Path::new(ROOT).join("tests/app/tutorial.mjs"), browser, out])
+        .args([first, other])
+        .arg(kill.get_program())
+        .args(kill.get_args())
+        .env("YIN_APP_TOOLS", tools.trim());
+    assert!(story.status().unwrap().success());
+}
+
+#[test]
+fn slow_a_demo_starts_survives_and_stops() {
     let demo = Demo::new();
 
     let printed = demo.succeeds(&["up", "--detach", "--videos", "3"]);
@@ -246,7 +273,7 @@ fn code_block(file: &str, needle: &str) -> String {
 
 #[test]
 fn slow_the_documented_examples_work() {
-    if harness::tier::lacks(&["curl", "python3"]) {
+    if tier::lacks(&["curl", "python3"]) {
         return;
     }
     let demo = Demo::new();

@@ -468,7 +468,7 @@ async fn it_runs_in_memory_too_and_heals_after_a_cut() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_large_cluster_skips_rounds_and_still_tells_the_living_from_the_dead() {
+async fn slow_a_large_cluster_skips_rounds_and_still_tells_the_living_from_the_dead() {
     let hub = Hub::new();
     let networks = Vec::from_iter((1..=24).map(|peer| hub.join(PeerId(peer))));
     let mut nodes = Vec::new();

@@ -111,7 +111,7 @@ impl Work for FailsFirst {
 }
 
 #[test]
-fn the_caller_is_notified_of_the_window_which_excludes_the_warm_up() {
+fn slow_the_caller_is_notified_of_the_window_which_excludes_the_warm_up() {
     let work = FailsFirst::default();
     let plan = Plan {
         warm_up: Duration::from_secs(2),

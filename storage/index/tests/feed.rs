@@ -31,7 +31,7 @@ fn set(name: &str, value: &str) -> Operation {
 }
 
 #[test]
-fn a_rebuilt_index_has_the_same_ranks_after_repeats_expiry_and_new_settings() {
+fn slow_a_rebuilt_index_has_the_same_ranks_after_repeats_expiry_and_new_settings() {
     let (mut rng, mut state) = (Rng::new(harness::tier::seed()), Memory::default());
     let mut followed = FeedIndex::build(&state).unwrap();
     // The latest batch of each view that has not expired.
@@ -83,7 +83,7 @@ fn a_rebuilt_index_has_the_same_ranks_after_repeats_expiry_and_new_settings() {
 }
 
 #[test]
-fn clearing_the_history_does_not_lift_the_limit_per_user() {
+fn slow_clearing_the_history_does_not_lift_the_limit_per_user() {
     let (mut index, mut stored) = (FeedIndex::build(&Memory::default()).unwrap(), 0);
     for generation in 0..150 {
         let signals = (0..100).map(|it| (VideoId(it), Signal::Watched));

@@ -407,7 +407,7 @@ mod tests {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
         #[test]
-        fn a_view_sees_all_changes_up_to_its_version(
+        fn slow_a_view_sees_all_changes_up_to_its_version(
             calls in prop::collection::vec(call(), 1..60),
         ) {
             let memtable = Memtable::new();

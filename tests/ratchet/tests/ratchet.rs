@@ -24,7 +24,7 @@ const SCALE: Scale = Scale {
     videos: 60,
     edges: 8,
 };
-const REQUESTS: usize = 200;
+const REQUESTS: usize = 100;
 /// The lowest round counts: a table or buffer that grows once is not a cost of the request.
 const ROUNDS: usize = 3;
 

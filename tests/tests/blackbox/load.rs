@@ -71,7 +71,7 @@ impl Load {
     fn spawn(&mut self, clients: &[Client], login: Login, n: usize) {
         let (ledger, stop) = (self.ledger.clone(), self.stop.clone());
         let (video, to) = (self.video, self.author.id);
-        let clients = clients.to_vec();
+        let clients: Vec<Client> = clients.iter().map(Client::once).collect();
         self.tasks.push(tokio::spawn(async move {
             for count in 0.. {
                 if stop.load(Ordering::Relaxed) {

@@ -9,13 +9,13 @@ use tests::model_runs::{run_seed, run_seeds};
 const STEPS: u64 = 300;
 
 #[test]
-fn twenty_histories_violate_no_invariant() {
-    run_seeds(1, 20, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
+fn four_histories_violate_no_invariant() {
+    run_seeds(1, 4, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
 }
 
 #[test]
 fn slow_fixed_seeds_violate_no_invariant() {
-    let mut stats = run_seeds(21, 280, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
+    let mut stats = run_seeds(5, 296, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
     // Some bugs need long histories, and so do operations that depend on a rare earlier one.
     stats += run_seeds(1_000_000, 8, 4_000).unwrap_or_else(|violation| panic!("{violation}"));
     // Only golden scripts cover these. Add every new command to `steps.rs` and to the oracle.

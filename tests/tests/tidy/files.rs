@@ -69,7 +69,8 @@ const ASYNC_TRAIT_USERS: [&str; 4] = [
 /// Finds the macro `async_trait`. It adds lifetime bounds to each method, so rustc cannot reuse its proof that a future
 /// is `Send`, and examines all types behind `Replica` again (rust-lang/rust issue 87012).
 fn async_trait_use(path: &str, text: &str) -> Option<String> {
-    let is_used = words(&code(text)).any(|word| word == "async_trait");
+    let is_used =
+        text.contains("async_trait") && words(&code(text)).any(|word| word == "async_trait");
     (is_used && !ASYNC_TRAIT_USERS.contains(&path))
         .then(|| format!("{path}: `async_trait` is slow to compile: return a `BoxFuture` instead"))
 }
@@ -227,7 +228,8 @@ fn unreadable_is_not_missing() {
 
 #[test]
 fn no_test_sleeps() {
-    assert_none("sleeps", &violations_of(File::is_rust, sleeping_tests));
+    let may_sleep = |file: &File| file.is_rust() && file.text.contains("sleep(");
+    assert_none("sleeps", &violations_of(may_sleep, sleeping_tests));
 }
 
 #[test]

@@ -203,7 +203,7 @@ fn a_count_that_lies_costs_nothing() {
     bytes[tfhd + 12..tfhd + 16].copy_from_slice(&[0; 4]);
     let start = Instant::now();
     assert!(matches!(cleaned(&bytes), Err(InvalidVideo::TooMuch { .. })));
-    assert!(start.elapsed() < Duration::from_secs(10));
+    harness::tier::assert_fast(start.elapsed(), Duration::from_secs(10));
 }
 
 proptest! {
@@ -211,7 +211,7 @@ proptest! {
 
     /// Random changes in the index cause no panic and no huge output. `cleaned` checks every accepted file.
     #[test]
-    fn mutated_files_are_cleaned_or_rejected(
+    fn slow_mutated_files_are_cleaned_or_rejected(
         name in prop::sample::select(vec![
             "clip2.mp4", "fragmented.mp4", "quicktime.mov", "hevc.mp4", "vp9.webm", "recorded.mkv",
         ]),

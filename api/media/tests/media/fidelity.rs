@@ -152,7 +152,7 @@ fn set_edits(bytes: &mut Vec<u8>, parts_ms: &[(u32, u32)]) {
 }
 
 #[tokio::test]
-async fn frames_keep_their_times() {
+async fn slow_frames_keep_their_times() {
     let Some(ffmpeg) = ffmpeg() else { return };
     let case = Case::new(&ffmpeg);
     let jitter = "-vf settb=1/1000,setpts=PTS+gt(N\\,0)*(15+2*mod(N\\,3))";
@@ -185,7 +185,7 @@ async fn frames_keep_their_times() {
 }
 
 #[tokio::test]
-async fn pauses_are_filled() {
+async fn slow_pauses_are_filled() {
     let Some(ffmpeg) = ffmpeg() else { return };
     let case = Case::new(&ffmpeg);
     case.run(&format!(
@@ -206,7 +206,7 @@ async fn pauses_are_filled() {
 }
 
 #[tokio::test]
-async fn removed_parts_are_gone() {
+async fn slow_removed_parts_are_gone() {
     let Some(ffmpeg) = ffmpeg() else { return };
     let case = Case::new(&ffmpeg);
     let bursts = "-af volume=0:enable=between(t\\,0.95\\,2.05)";
@@ -252,7 +252,7 @@ async fn removed_parts_are_gone() {
 }
 
 #[tokio::test]
-async fn edits_that_ffmpeg_misreads_reveal_nothing() {
+async fn slow_edits_that_ffmpeg_misreads_reveal_nothing() {
     let Some(ffmpeg) = ffmpeg() else { return };
     let case = Case::new(&ffmpeg);
     // The second edit becomes a pause, or gets half the speed.
@@ -278,7 +278,7 @@ async fn edits_that_ffmpeg_misreads_reveal_nothing() {
 }
 
 #[tokio::test]
-async fn the_sound_is_what_the_author_heard() {
+async fn slow_the_sound_is_what_the_author_heard() {
     let Some(ffmpeg) = ffmpeg() else { return };
     let case = Case::new(&ffmpeg);
     // The flag that enables each audio track, and their alternate group.
@@ -337,7 +337,7 @@ async fn the_sound_is_what_the_author_heard() {
 }
 
 #[tokio::test]
-async fn the_picture_is_what_the_author_saw() {
+async fn slow_the_picture_is_what_the_author_saw() {
     let Some(ffmpeg) = ffmpeg() else { return };
     let case = Case::new(&ffmpeg);
     case.join(
@@ -374,7 +374,7 @@ async fn the_picture_is_what_the_author_saw() {
 }
 
 #[tokio::test]
-async fn other_formats_are_converted() {
+async fn slow_other_formats_are_converted() {
     let Some(ffmpeg) = ffmpeg() else { return };
     let case = Case::new(&ffmpeg);
     for format in [
@@ -420,7 +420,7 @@ async fn other_formats_are_converted() {
 }
 
 #[tokio::test]
-async fn all_renditions_have_fragments_with_the_same_key_frames() {
+async fn slow_all_renditions_have_fragments_with_the_same_key_frames() {
     let Some(ffmpeg) = ffmpeg() else { return };
     let case = Case::new(&ffmpeg);
     case.run(&format!("{} {TONE} -t 5 {H264} -f mp4 in", counter(50)));
@@ -471,7 +471,7 @@ async fn all_renditions_have_fragments_with_the_same_key_frames() {
 }
 
 #[tokio::test]
-async fn an_output_that_differs_from_its_input_is_a_failure() {
+async fn slow_an_output_that_differs_from_its_input_is_a_failure() {
     let Some(ffmpeg) = ffmpeg() else { return };
     let mut case = Case::new(&ffmpeg);
     case.run(&format!("{} {TONE} -t 2 {H264} -f mp4 in", counter(10)));

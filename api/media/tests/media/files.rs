@@ -197,7 +197,7 @@ fn a_turned_video_gets_an_upright_cover() {
 }
 
 #[test]
-fn a_matrix_turns_and_mirrors_in_eight_ways() {
+fn slow_a_matrix_turns_and_mirrors_in_eight_ways() {
     let good = std::fs::read(fixture("clip2.mp4")).unwrap();
     let plain = cover_of("clip2.mp4");
     let mirror = |picture: &RgbImage| flip_horizontal(picture);

@@ -18,7 +18,7 @@ const PROBED: &str = "stream=index,codec_type,codec_name,width,height,sample_asp
                       packet=stream_index,pts,flags,size,data_hash:packet_side_data";
 
 #[test]
-fn cleaning_removes_private_metadata_and_changes_no_packet() {
+fn slow_cleaning_removes_private_metadata_and_changes_no_packet() {
     if harness::tier::lacks(&["ffmpeg", "exiftool", "python3"]) {
         return;
     }

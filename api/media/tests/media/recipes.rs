@@ -34,7 +34,7 @@ const SIDE: u32 = 32;
 const PLAYED_MIN: usize = 100;
 
 #[test]
-fn usual_videos_are_accepted_and_covered_as_players_show_them() {
+fn slow_usual_videos_are_accepted_and_covered_as_players_show_them() {
     let Some(ffmpeg) = ffmpeg() else { return };
     let mut recipes = recipes();
     recipes.retain(|recipe| recipe.is_common);

@@ -66,7 +66,7 @@ async fn results(
 }
 
 #[tokio::test]
-async fn tags_are_not_taken_for_the_output_of_ffmpeg() {
+async fn slow_tags_are_not_taken_for_the_output_of_ffmpeg() {
     let Some(ffmpeg) = ffmpeg() else { return };
     // MOV keeps any key, Matroska any language, and a transport stream has a named program.
     for format in [

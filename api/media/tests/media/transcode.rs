@@ -90,7 +90,7 @@ fn chart(is_hlg: bool) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn hdr_charts_have_the_expected_colours() {
+async fn slow_hdr_charts_have_the_expected_colours() {
     let Some(ffmpeg) = &ffmpeg() else { return };
     // The path of the table is part of a filter graph, in which these characters are special.
     let folder = tempfile::Builder::new().prefix(r"a 'b:[c],;\=").tempdir();
@@ -134,7 +134,7 @@ async fn hdr_charts_have_the_expected_colours() {
 }
 
 #[tokio::test]
-async fn loud_sound_is_reduced_and_noise_is_not_amplified() {
+async fn slow_loud_sound_is_reduced_and_noise_is_not_amplified() {
     let Some(ffmpeg) = &ffmpeg() else { return };
     let folder = tempfile::tempdir().unwrap();
     let file = |name| folder.path().join(name);

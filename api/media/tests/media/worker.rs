@@ -9,7 +9,10 @@ use media::{CoverError, InvalidVideo};
 
 use crate::{file_of, fixture};
 
-const TIMEOUT: Duration = Duration::from_secs(20);
+/// Children have a low priority, and get little of a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// Less than the `sleep 60` of the scripts, which would end without a kill.
+const KILL_TIMEOUT: Duration = Duration::from_secs(40);
 
 pub(crate) fn cover_worker() -> CoverWorker {
     CoverWorker {
@@ -43,7 +46,7 @@ fn output() -> (tempfile::TempDir, PathBuf) {
 
 /// Waits until a process has ended.
 pub(crate) async fn gone(pid: &str) {
-    let deadline = Instant::now() + Duration::from_secs(10);
+    let deadline = Instant::now() + KILL_TIMEOUT;
     let stat = PathBuf::from(format!("/proc/{pid}/stat"));
     // A zombie has ended, too.
     while std::fs::read_to_string(&stat).is_ok_and(|stat| !stat.contains(") Z ")) {
@@ -54,7 +57,7 @@ pub(crate) async fn gone(pid: &str) {
 
 /// Waits until a child has written its process id, and returns it.
 pub(crate) async fn pid_in(path: &Path) -> String {
-    let deadline = Instant::now() + Duration::from_secs(10);
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         match std::fs::read_to_string(path) {
             Ok(pid) if pid.ends_with('\n') => return pid.trim().to_owned(),
@@ -227,16 +230,20 @@ async fn corrupt_frames_never_hang_or_kill_the_caller() {
 #[tokio::test]
 async fn a_child_that_takes_too_long_is_killed() {
     let (_dir, output) = output();
-    let start = Instant::now();
-    let result = shell(
-        "echo $$ > \"$1\"; exec sleep 60",
-        &output,
-        Duration::from_millis(700),
-    )
-    .await;
-    assert_eq!(result, Err(CoverWorkerError::TimedOut { after_ms: 700 }));
-    assert!(start.elapsed() < Duration::from_secs(10));
-    gone(&pid_in(&output).await).await;
+    // On a busy machine, the child may be killed before it has written its id.
+    for timeout in [700, 4_000, 20_000].map(Duration::from_millis) {
+        let start = Instant::now();
+        let result = shell("echo $$ > \"$1\"; exec sleep 60", &output, timeout).await;
+        let after_ms = timeout.as_millis();
+        assert_eq!(result, Err(CoverWorkerError::TimedOut { after_ms }));
+        assert!(start.elapsed() < KILL_TIMEOUT);
+        let pid = std::fs::read_to_string(&output).unwrap_or_default();
+        if pid.ends_with('\n') {
+            gone(pid.trim()).await;
+            return;
+        }
+    }
+    panic!("no process wrote its id");
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use crate::{SUBJECTS, evaluate};
 const HISTORIES: u64 = 10_000;
 
 #[test]
-fn ten_thousand_clean_histories_raise_no_alarm() {
+fn slow_ten_thousand_clean_histories_raise_no_alarm() {
     let mut unknown = 0;
     for seed in 0..HISTORIES {
         let subject = SUBJECTS[usize::try_from(seed).unwrap() % SUBJECTS.len()];

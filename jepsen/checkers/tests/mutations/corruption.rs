@@ -96,7 +96,7 @@ fn mutations(subject: Subject) -> Vec<(&'static str, Mutation)> {
 }
 
 #[test]
-fn all_corruption_is_found() {
+fn slow_all_corruption_is_found() {
     for subject in SUBJECTS {
         all_is_found(subject, 60);
     }
@@ -104,7 +104,7 @@ fn all_corruption_is_found() {
 
 /// Most of these histories have logs that are longer than a response.
 #[test]
-fn every_mutation_of_a_limited_response_is_found() {
+fn slow_every_mutation_of_a_limited_response_is_found() {
     all_is_found(Subject::LongLog, 200);
 }
 

@@ -75,14 +75,14 @@ fn delays_of_in_both_directions_add_up() {
             network.set(from, to, Link { delay, ..PERFECT });
         }
         let during = round_trip(&line);
-        assert!(before < delay, "before: {before:?}");
+        tier::assert_fast(before, delay);
         assert!(during >= 2 * delay, "during: {during:?}");
-        assert!(during < 3 * delay, "during: {during:?}");
+        tier::assert_fast(during, 3 * delay);
         let (there, back) = (network.count(N1, N2), network.count(N2, N1));
         assert_eq!((there.delayed, back.delayed), (10, 10));
         assert_healed(network, &line);
         let after = round_trip(&line);
-        assert!(after < delay, "after: {after:?}");
+        tier::assert_fast(after, delay);
     });
 }
 

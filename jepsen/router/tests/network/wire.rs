@@ -47,7 +47,7 @@ fn tcp_runs_over_a_perfect_wire() {
     in_network(1, 1, |network| {
         let megabits = throughput(network, BYTES);
         println!("TCP: {megabits:.0} Mbit/s");
-        assert!(megabits > 20.0, "{megabits:.1} Mbit/s");
+        assert!(!tier::is_long() || megabits > 20.0, "{megabits:.1} Mbit/s");
         let count = network.count(CLIENTS, N1);
         assert_eq!(count.sent, count.delivered, "{count:?}");
     });

@@ -130,7 +130,7 @@ async fn the_bucket_and_the_memory_store_agree() {
 }
 
 #[tokio::test]
-async fn uneven_chunks_make_the_same_blob() {
+async fn slow_uneven_chunks_make_the_same_blob() {
     let running = Running::start().await;
     let (bucket, whole) = (running.bucket(), pattern(20 * MIB + 12_345));
     for (key, size) in [
@@ -172,7 +172,7 @@ async fn the_content_type_travels_along() {
 }
 
 #[tokio::test]
-async fn transient_errors_are_retried() {
+async fn slow_transient_errors_are_retried() {
     let running = Running::start().await;
     let (bucket, small, large) = (running.bucket(), pattern(1000), pattern(20 * MIB));
     for fault in [
@@ -212,7 +212,7 @@ async fn transient_errors_are_retried() {
 }
 
 #[tokio::test]
-async fn a_persistent_failure_is_an_error_in_bounded_time() {
+async fn slow_a_persistent_failure_is_an_error_in_bounded_time() {
     let running = Running::start().await;
     let (bucket, unhurried) = (S3Bucket::new(hasty(&running)).unwrap(), running.bucket());
     unhurried
@@ -352,7 +352,7 @@ async fn nobody_listens() {
 }
 
 #[tokio::test]
-async fn an_upload_that_is_dropped_leaves_nothing() {
+async fn slow_an_upload_that_is_dropped_leaves_nothing() {
     let running = Running::start().await;
     let bucket = running.bucket();
     let mut writer = bucket.create("v/1", "video/mp4").await.unwrap();
@@ -369,7 +369,7 @@ async fn an_upload_that_is_dropped_leaves_nothing() {
 }
 
 #[tokio::test]
-async fn a_failed_part_fails_the_upload_and_leaves_nothing() {
+async fn slow_a_failed_part_fails_the_upload_and_leaves_nothing() {
     let running = Running::start().await;
     let bucket = running.bucket();
     running
@@ -405,22 +405,14 @@ async fn an_upload_that_waits_holds_little_in_memory() {
         InjectedFault::Hang,
     );
     let mut writer = bucket.create("v/1", "video/mp4").await.unwrap();
-    let mut taken = 0;
     let chunk = Bytes::from(pattern(256 << 10));
-    while tokio::time::timeout(Duration::from_secs(3), writer.write(chunk.clone()))
-        .await
-        .is_ok()
-    {
-        taken += chunk.len();
-        assert!(
-            taken <= 2 * PART,
-            "took {taken} bytes while nothing was sent"
-        );
+    // Two parts travel at a time.
+    for _ in 0..2 * PART / chunk.len() {
+        let written = within(Duration::from_secs(30), writer.write(chunk.clone()));
+        written.await.unwrap();
     }
-    assert!(
-        taken >= 2 * PART,
-        "two parts travel at a time, took {taken}"
-    );
+    let more = tokio::time::timeout(Duration::from_secs(3), writer.write(chunk.clone())).await;
+    assert!(more.is_err(), "took more while nothing was sent");
     assert!(
         is_unavailable(&writer.write(chunk).await),
         "a write that was given up is not forgotten"
@@ -453,7 +445,7 @@ async fn a_store_that_keeps_failing_gets_no_requests_for_a_while() {
         "{rejected:?}"
     );
     running.faults.clear();
-    let deadline = Instant::now() + Duration::from_secs(10);
+    let deadline = Instant::now() + Duration::from_secs(60);
     while bucket.size("a").await != Ok(1) {
         assert!(Instant::now() < deadline, "does not come back");
         tokio::time::sleep(Duration::from_millis(20)).await;

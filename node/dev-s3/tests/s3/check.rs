@@ -103,10 +103,6 @@ async fn a_store_that_is_only_down_is_distinguished_from_wrong_settings() {
     let config = BucketConfig {
         response_timeout: Duration::from_millis(1200),
         attempt_timeout: Duration::from_millis(400),
-        breaker: BreakerRules {
-            recovery_ms: 600_000,
-            ..BreakerRules::new(3_000, 1)
-        },
         ..running.config()
     };
     let bucket = S3Bucket::new(config).unwrap();
@@ -125,6 +121,15 @@ async fn a_store_that_is_only_down_is_distinguished_from_wrong_settings() {
         running.faults.clear();
     }
 
+    // From here on, requests must succeed, so they get the usual timeouts.
+    let config = BucketConfig {
+        breaker: BreakerRules {
+            recovery_ms: 600_000,
+            ..BreakerRules::new(3_000, 1)
+        },
+        ..running.config()
+    };
+    let bucket = S3Bucket::new(config).unwrap();
     // After a failed request the node runs a check. If the check succeeds, requests pass again.
     running.faults.next(8, InjectedFault::Busy);
     bucket.put("v/1", "x", "x".into()).await.unwrap_err();

@@ -206,7 +206,7 @@ async fn copies_keep_content_and_type() {
 }
 
 #[tokio::test]
-async fn forty_mebibytes_in_parts() {
+async fn slow_forty_mebibytes_in_parts() {
     const PART: usize = 8 << 20;
     let running = Running::start().await;
     let (client, key, body) = (running.client(), Path::from("v/big"), pattern(40 << 20));

@@ -166,6 +166,8 @@ async fn a_slow_handler_costs_no_connection() {
     }));
     let wire = Wire::to(two.local_addr()).await;
     one.set_address(PeerId(2), wire.address);
+    // The short timeouts below must not include the handshake.
+    bounded(call_peer(&one, 2, URGENT, b"x")).await.unwrap();
     let unhurried = tokio::spawn({
         let one = one.clone();
         async move {

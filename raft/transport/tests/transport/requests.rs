@@ -155,7 +155,8 @@ async fn more_forwarded_requests_than_fit_wait_their_turn() {
         let (busy, most) = (busy.clone(), most.clone());
         async move {
             most.fetch_max(busy.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
-            // So long that a hundred arrive meanwhile, also on a busy machine.
+            until("a hundred at once", || most.load(Ordering::SeqCst) >= 100).await;
+            // More arrive meanwhile, unless the limit holds them back.
             sleep(Duration::from_millis(150)).await;
             busy.fetch_sub(1, Ordering::SeqCst);
             Ok(body)
@@ -164,7 +165,11 @@ async fn more_forwarded_requests_than_fit_wait_their_turn() {
     let mut requested = JoinSet::new();
     for _ in 0..5000 {
         let one = one.clone();
-        requested.spawn(async move { call_peer(&one, 2, FORWARD, b"x").await.unwrap() });
+        requested.spawn(async move {
+            // The last request waits for all others.
+            let response = one.request(PeerId(2), FORWARD, Bytes::new(), 3 * PLENTY);
+            response.await.unwrap()
+        });
     }
     assert_eq!(bounded(requested.join_all()).await.len(), 5000);
     let peak = peak.load(Ordering::SeqCst);

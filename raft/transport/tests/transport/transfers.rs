@@ -11,6 +11,8 @@ use transport::network::{Error, HandlerError, Handlers, Network as _, PeerId, Se
 use crate::support::*;
 
 const CHUNK: usize = 1 << 20;
+/// A transfer must reach its receiver within this time, also on a busy machine.
+const STALLED: Duration = Duration::from_secs(3);
 
 /// Sends chunks until the receiver is dropped.
 fn endless() -> mpsc::Receiver<Bytes> {
@@ -46,7 +48,7 @@ fn watching() -> (Handlers, mpsc::Receiver<Result<usize, Error>>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hundred_megabytes_arrive_whole_while_requests_pass() {
+async fn slow_a_hundred_megabytes_arrive_whole_while_requests_pass() {
     let mut handlers = receiver(|from, head, mut chunks| async move {
         assert_eq!((from, &head[..]), (PeerId(1), &b"head"[..]));
         let mut hash = Sha256::new();
@@ -152,7 +154,7 @@ async fn losing_the_connection_breaks_the_transfer_off() {
 }
 
 #[tokio::test]
-async fn a_receiver_that_does_not_read_stalls_the_sender_until_it_gives_up() {
+async fn slow_a_receiver_that_does_not_read_stalls_the_sender_until_it_gives_up() {
     let parked = Arc::new(Mutex::new(Vec::new()));
     let park = parked.clone();
     let mut handlers = receiver(move |_, _, chunks| {
@@ -165,11 +167,10 @@ async fn a_receiver_that_does_not_read_stalls_the_sender_until_it_gives_up() {
     handlers.requests = echo().requests;
     let (one, _two) = Cluster::new().pair(handlers);
     let started = Instant::now();
-    let stalled = Duration::from_secs(1);
     let transfer = tokio::spawn({
         let one = one.clone();
         async move {
-            one.transfer(PeerId(2), BULK, Bytes::new(), endless(), stalled)
+            one.transfer(PeerId(2), BULK, Bytes::new(), endless(), STALLED)
                 .await
         }
     });
@@ -184,7 +185,7 @@ async fn a_receiver_that_does_not_read_stalls_the_sender_until_it_gives_up() {
         matches!(response, Err(Error::NoResponse { .. })),
         "{response:?}"
     );
-    assert!(started.elapsed() >= stalled && started.elapsed() < PLENTY);
+    assert!(started.elapsed() >= STALLED && started.elapsed() < PLENTY);
     // The receiver learns of it at its next read.
     let mut chunks = parked.lock().await.pop().unwrap();
     let last = bounded(async {
@@ -202,8 +203,7 @@ async fn a_sender_without_chunks_stalls_too() {
     let (handlers, mut reported) = watching();
     let (one, _two) = Cluster::new().pair(handlers);
     let (_send, chunks) = mpsc::channel(1);
-    let stalled = Duration::from_millis(300);
-    let response = bounded(one.transfer(PeerId(2), BULK, Bytes::new(), chunks, stalled)).await;
+    let response = bounded(one.transfer(PeerId(2), BULK, Bytes::new(), chunks, STALLED)).await;
     assert!(
         matches!(response, Err(Error::NoResponse { .. })),
         "{response:?}"

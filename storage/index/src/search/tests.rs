@@ -305,7 +305,7 @@ fn a_restore_keeps_older_videos_and_users_searchable() {
 }
 
 #[test]
-fn the_oldest_videos_make_space() {
+fn slow_the_oldest_videos_make_space() {
     let (mut world, videos) = World::new(&["a"], &["#first", "#first too"]);
     (1..CAPACITY).for_each(|_| _ = world.publish("x"));
     let (video, title) = (videos[0], Some("#first again".to_owned()));

@@ -422,7 +422,7 @@ fn slow_the_last_two_laws_fail_on_the_rules_of_0_10() {
 }
 
 #[test]
-fn the_laws_hold() {
+fn slow_the_laws_hold() {
     assert_laws_hold(40);
 }
 

@@ -358,7 +358,7 @@ fn a_sound_state_has_no_differences_and_every_kind_of_key() {
 }
 
 #[test]
-fn every_missing_key_is_found() {
+fn slow_every_missing_key_is_found() {
     let memory = world().memory;
     for (key, _) in memory.pairs() {
         let name = key::row(key).unwrap().name;
@@ -376,7 +376,7 @@ fn every_missing_key_is_found() {
 /// In all these kinds the first number of a record (after its version) is a count, an id or a
 /// sequence. Records of text are stored only once, so their changes cannot be found.
 #[test]
-fn every_changed_number_is_found() {
+fn slow_every_changed_number_is_found() {
     let memory = world().memory;
     let unknown = [
         "Comment",
@@ -466,7 +466,7 @@ fn an_import_that_leads_nowhere_is_found() {
 }
 
 #[test]
-fn every_stray_key_is_found() {
+fn slow_every_stray_key_is_found() {
     let memory = world().memory;
     let unknown = [
         "BarredFile",

@@ -392,7 +392,7 @@ fn commands_that_race_with_a_purge_are_rejected() {
 }
 
 #[test]
-fn others_may_undo_their_own_actions_at_any_step() {
+fn slow_others_may_undo_their_own_actions_at_any_step() {
     for undo_at in 0..60 {
         let (mut fixture, mut step) = (Fixture::new(), 0);
         let Fixture {

@@ -230,7 +230,7 @@ fn an_old_video_is_announced_only_by_itself() {
 }
 
 #[test]
-fn a_large_account_is_hidden_at_once_and_returns_at_most_daily() {
+fn slow_a_large_account_is_hidden_at_once_and_returns_at_most_daily() {
     let mut site = Site::new();
     let titles = (0..review::WITHDRAWALS_PER_DAY).map(|it| it.to_string());
     let videos = Vec::from_iter(titles.map(|it| site.0.world.publish("alice", &it)));

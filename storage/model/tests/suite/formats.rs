@@ -605,7 +605,7 @@ fn names_fold() {
 /// Frozen: one hash over the folding of every character. If a newer Unicode table changed it,
 /// stored names would not be found. Then keep the old table, or migrate the names in one command.
 #[test]
-fn folding_is_frozen() {
+fn slow_folding_is_frozen() {
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
     let mut is_stable = true;
     for char in '\0'..=char::MAX {

@@ -185,7 +185,7 @@ fn the_upgrade_limits_imports_where_uploads_are_limited() {
 }
 
 #[test]
-fn invitations_and_queues_are_bounded() {
+fn slow_invitations_and_queues_are_bounded() {
     let (mut world, hook) = (World::default(), Hook::Moderation);
     world.run("", level::raise(level::LATEST));
     for number in 0..=INVITATIONS_MAX {

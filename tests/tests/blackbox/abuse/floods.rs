@@ -287,7 +287,7 @@ impl Stage {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_flood_of_one_kind_leaves_the_others_responding() {
+async fn slow_a_flood_of_one_kind_leaves_the_others_responding() {
     let cluster = Cluster::start_configured(1, "[api]\nlists_max = 4\n").await;
     let node = &cluster.nodes[0];
     let stage = Stage::new(node, 300).await;

@@ -30,9 +30,6 @@ block_cache_bytes = 8388608
 [raft]
 snapshot_entries = 10000
 keep_entries = 2000
-# Hashes have a low priority. On a busy machine, the registrations of the test itself wait long.
-[api.password]
-wait_ms = 25000
 ";
 /// The most that a node's memory may grow after the warm-up. The allocator keeps what a burst
 /// needed.

@@ -29,7 +29,7 @@ fn objects(dir: &Path) -> Vec<PathBuf> {
 }
 
 async fn rejected(client: &Client, login: &Login, what: &str, clip: Vec<u8>) {
-    match client.publish(login, what, clip).await {
+    match client.once().publish(login, what, clip).await {
         Outcome::Responded(body) => {
             assert_ne!(body["status_code"], 0, "{what} was accepted");
             assert!(
@@ -67,12 +67,18 @@ fn the_process_that_decodes_uploads_is_confined() {
 }
 
 #[tokio::test]
-async fn hostile_uploads_leave_nothing_behind() {
+async fn slow_hostile_uploads_leave_nothing_behind() {
     let cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let login = client.register("mallory").await;
     let bucket = cluster.dir.path().join("s3");
-    let before = objects(&bucket);
+    // A new cluster stores its mark in the background. The server completes an object with two files of metadata.
+    let before = wait::until("the bucket's mark", TIMEOUT, || async {
+        let files = objects(&bucket);
+        let is_metadata = |file: &&PathBuf| file.extension().is_some_and(|it| it == "json");
+        (files.iter().filter(is_metadata).count() >= 2).then_some(files)
+    })
+    .await;
 
     let good = clip();
     rejected(
@@ -157,7 +163,7 @@ async fn cut_off(client: &Client, login: &Login, clip: &[u8]) {
 }
 
 #[tokio::test]
-async fn without_s3_publishing_fails_clearly_and_the_rest_continues() {
+async fn slow_without_s3_publishing_fails_clearly_and_the_rest_continues() {
     let mut cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let login = client.register("oscar").await;
@@ -165,15 +171,12 @@ async fn without_s3_publishing_fails_clearly_and_the_rest_continues() {
     cluster.s3.kill();
 
     let begun = Instant::now();
-    match client.publish(&login, "meanwhile", clip()).await {
+    match client.once().publish(&login, "meanwhile", clip()).await {
         Outcome::Responded(body) => assert_ne!(body["status_code"], 0, "{body}"),
         Outcome::NotApplied(_) => {}
         Outcome::Unknown(reason) => panic!("no clear response: {reason}"),
     }
-    assert!(
-        begun.elapsed() < Duration::from_secs(20),
-        "it took too long to fail"
-    );
+    harness::tier::assert_fast(begun.elapsed(), Duration::from_secs(20));
 
     let feed = client.get("/douyin/feed/", &[]).await;
     assert_eq!(feed["video_list"].as_array().map(Vec::len), Some(1));

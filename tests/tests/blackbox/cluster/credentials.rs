@@ -66,7 +66,7 @@ fn command(node: &Node, command: &[&str]) -> (bool, String) {
 }
 
 #[tokio::test]
-async fn a_revoked_node_is_rejected_by_every_other() {
+async fn slow_a_revoked_node_is_rejected_by_every_other() {
     let mut cluster = Cluster::start(3).await;
     let gone = (cluster.leader().await + 1) % 3;
     let identity = stolen(&cluster.nodes[gone].data);

@@ -17,8 +17,8 @@ fn rounds() -> usize {
 }
 
 #[tokio::test]
-async fn kill_the_leader_then_each_in_turn_under_load() {
-    let mut cluster = Cluster::start(3).await;
+async fn slow_kill_the_leader_then_each_in_turn_under_load() {
+    let mut cluster = Cluster::start_with_defaults(3, "", |_, _| {}).await;
     let mut gaps = [Vec::new(), Vec::new()];
     for round in 0..rounds() {
         let mut load = Load::begin(&cluster, &format!("r{round}")).await;

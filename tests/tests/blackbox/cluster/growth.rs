@@ -3,11 +3,12 @@ use harness::process::{Process, path, words};
 use harness::wait::TIMEOUT;
 use tests::cluster::Cluster;
 use tests::process::run;
+use transport::token::PlainJoinToken;
 
 use crate::load::Load;
 
 #[tokio::test]
-async fn a_fourth_node_joins_under_load() {
+async fn story_a_fourth_node_joins_under_load() {
     let mut cluster = Cluster::start(3).await;
     let mut load = Load::begin(&cluster, "growth").await;
     let fourth = cluster.add();
@@ -26,16 +27,23 @@ async fn a_fourth_node_joins_under_load() {
 #[tokio::test]
 async fn outsiders_do_not_get_in() {
     let mut cluster = Cluster::start(1).await;
-    let token = cluster.token.clone();
-    let (prefix, secret) = token.rsplit_once('-').expect("a token has parts");
-    let other_secret: String = secret.chars().rev().collect();
+    let mut wrong_secret: PlainJoinToken = cluster.token.parse().expect("a token");
+    wrong_secret.secret[0] ^= 1;
     // A token of another cluster pins another CA.
     let outsider = cluster.dir.path().join("outsider");
     let (_, foreign, _) = run(&words(&["init", "--data", path(&outsider)]));
     for (name, token, message) in [
-        ("wrong-secret", format!("{prefix}-{other_secret}"), "token"),
-        ("wrong-pin", foreign.trim().to_owned(), ""),
-        ("nonsense", "hello".to_owned(), "token"),
+        (
+            "wrong-secret",
+            wrong_secret.to_string(),
+            "the join token is unknown, used up or expired",
+        ),
+        (
+            "wrong-pin",
+            foreign.trim().to_owned(),
+            "does not belong to the cluster that issued this join token",
+        ),
+        ("nonsense", "hello".to_owned(), "this is not a join token"),
     ] {
         cluster.token = token;
         let n = cluster.add();
@@ -43,10 +51,9 @@ async fn outsiders_do_not_get_in() {
         let status = process.ended(TIMEOUT * 2).await.expect("it ends");
         assert!(!status.success(), "{name} got in");
         let printed = process.log().expect("a log");
-        assert!(
-            printed.contains(message) && printed.contains(r#""level":"ERROR""#),
-            "{name}: {printed}"
-        );
+        let is_reported =
+            |line: &str| line.contains(message) && line.contains(r#""level":"ERROR""#);
+        assert!(printed.lines().any(is_reported), "{name}: {printed}");
         assert!(!cluster.nodes[n].data.join("identity.json").exists());
     }
     let status = cluster.nodes[0].query("status").expect("status responds");
@@ -55,7 +62,7 @@ async fn outsiders_do_not_get_in() {
 
 /// The cluster remembers a rejected request, so the next try has to be a new one.
 #[tokio::test]
-async fn a_node_that_was_rejected_joins_with_a_new_token() {
+async fn slow_a_node_that_was_rejected_joins_with_a_new_token() {
     let mut cluster = Cluster::start(1).await;
     let data = path(&cluster.nodes[0].data).to_owned();
     let token = || {

@@ -15,7 +15,7 @@ fn rejected(node: &Node, command: &[&str]) -> String {
 }
 
 #[tokio::test]
-async fn no_drain_or_transfer_stops_the_writes_unless_it_is_forced() {
+async fn slow_no_drain_or_transfer_stops_the_writes_unless_it_is_forced() {
     let mut cluster = Cluster::start(3).await;
     let drain = ["drain", "--wait-s", "0"];
     let concurrently = [1, 2].map(|n| {

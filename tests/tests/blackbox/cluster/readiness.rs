@@ -43,7 +43,7 @@ async fn slow_the_exit_code_of_status_reports_whether_all_is_well() {
 
     cluster.s3.kill();
     wait::until("the bucket to be missed", TIMEOUT, || async {
-        let published = client.publish(&author, "nowhere", clip()).await;
+        let published = client.once().publish(&author, "nowhere", clip()).await;
         assert!(!matches!(published, Outcome::Responded(_)), "{published:?}");
         let (code, text) = status(&cluster.nodes[0], &["--output", "json"]);
         (code == 3 && text.contains("s3.endpoint")).then_some(())
@@ -76,7 +76,7 @@ async fn slow_the_exit_code_of_status_reports_whether_all_is_well() {
 
 /// Gossip forgets a dead node after a while. A node that has just started never heard of it.
 #[tokio::test]
-async fn a_dead_member_is_named_even_if_gossip_does_not_know_it() {
+async fn slow_a_dead_member_is_named_even_if_gossip_does_not_know_it() {
     let mut cluster = Cluster::start(2).await;
     cluster.kill(1);
     cluster.kill(0);

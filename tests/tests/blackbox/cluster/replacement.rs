@@ -40,7 +40,7 @@ pub(crate) async fn status_when(
 /// Each machine in turn loses its disk and joins again at its old address. The operator
 /// waits only for `/readyz`.
 #[tokio::test]
-async fn three_machines_are_replaced_one_after_the_other() {
+async fn slow_three_machines_are_replaced_one_after_the_other() {
     let mut cluster = Cluster::start(3).await;
     let mut load = Load::begin(&cluster, "replace").await;
     let mut begun = Vec::new();
@@ -223,7 +223,7 @@ async fn slow_a_node_follows_its_name_to_another_address() {
 
 /// A node is gone for good, and its address is unused.
 #[tokio::test]
-async fn a_dead_node_is_retired_by_one_command() {
+async fn slow_a_dead_node_is_retired_by_one_command() {
     let mut cluster = Cluster::start(3).await;
     cluster.kill(2);
     let node = &cluster.nodes[0];
@@ -326,7 +326,7 @@ async fn slow_a_learner_replaces_a_voter_that_is_silent_for_long() {
 
 /// A node serves requests while it drains.
 #[tokio::test]
-async fn a_drained_node_ends_after_balancers_had_time() {
+async fn slow_a_drained_node_ends_after_balancers_had_time() {
     let mut cluster = Cluster::start(3).await;
     // A machine that stalls may use up that time, but not each time.
     for number in 0..5 {

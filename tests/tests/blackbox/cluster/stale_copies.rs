@@ -79,7 +79,7 @@ fn copy(from: &Path, to: &Path) {
 /// Two of three nodes are started first. They are a majority without the acknowledged
 /// messages, but one of them is only an old copy.
 #[tokio::test]
-async fn an_older_copy_of_a_node_loses_no_acknowledged_message() {
+async fn slow_an_older_copy_of_a_node_loses_no_acknowledged_message() {
     let mut talk = ChatFixture::start().await;
     let kept = talk.cluster.dir.path().join("copy");
     talk.cluster.stop(2).await;

@@ -159,12 +159,12 @@ fn pairs(data: &Path) -> BTreeSet<(String, Vec<u8>)> {
 }
 
 #[tokio::test]
-async fn a_site_of_0_9_opens_and_its_backup_and_log_replay_to_the_same_bytes() {
+async fn slow_a_site_of_0_9_opens_and_its_backup_and_log_replay_to_the_same_bytes() {
     open_and_replay("0.9.0").await;
 }
 
 #[tokio::test]
-async fn a_site_of_0_10_opens_and_its_backup_and_log_replay_to_the_same_bytes() {
+async fn slow_a_site_of_0_10_opens_and_its_backup_and_log_replay_to_the_same_bytes() {
     open_and_replay("0.10.0").await;
 }
 

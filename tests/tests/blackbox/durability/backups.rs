@@ -103,7 +103,7 @@ fn files_in(folder: &str, all: &[PathBuf]) -> Vec<PathBuf> {
 }
 
 #[tokio::test]
-async fn a_backup_under_load_is_restored_at_a_chosen_entry() {
+async fn story_a_backup_under_load_is_restored_at_a_chosen_entry() {
     let cluster = Cluster::start(1).await;
     let old = &cluster.nodes[0];
     let client = old.client();
@@ -445,7 +445,7 @@ pub(crate) async fn plays(node: &Node) {
 }
 
 #[tokio::test]
-async fn videos_are_restored_and_one_old_disk_is_enough() {
+async fn slow_videos_are_restored_and_one_old_disk_is_enough() {
     let mut cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let [anna, ben] = [client.register("anna").await, client.register("ben").await];

@@ -175,7 +175,7 @@ fn middle_of_the_log(data: &Path) -> (PathBuf, u64) {
 }
 
 #[tokio::test]
-async fn one_flipped_bit_in_the_log_costs_the_vote_not_the_data() {
+async fn slow_one_flipped_bit_in_the_log_costs_the_vote_not_the_data() {
     let mut cluster = Cluster::start(3).await;
     let mut load = Load::begin(&cluster, "flip").await;
     wait::until("fifty acknowledged writes", TIMEOUT, || async {
@@ -215,7 +215,7 @@ async fn one_flipped_bit_in_the_log_costs_the_vote_not_the_data() {
 }
 
 #[tokio::test]
-async fn a_wiped_or_foreign_directory_is_rejected() {
+async fn slow_a_wiped_or_foreign_directory_is_rejected() {
     let mut cluster = Cluster::start(3).await;
     cluster.kill(2);
     std::fs::remove_dir_all(cluster.nodes[2].data.join("log")).expect("wiped");
@@ -323,7 +323,7 @@ async fn slow_a_file_that_cannot_be_read_ends_the_start_and_costs_nothing() {
 
 /// The disk fills up while the node is down.
 #[tokio::test]
-async fn a_full_disk_at_the_start_is_waited_for() {
+async fn slow_a_full_disk_at_the_start_is_waited_for() {
     let Some(_mounts) = lock_mounts() else { return };
     let disks = tempfile::tempdir().expect("a directory");
     let mount = Mount::tmpfs(&disks.path().join("d1"), 512);
@@ -361,7 +361,7 @@ fn copy_dir(from: &Path, to: &Path) {
 }
 
 #[tokio::test]
-async fn a_full_disk_rejects_writes_hands_over_and_recovers() {
+async fn slow_a_full_disk_rejects_writes_hands_over_and_recovers() {
     let Some(_mounts) = lock_mounts() else { return };
     let disks = tempfile::tempdir().expect("a directory");
     let mounts: Vec<Mount> = (1..=3)

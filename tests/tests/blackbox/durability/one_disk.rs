@@ -187,7 +187,7 @@ async fn slow_a_full_disk_lets_users_withdraw_and_protect_themselves() {
 }
 
 #[tokio::test]
-async fn repair_shows_its_plan_and_rebuilds_from_each_base() {
+async fn slow_repair_shows_its_plan_and_rebuilds_from_each_base() {
     let mut site = Site::new(false).await;
     let (mut videos, data) = (Vec::new(), site.node.data.clone());
     for (base, lost) in [
@@ -239,7 +239,7 @@ async fn repair_shows_its_plan_and_rebuilds_from_each_base() {
 }
 
 #[tokio::test]
-async fn outdated_data_loses_no_later_video() {
+async fn slow_outdated_data_loses_no_later_video() {
     let mut site = Site::new(false).await;
     site.enable_backups().await;
     site.stop().await;
@@ -282,7 +282,7 @@ async fn outdated_data_loses_no_later_video() {
 }
 
 #[tokio::test]
-async fn each_copy_of_a_video_repairs_the_other() {
+async fn slow_each_copy_of_a_video_repairs_the_other() {
     let mut site = Site::new(false).await;
     site.enable_backups().await;
     let video = site.upload(1_000).await.unwrap();

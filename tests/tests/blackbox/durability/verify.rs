@@ -96,7 +96,7 @@ fn assert_shown(data: &Path, load: &Load) {
 }
 
 #[tokio::test]
-async fn a_corrupt_counter_is_found() {
+async fn slow_a_corrupt_counter_is_found() {
     let mut cluster = Cluster::start(1).await;
     let mut load = Load::begin(&cluster, "verify").await;
     let client = cluster.nodes[0].client();

@@ -46,8 +46,12 @@ async fn mailed_code(maildir: &Path, page: &str) -> String {
         files_below(&maildir.join("new")).iter().find_map(|file| {
             let mail = fs::read_to_string(file).expect("a mail");
             assert!(mail.contains("X-RcptTo: anna@example.org"), "{mail}");
-            // Long lines are quoted-printable.
-            let mail = mail.replace("=\n", "").replace("=3D", "=");
+            // Only a mail with long lines is quoted-printable. In others, "=3D" may be the start of the code.
+            let mail = if mail.contains("quoted-printable") {
+                mail.replace("=\n", "").replace("=3D", "=")
+            } else {
+                mail
+            };
             Some(mail.split_once(&link)?.1.lines().next()?.to_owned())
         })
     })
@@ -84,7 +88,7 @@ async fn reset_password(node: &Node, code: &str, password: &str) {
 }
 
 #[tokio::test]
-async fn an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
+async fn slow_an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
     let dir = tempfile::tempdir().expect("a directory");
     let maildir = dir.path().join("mail");
     let Some((mail_server, config)) = start_mail_server(&maildir).await else {
@@ -121,7 +125,8 @@ async fn an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
     mail_server.kill();
     let token = log_in(one, "password 2").await;
     let body = json!({"email": "other@example.org", "password": "password 2"});
-    let problem = one.call(&token, "PUT /me/email", body, 503).await;
+    let (status, problem) = one.client().once().v1(&token, "PUT /me/email", body).await;
+    assert_eq!(status, 503, "{problem}");
     assert_eq!(problem["name"], "mail_failed");
     let me = one.call(&token, "GET /me", Value::Null, 200).await;
     assert_eq!(me["email"], "anna@example.org");

@@ -92,8 +92,8 @@ async fn replace_bucket(cluster: &mut Cluster, faults: &FaultInjector) -> Server
 
 // The bucket runs in this process, and must continue while the test waits for a command.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slow_bucket_is_left_alone_until_it_is_back() {
-    let mut cluster = Cluster::start_configured(1, "media_cache_bytes = 0\n").await;
+async fn slow_a_slow_bucket_is_left_alone_until_it_is_back() {
+    let mut cluster = Cluster::start_with_defaults(1, "media_cache_bytes = 0\n", |_, _| {}).await;
     has_risen(&cluster.nodes[0]).await;
     let client = cluster.nodes[0].client();
     let author = client.register("author").await;
@@ -143,7 +143,7 @@ async fn a_slow_bucket_is_left_alone_until_it_is_back() {
     assert!(changes_to(node, "closed").await >= 1.0);
     is_over.store(true, Ordering::Relaxed);
     let usual = feeds.await.expect("every feed is served");
-    assert!(usual < AT_ONCE, "feeds wait for the bucket: {usual:?}");
+    harness::tier::assert_fast(usual, AT_ONCE);
     cluster.kill(0);
     bucket.shutdown().await;
 }
@@ -168,8 +168,8 @@ async fn at_once(client: &Client, request: impl Fn() -> RequestBuilder) -> Outco
 }
 
 #[tokio::test]
-async fn without_a_leader_a_node_serves_at_once_what_it_can() {
-    let mut cluster = Cluster::start(2).await;
+async fn slow_without_a_leader_a_node_serves_at_once_what_it_can() {
+    let mut cluster = Cluster::start_with_defaults(2, "", |_, _| {}).await;
     has_risen(&cluster.nodes[0]).await;
     let leader = cluster.leader().await;
     let client = cluster.nodes[1 - leader].client();

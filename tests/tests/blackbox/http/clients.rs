@@ -232,11 +232,7 @@ async fn stalled_clients_do_not_delay_a_shutdown() {
     });
     let began = Instant::now();
     cluster.stop(0).await;
-    assert!(
-        began.elapsed() < Duration::from_secs(10),
-        "{:?}",
-        began.elapsed()
-    );
+    harness::tier::assert_fast(began.elapsed(), Duration::from_secs(10));
     trickle.abort();
 }
 
@@ -267,7 +263,11 @@ async fn an_outage_fails_requests_at_once(cluster: &mut Cluster, author: &Login,
         count(node, r#"yin_breaker_state{breaker="bucket"}"#).await,
         "2"
     );
-    let published = node.client().publish(author, "nowhere", clip()).await;
+    let published = node
+        .client()
+        .once()
+        .publish(author, "nowhere", clip())
+        .await;
     assert!(
         matches!(&published, Outcome::NotApplied(reason) if reason.contains("5005")),
         "{published:?}"

@@ -68,7 +68,7 @@ fn ok(body: &Value) -> &Value {
 }
 
 #[tokio::test]
-async fn every_request_at_another_node() {
+async fn story_every_request_at_another_node() {
     let cluster = Cluster::start(3).await;
     check(&cluster, 0).await;
     cluster.verify().await;

@@ -44,7 +44,7 @@ async fn report(client: &Client, times: &'static str) {
 }
 
 #[tokio::test]
-async fn every_node_names_the_living_ones_and_what_clients_measured_counts() {
+async fn slow_every_node_names_the_living_ones_and_what_clients_measured_counts() {
     let mut cluster = Cluster::start(3).await;
     let clients = cluster.clients();
     for client in &clients {
@@ -84,7 +84,7 @@ async fn every_node_names_the_living_ones_and_what_clients_measured_counts() {
 }
 
 #[tokio::test]
-async fn nodes_without_a_public_address_stay_private() {
+async fn slow_nodes_without_a_public_address_stay_private() {
     const FIRST: &str = "https://one.yin.example";
     let mut cluster = Cluster::start(2).await;
     // The operator has come as far as the first node.
@@ -117,7 +117,7 @@ async fn nodes_without_a_public_address_stay_private() {
 }
 
 #[tokio::test]
-async fn a_cut_off_node_names_the_others_and_claims_no_lag_even_after_a_restart() {
+async fn slow_a_cut_off_node_names_the_others_and_claims_no_lag_even_after_a_restart() {
     let mut cluster = Cluster::start(2).await;
     let (other, client) = (cluster.nodes[0].url(), cluster.nodes[1].client());
     let file = cluster.nodes[1].data.join("urls.json");

@@ -74,7 +74,7 @@ async fn shown(http: &reqwest::Client, base: &str) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn clients_use_https_and_a_new_certificate_needs_no_restart() {
+async fn slow_clients_use_https_and_a_new_certificate_needs_no_restart() {
     let [first, second] = [90, 91].map(make_certificate);
     let mut files = None;
     let cluster = Cluster::start_with(1, |folder, node| {

@@ -47,7 +47,7 @@ async fn count(client: &Client, path: &str, name: &str, parameters: &[(&str, &st
 }
 
 #[tokio::test]
-async fn a_retry_after_a_failover_applies_once() {
+async fn story_a_retry_after_a_failover_applies_once() {
     let mut cluster = Cluster::start(3).await;
     for node in &cluster.nodes {
         wait::until("the feature level to rise", TIMEOUT, || async {

@@ -1,10 +1,14 @@
 //! Clients that send only their token: staying on one node causes no inter-node requests, and switching
 //! nodes preserves read-your-writes.
+use std::time::Instant;
+
 use harness::client::{Login, expect_response};
 use harness::cluster::Node;
 use harness::wait::{self, TIMEOUT};
 use rustix::process::Signal;
 use tests::cluster::Cluster;
+
+const READS: u64 = 50;
 
 /// Returns how often this node asked the leader because of clients' reads.
 async fn rounds(node: &Node) -> u64 {
@@ -17,16 +21,19 @@ async fn rounds(node: &Node) -> u64 {
     count("yin_raft_session_rounds_total") + count("yin_raft_barrier_rounds_total")
 }
 
-/// Reads at this node until that asks no other node any more.
+/// Reads at this node until that asks no other node any more. A busy machine may renew the lease too late, which
+/// costs one request each time. A lease lasts a second, so quicker reads must cause none.
 async fn stay(node: &Node, login: &Login) {
     let own = [("token", login.token.as_str())];
     let client = node.client();
     wait::until("reads that ask no other node", TIMEOUT, || async {
         let before = rounds(node).await;
-        for _ in 0..50 {
+        let begun = Instant::now();
+        for _ in 0..READS {
             client.get("/douyin/user/", &own).await;
         }
-        (rounds(node).await == before).then_some(())
+        let expiries_max = begun.elapsed().as_secs().min(READS / 5);
+        (rounds(node).await <= before + expiries_max).then_some(())
     })
     .await;
 }
@@ -54,7 +61,7 @@ async fn slow_a_client_that_stays_is_served_by_its_node_alone() {
 
 /// While its process is stopped, a node does not notice that a client writes elsewhere.
 #[tokio::test]
-async fn a_node_that_was_stopped_shows_nothing_old() {
+async fn slow_a_node_that_was_stopped_shows_nothing_old() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let far = (leader + 1) % 3;

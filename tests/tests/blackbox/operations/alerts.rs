@@ -58,7 +58,7 @@ impl Watched {
     async fn start(count: usize, mut equip: impl FnMut(&Path, &mut Node)) -> Option<Self> {
         let tools = monitoring::tools(&[]).await?;
         let mut targets = Vec::new();
-        let cluster = Cluster::start_with(count, |folder, node| {
+        let cluster = Cluster::start_with_defaults(count, "", |folder, node| {
             let address = free_address().expect("a free port").to_string();
             node.extra = monitoring::admin_port(folder, &address);
             targets.push(address);

@@ -1,9 +1,11 @@
 //! `yin config` changes a setting on all nodes, including one that was offline at the time.
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use harness::client::{Login, Outcome, clip, expect_response};
 use harness::cluster::{Node, command};
 use harness::process::{Process, path, yin};
+use harness::tier;
 use harness::wait::{self, TIMEOUT};
 use model::engine::level::LATEST;
 use serde_json::{Value, json};
@@ -88,16 +90,14 @@ pub(crate) async fn set_everywhere(node: &Node, name: &str, value: &str) -> Dura
     began.elapsed()
 }
 
-/// Returns whether a limit of this node rejects one of ten writes in a row.
+/// Returns whether a limit of this node rejects one of ten writes. They are concurrent, because a slow machine
+/// would stay within the rate otherwise.
 async fn is_limited(node: &Node, fan: &Login, star: &Login) -> bool {
-    let client = node.client();
-    for _ in 0..10 {
-        let followed = client.follow(fan, star.id, true).await;
-        if matches!(followed, Outcome::NotApplied(reason) if reason.starts_with("429")) {
-            return true;
-        }
-    }
-    false
+    let client = node.client().once();
+    let outcomes = join_all((0..10).map(|_| client.follow(fan, star.id, true))).await;
+    outcomes
+        .iter()
+        .any(|it| matches!(it, Outcome::NotApplied(reason) if reason.starts_with("429")))
 }
 
 /// Limits the writes of each user at one node. From then on, all nodes do it.
@@ -113,11 +113,11 @@ async fn a_limit_is_in_force_everywhere(cluster: &Cluster, fan: &Login, star: &L
         for node in nodes {
             assert!(is_limited(node, fan, star).await, "{value}: {}", node.url());
         }
-        if quickest < EVERYWHERE_TIMEOUT {
+        if !tier::is_long() || quickest < EVERYWHERE_TIMEOUT {
             break;
         }
     }
-    assert!(quickest < EVERYWHERE_TIMEOUT, "{quickest:?}");
+    tier::assert_fast(quickest, EVERYWHERE_TIMEOUT);
     set_everywhere(&nodes[0], WRITES, "200/4000").await;
     for node in nodes {
         assert!(!is_limited(node, fan, star).await, "{}", node.url());
@@ -162,7 +162,7 @@ async fn words_are_filtered(cluster: &Cluster, star: &Login) {
 }
 
 #[tokio::test]
-async fn a_setting_holds_on_all_nodes_and_after_an_absence() {
+async fn slow_a_setting_holds_on_all_nodes_and_after_an_absence() {
     let mut cluster = Cluster::start(3).await;
     has_risen(&cluster.nodes[0]).await;
     let client = cluster.nodes[0].client();
@@ -232,7 +232,7 @@ fn value_and_origin(node: &Node) -> [Value; 2] {
 }
 
 #[tokio::test]
-async fn a_value_is_tried_on_one_node_compared_watched_and_edited() {
+async fn slow_a_value_is_tried_on_one_node_compared_watched_and_edited() {
     let mut cluster = Cluster::start(2).await;
     let [first, second] = cluster.nodes.as_slice() else {
         panic!("two nodes");
@@ -342,7 +342,7 @@ async fn a_change_keeps_earlier_promises_or_reports_it() {
 }
 
 #[tokio::test]
-async fn words_stay_in_force_while_their_file_is_away_and_a_late_file_is_read() {
+async fn slow_words_stay_in_force_while_their_file_is_away_and_a_late_file_is_read() {
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
     has_risen(node).await;

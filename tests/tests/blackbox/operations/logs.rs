@@ -86,7 +86,7 @@ async fn the_journal_gets_priorities_and_other_readers_do_not() {
 
 /// An alert on errors must not fire at each release.
 #[tokio::test]
-async fn a_clean_stop_under_load_logs_no_error() {
+async fn slow_a_clean_stop_under_load_logs_no_error() {
     let mut cluster = Cluster::start(3).await;
     let client = cluster.nodes[0].client();
     let fan = client.register("fan").await;
@@ -136,7 +136,7 @@ async fn logged(node: &Node, flags: &[&str], find: impl Fn(&str, &str) -> bool) 
 }
 
 #[tokio::test]
-async fn operators_read_the_logs_of_all_nodes_and_choose_what_is_logged() {
+async fn slow_operators_read_the_logs_of_all_nodes_and_choose_what_is_logged() {
     let mut cluster = Cluster::start(3).await;
     let [first, second, third] = &cluster.nodes[..] else {
         panic!("three nodes");

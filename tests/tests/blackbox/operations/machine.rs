@@ -34,7 +34,7 @@ async fn a_hangup_ends_nothing() {
 
 /// The node may open fewer files than clients hold connections. Snapshots must still be taken.
 #[tokio::test]
-async fn idle_clients_do_not_take_the_files_that_snapshots_need() {
+async fn slow_idle_clients_do_not_take_the_files_that_snapshots_need() {
     let mut cluster = Cluster::start(1).await;
     cluster.stop(0).await;
     cluster.configure("[raft]\nsnapshot_entries = 20\nkeep_entries = 5\n");

@@ -65,7 +65,7 @@ fn read_by_go(folder: &Path, profile: &[u8], word: &str) {
 }
 
 #[tokio::test]
-async fn a_profile_names_the_busy_functions_for_clients_with_its_token() {
+async fn slow_a_profile_names_the_busy_functions_for_clients_with_its_token() {
     let address = free_address().expect("a free port").to_string();
     let cluster = Cluster::start_with(1, |_, node| {
         node.extra = words(&["--pprof-listen", &address]);

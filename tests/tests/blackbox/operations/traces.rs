@@ -214,7 +214,7 @@ async fn request_until_traced(client: &Client, collector: &Collector, trace: u12
 }
 
 #[tokio::test]
-async fn a_trace_spans_three_nodes_and_a_collector_that_hangs_slows_no_request() {
+async fn slow_a_trace_spans_three_nodes_and_a_collector_that_hangs_slows_no_request() {
     let collector = Collector::start().await;
     let lines = format!(
         "[trace]\nendpoint = \"{}\"\nsample_one_in = 1\n",

@@ -42,7 +42,7 @@ async fn all_show(cluster: &Cluster, calls: u64) {
 }
 
 #[tokio::test]
-async fn feeds_are_counted_once_at_the_place_of_their_client() {
+async fn slow_feeds_are_counted_once_at_the_place_of_their_client() {
     let cities = tempfile::NamedTempFile::new().expect("a file");
     let jinan = json!({"city": "Jinan", "country_code": "CN", "state1": "Shandong"});
     let data = tiny_mmdb::write(&[([114, 114, 0, 0], 16, jinan)]);

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use harness::client::{Client, Login, Outcome, clip};
 use harness::clip::with_filler;
-use harness::cluster::{command, hide_settings};
+use harness::cluster::{Node, command, hide_settings};
 use harness::process::{path, yin};
 use harness::tier;
 use harness::wait::{self, TIMEOUT};
@@ -132,7 +132,34 @@ async fn watch(client: &Client, login: &Login, uploads: &Uploads) {
 }
 
 #[tokio::test]
-async fn one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
+async fn without_a_data_directory_a_local_site_is_kept_in_the_home_directory() {
+    let home = tempfile::tempdir().unwrap();
+    let data = home.path().join(".local/share/yin");
+    let mut node = Node::new(data.clone(), home.path().join("log")).unwrap();
+    let bare_up = || {
+        let mut up = Command::new(yin());
+        hide_settings(&mut up);
+        up.arg("up").env("HOME", home.path());
+        up.env_remove("XDG_DATA_HOME");
+        up
+    };
+    let public = bare_up().arg("--behind-proxy").output().unwrap();
+    let errors = String::from_utf8_lossy(&public.stderr);
+    assert!(errors.contains("specify --data"), "{errors}");
+
+    // The default ports may be in use.
+    let mut up = bare_up();
+    up.args(["--http-listen", &node.http.to_string()]);
+    up.args(["--cluster-listen", &node.cluster.to_string()]);
+    node.start(up).unwrap();
+    node.ready().await;
+    node.wait_for_log(&format!("--data {}\n", path(&data)))
+        .await;
+    assert_eq!(node.query("status").unwrap()["role"], "leader");
+}
+
+#[tokio::test]
+async fn slow_one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
     let mut cluster = empty_server(None).await;
     let (client, data) = (cluster.nodes[0].client(), cluster.nodes[0].data.clone());
     // Somebody's home directory is not a data directory.

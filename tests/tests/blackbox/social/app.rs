@@ -38,7 +38,6 @@ macro_rules! stories {
 
 // A story has three nodes only if it kills one, or chooses between them.
 stories! {
-    meeting: 3,
     slow_abuse: 3,
     slow_accounts: 1,
     slow_captions: 1,
@@ -49,6 +48,7 @@ stories! {
     slow_home: 1,
     slow_inbox: 3,
     slow_live: 1,
+    slow_meeting: 3,
     slow_outage: 3,
     slow_playback: 3,
     slow_processing: 1,
@@ -199,12 +199,15 @@ async fn play(script: &str, test: &str, nodes: usize, program: &str) -> Option<P
         "abuse" | "accounts" | "screens" => Some(start_mail_server(&maildir).await?).unzip(),
         _ => (None, None),
     };
-    let place = |dir: &Path, n| dir.join(format!("n{n}"));
+    let settings = settings.unwrap_or_default();
     // Each node is its own public URL, so that the browser can fail over.
-    let cluster = Cluster::start_as(nodes, &settings.unwrap_or_default(), place, |_, node| {
-        node.extra = words(&["--public-url", &node.url()]);
-    })
-    .await;
+    let equip = |_: &Path, node: &mut Node| node.extra = words(&["--public-url", &node.url()]);
+    let place = |dir: &Path, n| dir.join(format!("n{n}"));
+    // The app's own timeouts assume those of the product for a failover.
+    let cluster = match nodes {
+        1 => Cluster::start_as(nodes, &settings, place, equip).await,
+        _ => Cluster::start_with_defaults(nodes, &settings, equip).await,
+    };
     let tools = run(&mut Command::new(root().join("tests/scripts/app-tools.sh"))).await;
     let nodes = cluster.nodes.iter().map(|node| {
         let pid = node.process.as_ref().expect("it runs").pid();

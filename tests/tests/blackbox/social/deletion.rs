@@ -92,7 +92,7 @@ fn assert_only_stubs_remain(data: &Path, user: UserId) {
 }
 
 #[tokio::test]
-async fn an_operator_deletes_and_a_backup_with_stubs_is_restored() {
+async fn slow_an_operator_deletes_and_a_backup_with_stubs_is_restored() {
     let mut cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
     let (user, video) = populate(&node.client()).await;

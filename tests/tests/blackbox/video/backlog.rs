@@ -16,7 +16,7 @@ async fn send(request: RequestBuilder, user: &Login) -> Value {
 }
 
 #[tokio::test]
-async fn a_short_upload_overtakes_a_long_one_and_imports_come_last() {
+async fn slow_a_short_upload_overtakes_a_long_one_and_imports_come_last() {
     if tier::lacks(&["ffmpeg"]) {
         return;
     }

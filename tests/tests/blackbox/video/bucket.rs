@@ -105,7 +105,7 @@ async fn a_setting_that_cannot_work_ends_a_first_start_before_it_joins() {
 }
 
 #[tokio::test]
-async fn a_later_start_continues_without_a_bucket_and_reports_the_reason() {
+async fn slow_a_later_start_continues_without_a_bucket_and_reports_the_reason() {
     let mut cluster = Cluster::start(1).await;
     let (http, address) = (cluster.nodes[0].http, cluster.nodes[0].cluster);
     let (http, address) = (http.to_string(), address.to_string());
@@ -125,7 +125,11 @@ async fn a_later_start_continues_without_a_bucket_and_reports_the_reason() {
             .contains("s3.path_style = true")
     );
     let author = node.client().register("author").await;
-    let published = node.client().publish(&author, "nowhere", clip()).await;
+    let published = node
+        .client()
+        .once()
+        .publish(&author, "nowhere", clip())
+        .await;
     assert!(
         matches!(&published, Outcome::NotApplied(reason) if reason.contains("5005")),
         "{published:?}"
@@ -152,7 +156,7 @@ async fn a_later_start_continues_without_a_bucket_and_reports_the_reason() {
 }
 
 #[tokio::test]
-async fn a_bucket_that_is_only_down_ends_no_start() {
+async fn slow_a_bucket_that_is_only_down_ends_no_start() {
     let mut cluster = Cluster::start(1).await;
     cluster.s3.kill();
     let new = cluster.add();
@@ -174,7 +178,11 @@ async fn a_bucket_that_is_only_down_ends_no_start() {
     cluster.s3.kill();
     let node = &cluster.nodes[new];
     wait::until("the problem to be named", TIMEOUT, || async {
-        let published = node.client().publish(&author, "nowhere", clip()).await;
+        let published = node
+            .client()
+            .once()
+            .publish(&author, "nowhere", clip())
+            .await;
         assert!(!matches!(published, Outcome::Responded(_)), "{published:?}");
         problem(node)
     })

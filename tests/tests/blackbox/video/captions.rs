@@ -71,7 +71,7 @@ async fn find(node: &Node, word: &str) -> (Value, String) {
 }
 
 #[tokio::test]
-async fn one_node_with_the_program_transcribes_the_earlier_videos_for_all() {
+async fn slow_one_node_with_the_program_transcribes_the_earlier_videos_for_all() {
     if tier::lacks(&["ffmpeg"]) {
         return;
     }

@@ -15,7 +15,7 @@ const CLIP: &str = "-v error -f lavfi -i testsrc2=s=320x320:r=10:d=4.5,noise=all
                     -pix_fmt yuv420p -c:v libx264 -preset ultrafast -b:v 2M clip.mp4";
 
 #[tokio::test]
-async fn ffmpeg_plays_every_frame_of_a_public_and_a_private_video() {
+async fn slow_ffmpeg_plays_every_frame_of_a_public_and_a_private_video() {
     let Some(ffmpeg) = tier::require("ffmpeg") else {
         return;
     };

@@ -57,7 +57,7 @@ async fn restart(cluster: &mut Cluster, n: usize) {
 }
 
 #[tokio::test]
-async fn cached_videos_stay_correct_after_a_crash_corruption_and_a_full_disk() {
+async fn slow_cached_videos_stay_correct_after_a_crash_corruption_and_a_full_disk() {
     let mut cluster = Cluster::start_configured(2, "[media]\njobs_max = 0\n").await;
     let (path, video, _) = publish(&cluster.nodes[0], "anna").await;
     await_files(&cluster.nodes[0], FILES).await;
@@ -99,7 +99,7 @@ async fn cached_videos_stay_correct_after_a_crash_corruption_and_a_full_disk() {
 }
 
 #[tokio::test]
-async fn a_deleted_video_leaves_every_cache() {
+async fn slow_a_deleted_video_leaves_every_cache() {
     let mut cluster = Cluster::start_configured(3, "[media]\njobs_max = 0\n").await;
     let (path, video, token) = publish(&cluster.nodes[0], "anna").await;
     check(&cluster.nodes[2], &path, &video).await;
@@ -127,7 +127,7 @@ async fn a_deleted_video_leaves_every_cache() {
 }
 
 #[tokio::test]
-async fn a_zone_shares_a_video_without_the_bucket_until_it_is_deleted() {
+async fn slow_a_zone_shares_a_video_without_the_bucket_until_it_is_deleted() {
     let mut cluster =
         Cluster::start_configured(3, "[cluster]\nzone = \"a\"\n[media]\njobs_max = 0\n").await;
     let (path, video, token) = publish(&cluster.nodes[0], "anna").await;

@@ -116,7 +116,7 @@ pub(crate) async fn sweep(cluster: &mut Cluster) -> Value {
         .replace(NO_GRACE, "");
     std::fs::write(
         file,
-        config.replace("[storage]", &format!("{NO_GRACE}[storage]")),
+        config.replace("[api.upload]\n", &format!("[api.upload]\n{NO_GRACE}")),
     )
     .expect("written");
     cluster.run(0);
@@ -161,6 +161,27 @@ async fn kill_during_a_job(cluster: &mut Cluster, learner: usize, witness: usize
             break;
         }
     }
+}
+
+#[tokio::test]
+async fn story_an_hevc_upload_is_served_as_h264() {
+    if tier::lacks(&["ffmpeg"]) {
+        return;
+    }
+    let cluster = Cluster::start(1).await;
+    let node = &cluster.nodes[0];
+    let author = node.client().register("anna").await;
+    publish(node, &author, HEVC.to_vec()).await;
+    // ffmpeg has a low priority, so a busy machine delays it more than the node.
+    let video = wait::until("the rendition", 5 * TIMEOUT, || async {
+        feed(node).await.pop()
+    })
+    .await;
+    let file = download(&video["play_url"]).await;
+    assert!(
+        contains(&file, "avc1") && !contains(&file, "hvc1"),
+        "{video}"
+    );
 }
 
 #[tokio::test]
@@ -232,7 +253,7 @@ async fn slow_each_job_completes_once_although_its_learner_and_the_leader_are_ki
 }
 
 #[tokio::test]
-async fn a_replaced_cover_is_swept_after_the_last_backup_that_names_it() {
+async fn slow_a_replaced_cover_is_swept_after_the_last_backup_that_names_it() {
     if tier::lacks(&["ffmpeg"]) {
         return;
     }

@@ -60,7 +60,7 @@ fn all_blobs_are_there(data: &Path) -> bool {
 }
 
 #[tokio::test]
-async fn neither_a_new_cluster_nor_a_copy_deletes_videos() {
+async fn slow_neither_a_new_cluster_nor_a_copy_deletes_videos() {
     let mut cluster = Cluster::start(1).await;
     let author = cluster.nodes[0].client().register("author").await;
     cluster.nodes[0]

@@ -328,7 +328,7 @@ async fn forget_half_an_upload(cluster: &mut Cluster) {
 
 /// Some stores keep unfinished uploads in memory. The node has the bytes.
 #[tokio::test]
-async fn a_restart_of_the_store_costs_no_long_copy_and_no_paused_player() {
+async fn slow_a_restart_of_the_store_costs_no_long_copy_and_no_paused_player() {
     let mut cluster =
         Cluster::start_configured(1, "media_cache_bytes = 0\n[media]\njobs_max = 0\n").await;
     cluster.kill(0);

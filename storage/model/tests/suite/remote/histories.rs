@@ -109,7 +109,7 @@ impl Account {
 }
 
 #[test]
-fn random_activities_match_the_reference() {
+fn slow_random_activities_match_the_reference() {
     for seed in 0..12 {
         let (mut site, mut rng) = (Site::new(), Rng::new(seed));
         let mut accounts = [ANN, BEN, "cy@a.example"].map(|it| (it, Account::default()));

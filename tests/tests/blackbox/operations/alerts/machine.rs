@@ -70,7 +70,7 @@ async fn alerts_about_a_bad_disk() {
 #[tokio::test]
 async fn slow_an_idle_node_reports_its_hung_disk_and_rejects_uploads() {
     let mut is_first = true;
-    let cluster = Cluster::start_with(3, |folder, node| {
+    let cluster = Cluster::start_with_defaults(3, "", |folder, node| {
         if std::mem::take(&mut is_first) {
             add_faults(folder, node);
         }
@@ -94,7 +94,7 @@ async fn slow_an_idle_node_reports_its_hung_disk_and_rejects_uploads() {
     println!("all nodes reported it after {:?}", began.elapsed());
     let readiness = hung.raw(reqwest::Method::GET, "/readyz").send().await;
     assert_eq!(readiness.expect("a response").status(), 503);
-    let rejected = hung.publish(&author, "rejected", vec![0; 16]).await;
+    let rejected = hung.once().publish(&author, "rejected", vec![0; 16]).await;
     assert!(matches!(rejected, Outcome::NotApplied(_)), "{rejected:?}");
     other.register("viewer").await;
 

@@ -1,0 +1,64 @@
+// Follows docs/tutorials/first-cluster.md in a browser, against a running demo.
+//
+//   node tutorial.mjs BROWSER OUT FIRST_URL OTHER_URL KILL...
+//
+// KILL is the command that kills the node at FIRST_URL. `deploy/demo/tests/demo.rs` starts this.
+import { strict as assert } from "node:assert";
+import { execFileSync } from "node:child_process";
+
+import { PHONE, Person, openBrowser, traceFailures } from "./people.mjs";
+import { call, until } from "./sample.mjs";
+
+const NOTICE = "Switched to another server.";
+
+const [program, out, first, other, kill, ...killArguments] = process.argv.slice(2);
+traceFailures(out);
+const browser = await openBrowser(program);
+
+// Without prefetching, the node dies before the page has the code of Settings, however slow this machine is.
+const withoutPrefetching = (context) =>
+  context.route("**/ui/prefetch.js", (route) => route.fulfill({ contentType: "text/javascript", body: "" }));
+const mei = await Person.arrive(browser, first, PHONE, withoutPrefetching);
+await mei.watches();
+
+console.log("mei logs in");
+await mei.menu("Profile").click();
+await mei.button("Log in").click();
+await mei.submit({ "User name": "mei", Password: "yin-demo" });
+await mei.sees("Mei Lin");
+const token = await mei.token();
+const get = (path) => call(other, token, "GET", path);
+const { items: videos } = await get("feeds/latest");
+const unliked = videos.find((video) => !video.liked);
+await mei.open(`#/video/${unliked.id}`);
+await mei.video.filter({ hasText: unliked.title }).waitFor();
+await mei.watches();
+
+console.log("the page's node dies, and she likes the video");
+execFileSync(kill, killArguments);
+await mei.button("Like").click();
+await mei.seesNotice(NOTICE);
+await mei.page.screenshot({ path: `${out}/switched.png` });
+await until(
+  () => get(`videos/${unliked.id}`),
+  (video) => video.liked,
+);
+await mei.video.locator(".like[aria-pressed='true']").waitFor();
+
+console.log("the other videos play");
+await mei.openFeed("Latest");
+for (const [place, { title }] of videos.entries()) {
+  if (place > 0) await mei.page.keyboard.press("ArrowDown");
+  await mei.video.filter({ hasText: title }).waitFor();
+  await mei.watches();
+}
+
+console.log("Settings opens, and she is still logged in");
+await mei.menu("Profile").click();
+await mei.link("Settings").click();
+await mei.button("Log out").waitFor();
+await mei.page.screenshot({ path: `${out}/settings.png` });
+assert.equal(new URL(mei.page.url()).origin, first);
+assert.deepEqual(await mei.page.evaluate(() => globalThis.notices), [NOTICE]);
+mei.hasNoErrors();
+await browser.close();
