@@ -53,7 +53,9 @@
   const openElsewhere = async () => {
     const nodes = document.querySelector("meta[name=yin-nodes]").getAttribute("content").split(" ").filter(Boolean);
     const probes = nodes.map((node) =>
-      fetch(`${node}/healthz`, { signal: AbortSignal.timeout(TIMEOUT_MS) }).then((it) => (it.ok ? node : Promise.reject())),
+      fetch(`${node}/healthz`, { signal: AbortSignal.timeout(TIMEOUT_MS) }).then((it) =>
+        it.ok ? node : Promise.reject(),
+      ),
     );
     location.href = `${await Promise.any(probes)}/${location.hash}`;
   };

@@ -40,7 +40,8 @@ export function traceFailures(out) {
       const name = `${out}/failure-${number}`;
       console.error(`${name}.png: ${person.page.url()}\n${person.faults.join("\n")}`);
       await person.page.screenshot({ path: `${name}.png` }).catch(console.error);
-      if (Person.isTraced && !person.usesFirefox) await person.context.tracing.stop({ path: `${name}.zip` }).catch(console.error);
+      if (Person.isTraced && !person.usesFirefox)
+        await person.context.tracing.stop({ path: `${name}.zip` }).catch(console.error);
     }
     process.exit(1);
   });

@@ -130,7 +130,11 @@ function addTimer(run, ms, interval) {
 
 const page = new EventTarget();
 setMaxListeners(0, page);
-const META = { "meta[name=yin-nodes]": NODES.slice(1).join(" "), "meta[name=yin-site]": "{}" };
+const META = {
+  "meta[name=yin-nodes]": NODES.slice(1).join(" "),
+  "meta[name=yin-url]": "http://alias",
+  "meta[name=yin-site]": "{}",
+};
 const globals = {
   AbortController,
   AbortSignal,

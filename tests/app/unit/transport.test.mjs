@@ -32,6 +32,23 @@ for (const [name, [fault, ms]] of Object.entries(FAULTS)) {
   });
 }
 
+test("a link follows the current node, however the page's node spells its own URL", () => {
+  app.currentNode.value = NODES[1];
+  for (const node of [app.home, "http://alias/"]) assert.equal(app.reachable(`${node}media/1`), `${NODES[1]}media/1`);
+  assert.equal(app.reachable("http://cdn/media/1"), "http://cdn/media/1");
+});
+
+test("leaving a node is a failover only if the next one responds", async () => {
+  for (const respond of [refusal, () => reply(200)]) {
+    app.currentNode.value = app.home;
+    app.hasFailedOver.value = false;
+    serve(respond);
+    app.leaveNode();
+    await elapse(0);
+    assert.equal(app.hasFailedOver.value, respond !== refusal);
+  }
+});
+
 const FAILURES = {
   "a rejection is final": [() => reply(403, { code: 3000 }), 1],
   "an unsafe request is sent once": [refusal, 1, { isOnce: true }],
