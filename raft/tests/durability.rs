@@ -265,7 +265,7 @@ async fn a_new_node_does_not_apply_a_long_log() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn snapshots_are_taken_when_they_are_due() {
+async fn slow_snapshots_are_taken_when_they_are_due() {
     let often = |node| Options {
         limits: Limits {
             snapshot_entries: 50,

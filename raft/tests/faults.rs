@@ -110,7 +110,7 @@ async fn without_a_quorum_nothing_is_certainly_done() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn lost_responses_never_double_a_write() {
+async fn slow_lost_responses_never_double_a_write() {
     let cluster = Cluster::of(3).await;
     for node in cluster.nodes.values() {
         node.network.lose(60);

@@ -90,7 +90,7 @@ async fn pacing_does_not_delay_the_clients_of_a_learner() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn users_who_leave_a_slow_or_frozen_learner_delay_no_others() {
+async fn slow_users_who_leave_a_slow_or_frozen_learner_delay_no_others() {
     for (delay_ms, is_write) in [(80, true), (60_000, true), (80, false), (60_000, false)] {
         let cluster = &with_learners(LEARNER).await;
         for user in 0..10 {

@@ -38,7 +38,7 @@ async fn roles(cluster: &Cluster) -> [u64; 3] {
 }
 
 #[tokio::test(start_paused = true)]
-async fn reads_of_a_client_that_stays_contact_no_other_node() {
+async fn slow_reads_of_a_client_that_stays_contact_no_other_node() {
     let cluster = Cluster::raised(3).await;
     for id in 1..=3 {
         let node = cluster.node(id);

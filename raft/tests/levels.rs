@@ -47,7 +47,7 @@ async fn a_level_begins_when_the_last_member_was_upgraded() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_level_waits_for_a_silent_member_and_for_a_learner() {
+async fn slow_a_level_waits_for_a_silent_member_and_for_a_learner() {
     let mut cluster = Cluster::with(3, old).await;
     cluster.join(4).await;
     cluster.make = Options::new;

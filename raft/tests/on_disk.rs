@@ -81,7 +81,7 @@ async fn send_message(node: &Node, bob: UserId, text: &str) -> Result<Written, E
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_on_disk_writes_restarts_and_continues() {
+async fn slow_a_cluster_on_disk_writes_restarts_and_continues() {
     let hub = Hub::new();
     let mut nodes = Vec::new();
     for id in 1..=3 {

@@ -72,7 +72,7 @@ proptest! {
 
     /// The values are so large that memtables are flushed meanwhile.
     #[test]
-    fn discarded_tombstones_change_no_view(steps in prop::collection::vec((changes(), 0..6_usize), 1..60)) {
+    fn slow_discarded_tombstones_change_no_view(steps in prop::collection::vec((changes(), 0..6_usize), 1..60)) {
         let dir = tempfile::tempdir().unwrap();
         let disk = RocksState::create(dir.path(), &owner(1), options()).unwrap();
         let (memory, mut views) = (MemoryState::new(), Vec::new());

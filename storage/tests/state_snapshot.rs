@@ -383,7 +383,7 @@ fn unfinished_files_are_removed_when_the_state_is_opened() {
 
 /// Background work must not keep a state open after it was dropped.
 #[test]
-fn a_state_opens_again_right_after_installations() {
+fn slow_a_state_opens_again_right_after_installations() {
     let dir = tempfile::tempdir().unwrap();
     let mut state = RocksState::create(dir.path(), &owner(1), options()).unwrap();
     fill(&state, 1, 5000);

@@ -53,7 +53,7 @@ async fn all_is_served(client: &Client, name: &str) -> User {
 }
 
 #[tokio::test]
-async fn idle_and_partial_connections_block_no_other_client() {
+async fn slow_idle_and_partial_connections_block_no_other_client() {
     let cluster = Cluster::one().await;
     let address = cluster.first().address;
     let half_a_login = "POST /douyin/user/login/ HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\

@@ -84,7 +84,7 @@ async fn views_count_once_and_shape_the_feed_until_the_history_is_cleared() {
 }
 
 #[tokio::test]
-async fn pages_from_different_nodes_repeat_neither_videos_nor_authors() {
+async fn slow_pages_from_different_nodes_repeat_neither_videos_nor_authors() {
     let (cluster, guest) = start(2).await;
     let (mut anna, mut videos) = (guest.register("anna").await, Vec::new());
     for name in ["bert", "carl"] {

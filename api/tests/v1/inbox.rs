@@ -101,7 +101,7 @@ async fn activities_take_effect_and_are_reversed() {
 }
 
 #[tokio::test]
-async fn irrelevant_and_repeated_activities_cost_few_entries() {
+async fn slow_irrelevant_and_repeated_activities_cost_few_entries() {
     let site = Site::start(1).await;
     let (ann, bob) = (
         site.remote("a.example", "ann"),

@@ -315,7 +315,7 @@ async fn slow_a_stream_ends_with_its_session_at_a_drain_and_in_a_partition() {
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_read_is_disconnected() {
+async fn slow_a_client_that_does_not_read_is_disconnected() {
     let (cluster, guest) = start(1).await;
     let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
     let socket = tokio::net::TcpSocket::new_v4().unwrap();

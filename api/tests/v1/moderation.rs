@@ -242,7 +242,7 @@ fn valid_body(operation: &Value, user: &Api) -> Value {
 
 /// The routes and their roles come from the OpenAPI document, which is built from the route table.
 #[tokio::test]
-async fn privileged_routes_need_their_role() {
+async fn slow_privileged_routes_need_their_role() {
     let (cluster, guest) = start(2).await;
     // Roles change at the first node, and are used at the second.
     let guest = Api {

@@ -143,7 +143,7 @@ impl Site for Nodes {
 }
 
 #[tokio::test]
-async fn leaving_early_is_a_view_but_no_approval() {
+async fn slow_leaving_early_is_a_view_but_no_approval() {
     let mut site = Nodes::start(&[END; 2]).await;
     site.all_watch(0..15, &[(0, END)]).await;
     site.all_watch(0..30, &[(1, 4_000)]).await;

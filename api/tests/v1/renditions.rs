@@ -218,7 +218,7 @@ async fn the_author_chooses_a_cover_and_the_old_url_leads_to_it() {
 
 /// A CDN would cache a 404, although the URL is still valid.
 #[tokio::test]
-async fn a_stale_node_does_not_report_a_replaced_file_as_missing() {
+async fn slow_a_stale_node_does_not_report_a_replaced_file_as_missing() {
     let (cluster, anonymous) = start(3).await;
     let anna = anonymous.register("anna").await;
     let video = anna.upload(form(H264)).await.is(201);

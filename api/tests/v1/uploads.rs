@@ -148,7 +148,7 @@ async fn a_silent_or_broken_request_keeps_its_bytes_and_blocks_nobody() {
 }
 
 #[tokio::test]
-async fn of_two_concurrent_requests_at_two_nodes_one_wins() {
+async fn slow_of_two_concurrent_requests_at_two_nodes_one_wins() {
     let (tus, mut expected) = (Tus::begin(1_000, b"a").await, b"a".to_vec());
     for round in 0..30 {
         let bodies = [vec![round; 3], vec![!round; 2]];

@@ -10,6 +10,10 @@ const STANDARD: [&str; 5] = ["timestamp", "level", "node", "message", "target"];
 /// Finds events without a message, and those with a field that the line has already. Readers keep one of the
 /// two values, or reject the line.
 fn wrong_events(path: &str, text: &str) -> Vec<String> {
+    let has_events = LEVELS.iter().any(|it| text.contains(&format!("{it}!(")));
+    if !has_events {
+        return Vec::new();
+    }
     let code = code(text);
     let (product_code, _) = split_tests(&code);
     let mut violations = Vec::new();

@@ -85,8 +85,11 @@ fn unlisted(list: &str, patches: &[File]) -> Vec<String> {
 fn mutated(file: &File) -> Option<String> {
     let is_product = PRODUCT.iter().any(|layer| file.path.starts_with(layer));
     let is_code = file.is_rust() || file.path.ends_with("Cargo.toml");
-    let word = words(&file.text).find(|word| ["mutants", "plants"].contains(word));
-    let word = word.filter(|_| is_product && is_code)?;
+    let names = ["mutants", "plants"];
+    if !(is_product && is_code && names.iter().any(|name| file.text.contains(name))) {
+        return None;
+    }
+    let word = words(&file.text).find(|word| names.contains(word))?;
     Some(format!(
         "{}: `{word}` belongs into a patch in {FOLDER}, not into the product",
         file.path

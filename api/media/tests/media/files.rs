@@ -141,7 +141,7 @@ fn facts_of_every_kind() {
 }
 
 #[test]
-fn h264_covers_show_the_first_picture() {
+fn slow_h264_covers_show_the_first_picture() {
     let names = [
         "clip1.mp4",
         "clip2.mp4",

@@ -202,7 +202,7 @@ async fn a_codec_we_do_not_decode_waits_for_ffmpeg() {
 }
 
 #[tokio::test]
-async fn corrupt_frames_never_hang_or_kill_the_caller() {
+async fn slow_corrupt_frames_never_hang_or_kill_the_caller() {
     let (_dir, output) = output();
     let good = std::fs::read(fixture("clip4.mp4")).unwrap();
     for seed in 0..16_usize {

@@ -165,7 +165,7 @@ async fn a_disk_that_fails_is_no_success() {
 }
 
 #[tokio::test]
-async fn a_completion_whose_response_was_lost_is_served_again() {
+async fn slow_a_completion_whose_response_was_lost_is_served_again() {
     let running = Running::start().await;
     let bucket = running.bucket();
     running.faults.some(

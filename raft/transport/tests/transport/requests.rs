@@ -246,7 +246,7 @@ async fn the_deadline_goes_along_and_ends_the_handler() {
 }
 
 #[tokio::test]
-async fn large_bodies_pass_and_oversized_ones_are_rejected_with_a_reason() {
+async fn slow_large_bodies_pass_and_oversized_ones_are_rejected_with_a_reason() {
     let (one, _two) = Cluster::new().pair(handlers(|_, body, _| async move {
         if body == "too much" {
             return Ok(vec![0; (64 << 20) + 1].into());

@@ -123,7 +123,7 @@ fn request(secret: [u8; 32], number: u8) -> JoinRequest {
 }
 
 #[tokio::test]
-async fn wrong_join_tokens_leave_nothing_in_the_log() {
+async fn slow_wrong_join_tokens_leave_nothing_in_the_log() {
     let mut cluster = Cluster::start(1).await;
     let token: PlainJoinToken = cluster.token.parse().expect("a token");
     let addresses = [cluster.nodes[0].cluster.to_string()];

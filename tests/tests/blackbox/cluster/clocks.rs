@@ -184,7 +184,7 @@ async fn slow_a_cluster_that_was_off_accepts_writes_within_ten_seconds() {
 /// A node with a clock that is months ahead signs a new node's certificate (found by chaos). The
 /// new node's clock is right, and it must not wait until then.
 #[tokio::test]
-async fn a_newcomer_is_ready_whatever_the_clock_that_signed_its_certificate() {
+async fn slow_a_newcomer_is_ready_whatever_the_clock_that_signed_its_certificate() {
     let (mut cluster, clocks) = with_clocks(1).await;
     clocks[0].set_ahead(140 * DAY_S).unwrap();
     let new = cluster.add();

@@ -180,7 +180,7 @@ async fn slow_certificates_renew_themselves_and_old_ones_are_rejected() {
 }
 
 #[tokio::test]
-async fn join_tokens_admit_one_node_are_listed_and_withdrawn() {
+async fn slow_join_tokens_admit_one_node_are_listed_and_withdrawn() {
     let mut cluster = Cluster::start(1).await;
     wait::until("the feature level to rise", TIMEOUT, || async {
         let status = cluster.nodes[0].query("status").ok()?;

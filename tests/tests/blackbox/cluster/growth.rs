@@ -25,7 +25,7 @@ async fn story_a_fourth_node_joins_under_load() {
 }
 
 #[tokio::test]
-async fn outsiders_do_not_get_in() {
+async fn slow_outsiders_do_not_get_in() {
     let mut cluster = Cluster::start(1).await;
     let mut wrong_secret: PlainJoinToken = cluster.token.parse().expect("a token");
     wrong_secret.secret[0] ^= 1;

@@ -95,7 +95,7 @@ async fn links_begin(node: &Node, headers: &[(&str, &str)], start: &str) {
 }
 
 #[tokio::test]
-async fn links_begin_with_the_address_that_clients_of_a_proxy_use() {
+async fn slow_links_begin_with_the_address_that_clients_of_a_proxy_use() {
     let mut cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let author = client.register("anna").await;

@@ -37,7 +37,7 @@ async fn wait_for_readyz(client: &Client, status: u16, text: &str) {
 }
 
 #[tokio::test]
-async fn outsiders_learn_ready_or_not_and_operators_the_rest() {
+async fn slow_outsiders_learn_ready_or_not_and_operators_the_rest() {
     let address = free_address().expect("a free port");
     let all_interfaces = format!(":{}", address.port());
     let mut cluster = Cluster::start_with(2, |_, node| {
@@ -95,7 +95,7 @@ async fn feed_without_host(node: SocketAddr) -> String {
 }
 
 #[tokio::test]
-async fn the_admin_port_responds_during_a_start_and_beside_silent_connections() {
+async fn slow_the_admin_port_responds_during_a_start_and_beside_silent_connections() {
     let mut cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let login = client.register("anna").await;

@@ -6,7 +6,7 @@ use crate::social::deletion::publish;
 use crate::video::renditions::admin;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operator_moderates_before_there_is_an_admin() {
+async fn slow_an_operator_moderates_before_there_is_an_admin() {
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
     let anna = node.client().register("anna").await;

@@ -32,7 +32,7 @@ async fn last_words(mut process: Process) -> String {
 }
 
 #[tokio::test]
-async fn a_setting_that_cannot_work_ends_a_first_start_before_it_joins() {
+async fn slow_a_setting_that_cannot_work_ends_a_first_start_before_it_joins() {
     let cluster = Cluster::start(1).await;
     let by_address = format!("http://{}", cluster.s3.address);
     let by_name = format!("http://localhost:{}", cluster.s3.address.port());

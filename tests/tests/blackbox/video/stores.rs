@@ -147,7 +147,7 @@ fn videos(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[tokio::test]
-async fn a_part_that_is_called_the_whole_is_played_and_a_cut_video_is_reported() {
+async fn slow_a_part_that_is_called_the_whole_is_played_and_a_cut_video_is_reported() {
     // Every play must reach the bucket.
     let mut cluster = Cluster::start_configured(1, "media_cache_bytes = 0\n").await;
     cluster.kill(0);
@@ -187,7 +187,7 @@ async fn a_part_that_is_called_the_whole_is_played_and_a_cut_video_is_reported()
 
 /// versitygw responds to an unknown access key with 404.
 #[tokio::test]
-async fn an_unknown_key_is_no_missing_video_and_fills_no_log() {
+async fn slow_an_unknown_key_is_no_missing_video_and_fills_no_log() {
     let mut cluster = Cluster::start_configured(1, "media_cache_bytes = 0\n").await;
     let url = publish(&cluster.nodes[0].client(), "anna").await;
     cluster.kill(0);
