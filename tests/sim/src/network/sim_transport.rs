@@ -247,8 +247,8 @@ impl Network for SimTransport {
                 self.net.watch.count(|it| match it.faults {
                     0 => it.leader_requests_ms = (now, now),
                     _ => {
-                        (it.leader_requests, it.leader_requests_ms.1) =
-                            (it.leader_requests + 1, now)
+                        it.leader_requests += 1;
+                        it.leader_requests_ms.1 = now;
                     }
                 });
             }
