@@ -39,13 +39,14 @@
   const importModule = (name) => import(folder + name);
   /** A failed import is final, so this caches `names` and reloads. Only once: the network may not be the cause. */
   const recover = async (names, tries = 100) => {
-    if (!tries || performance.getEntriesByType("navigation")[0]?.toJSON().type === "reload") return;
+    if (!tries) return;
+    const isReload = performance.getEntriesByType("navigation")[0]?.toJSON().type === "reload";
     await new Promise((resolve) => setTimeout(resolve, TIMEOUT_MS));
     const files = names.map((name) =>
       fetch(folder + name).then((it) => (it.status < 500 ? it.blob() : Promise.reject())),
     );
     await Promise.all(files).then(
-      () => location.reload(),
+      () => isReload || location.reload(),
       () => openElsewhere().catch(() => recover(names, tries - 1)),
     );
   };

@@ -8,6 +8,10 @@ import { Store } from "./store.js";
 export const HEDGE_MS = 2_000;
 /** For requests that may take long: uploads, long polls, passwords. */
 const TIMEOUT_MS = 3_600_000;
+/** While such a request waits, its node is probed at this interval, and has as long to respond. */
+const PROBE_MS = 3_000;
+/** How many other nodes are compared with one that ignores a probe. */
+const PROBED_MAX = 3;
 /** How often each node is asked before a request fails. After a node's death the others elect a leader. */
 const ROUNDS = 3;
 const PAUSE_MS = 700;
@@ -101,7 +105,8 @@ export function request(
 /**
  * Calls `send(node, signal)` for one node after the other until one responds.
  *
- * `isSlow`: silence is no reason to query another node. `isOnce`: the request is not safe to retry, and is sent once.
+ * `isSlow`: silence is no reason to query another node, unless the node also ignores a probe.
+ * `isOnce`: the request is not safe to retry, and is sent once.
  */
 export function withFailover(send, { isSlow = false, isOnce = false, signal = undefined } = {}) {
   // The order can change meanwhile.
@@ -137,7 +142,8 @@ export function withFailover(send, { isSlow = false, isOnce = false, signal = un
       attempts += 1;
       awaited += 1;
       timer = setTimeout(tryNext, silence);
-      send(node, ends).then(
+      const isWatched = isSlow && ring.length > 1;
+      (isWatched ? sendUnlessFrozen(send, node, ends) : send(node, ends)).then(
         (body) => {
           // An old request must not lead back to the node that it asked first.
           if (!ends.aborted && node !== ring[first]) failOverTo(node);
@@ -201,18 +207,37 @@ export function leaveNode() {
   currentNode.value = next;
   if (hasFailedOver.value) return;
   // Without a response, the network has failed and not the node.
-  fetch(`${next}healthz`, { cache: "no-store" }).then(
-    ({ ok }) => {
-      hasFailedOver.value ||= ok && currentNode.value !== home;
-    },
-    () => {},
-  );
+  responds(next).then((isWorking) => {
+    hasFailedOver.value ||= isWorking && currentNode.value !== home;
+  });
 }
 
 /** Returns whether a response comes from a node that has not heard from a leader recently. */
 export function isLagging({ headers }) {
   const staleness = headers.get("X-Yin-Staleness-Ms");
   return staleness === "unknown" || Number(staleness) > STALENESS_MAX_MS;
+}
+
+/** Calls `send(node, signal)`, and aborts that if the node turns out to be frozen. */
+function sendUnlessFrozen(send, node, signal) {
+  const frozen = new AbortController();
+  const probes = setInterval(async () => (await isFrozen(node)) && frozen.abort(), PROBE_MS);
+  signal.addEventListener("abort", () => clearInterval(probes));
+  return send(node, AbortSignal.any([signal, frozen.signal])).finally(() => clearInterval(probes));
+}
+
+/** Returns whether `node` is silent although another one responds. If all are silent, the link is slow or down. */
+async function isFrozen(node) {
+  if (await responds(node)) return false;
+  const others = nodes.filter((it) => it !== node).slice(0, PROBED_MAX);
+  return (await Promise.all(others.map(responds))).includes(true);
+}
+
+function responds(node) {
+  return fetch(`${node}healthz`, { cache: "no-store", signal: AbortSignal.timeout(PROBE_MS) }).then(
+    ({ ok }) => ok,
+    () => false,
+  );
 }
 
 async function bodyOf(url, options) {

@@ -57,6 +57,12 @@ function Loaded({ page, onClose, properties }) {
   useLayoutEffect(() => {
     if (!modules.has(name)) load(console.warn);
   }, []);
+  useEffect(() => {
+    if (state !== "failed") return;
+    const retry = () => load(console.warn);
+    addEventListener("online", retry);
+    return () => removeEventListener("online", retry);
+  }, [state]);
   if (modules.has(name)) return html`<${modules.get(name)[component]} ...${properties} />`;
   if (state === "loading") return html`<div class="later"><${Spinner} /></div>`;
   // The nodes that work may all run another release by now.

@@ -49,6 +49,20 @@ test("leaving a node is a failover only if the next one responds", async () => {
   }
 });
 
+test("a slow request leaves a frozen node, but not a busy one or a slow link", async () => {
+  const finishing = (it) => it.method === "PUT" && delay(60_000, reply(204));
+  for (const [handle, expected] of [
+    [(it) => (it.node === app.home ? silence() : reply(204)), NODES.slice(0, 2)],
+    [(it) => finishing(it) || reply(200), [app.home]],
+    [(it) => finishing(it) || silence(), [app.home]],
+  ]) {
+    const [requests, result] = send(handle, { isSlow: true });
+    await within(expected.length > 1 ? 6_000 : 70_000, result);
+    const asked = requests.filter((it) => it.method === "PUT").map((it) => it.node);
+    assert.deepEqual(asked, expected);
+  }
+});
+
 const FAILURES = {
   "a rejection is final": [() => reply(403, { code: 3000 }), 1],
   "an unsafe request is sent once": [refusal, 1, { isOnce: true }],
@@ -107,7 +121,8 @@ async function upload(fault, { id, offset = 0, signal = new AbortController().si
   };
   await within(100_000, app.transfer(file, id, { signal, report() {} }));
   assert.equal(state.offset, SIZE);
-  return requests.map((it) => it.method).join(" ");
+  const sent = requests.filter((it) => it.path !== "healthz");
+  return sent.map((it) => it.method).join(" ");
 }
 
 for (const [name, fault] of Object.entries({
