@@ -1,5 +1,5 @@
 //! Compares the state on disk with the one in memory, and tests the latter's crashes.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use model::engine::overlay::Changes;
@@ -141,7 +141,7 @@ proptest! {
 /// The filters know prefixes of nine bytes. Scans with a shorter one must find all keys, in files and
 /// in memory.
 #[test]
-fn slow_scans_find_all_whatever_the_length_of_the_prefix() {
+fn scans_find_all_whatever_the_length_of_the_prefix() {
     let dir = tempfile::tempdir().unwrap();
     let state = RocksState::create(dir.path(), &owner(1), options()).unwrap();
     let mut expected = BTreeMap::new();
@@ -159,13 +159,13 @@ fn slow_scans_find_all_whatever_the_length_of_the_prefix() {
         state.commit(changes, Bytes::new()).unwrap();
     }
     let view = state.read().unwrap().view;
-    for key in expected.keys() {
-        for length in 0..=key.len() {
-            let prefix = &key[..length];
-            let found: Vec<_> = view.scan(prefix, &[]).map(|pair| pair.unwrap().0).collect();
-            let wanted = expected.keys().filter(|key| key.starts_with(prefix));
-            assert!(found.iter().eq(wanted), "{prefix:02x?}");
-        }
+    let prefixes = expected
+        .keys()
+        .flat_map(|key| (0..=key.len()).map(|length| &key[..length]));
+    for prefix in BTreeSet::from_iter(prefixes) {
+        let found: Vec<_> = view.scan(prefix, &[]).map(|pair| pair.unwrap().0).collect();
+        let wanted = expected.keys().filter(|key| key.starts_with(prefix));
+        assert!(found.iter().eq(wanted), "{prefix:02x?}");
     }
 }
 

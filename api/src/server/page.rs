@@ -171,7 +171,8 @@ pub(crate) fn render(
     site: &Identity,
     mut content: Content,
 ) -> HandlerResult {
-    if cfg!(debug_assertions) {
+    // This hashes all files, so only the home page does it. The app turns every other URL into that one.
+    if cfg!(debug_assertions) && head.uri.path() == "/" {
         PAGE.store(Page::load());
     }
     let page = PAGE.load_full().ok_or_else(|| {

@@ -74,7 +74,8 @@ fn local_data() -> Result<PathBuf> {
         path.is_absolute().then_some(path)
     };
     let parent = absolute("XDG_DATA_HOME").or_else(|| Some(absolute("HOME")?.join(".local/share")));
-    let parent = parent.context("no data directory, and HOME is not set: specify --data DIR")?;
+    let parent = parent
+        .context("no data directory, and HOME is not an absolute path: specify --data DIR")?;
     Ok(parent.join("yin"))
 }
 
