@@ -45,7 +45,7 @@ help: ## lists the targets
 # (deploy/demo/Cargo.toml).
 DEMO_PARTS = -p node -p demo --bins
 demo: demo-deps rocksdb ## runs an S3 server and three nodes with sample data until Ctrl-C (DETACH=1: in the background)
-	@$(ENV); if [ ! -x $(DEMO) ]; then echo "building yin; the first build takes about 15 minutes on two cores"; fi; \
+	@$(ENV); if [ ! -x $(DEMO) ]; then echo "building yin; the first build takes about 10 minutes on two cores"; fi; \
 		$(HUGE_PAGES) cargo build --locked $(DEMO_PARTS)
 	@$(ENV); exec $(DEMO) up $(DEMO_FLAGS) $(if $(filter 1,$(DETACH)),--detach)
 

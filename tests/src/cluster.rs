@@ -6,6 +6,7 @@ use harness::client::{Client, provide_tls};
 use harness::cluster::{Node, S3, command};
 use harness::process::{path, words, yin};
 use harness::wait::{self, TIMEOUT};
+use model::engine::level::LATEST;
 use tempfile::TempDir;
 use toml::{Table, Value};
 
@@ -128,6 +129,15 @@ impl Cluster {
             self.nodes[n].ready().await;
         }
         self.voters(count.min(3)).await;
+        // A new cluster raises its feature level shortly after its start. Other builds have other levels.
+        if self.nodes.iter().all(|node| node.program.is_none()) {
+            for node in &self.nodes {
+                wait::until("the latest feature level", TIMEOUT, || async {
+                    (node.query("status").ok()?["level"] == LATEST).then_some(())
+                })
+                .await;
+            }
+        }
         self
     }
 
