@@ -15,7 +15,7 @@
 # Fails if a test fails, if a test binary crashes or does not build, or on timeout. The output, with the time of each
 # test, is also written to $CARGO_TARGET_DIR/test-log.txt.
 #
-# With cargo-nextest, it also names each test that needs more than 2 CPU seconds, unless its name begins with `slow_` or
+# With cargo-nextest, a quick run also names each test that needs more than 2 CPU seconds, unless its name begins with
 # `story_`. The CPU time of every test is in $CARGO_TARGET_DIR/test-cpu.txt.
 set -euo pipefail
 
@@ -133,7 +133,7 @@ if [ "$status" -eq 124 ] || [ "$status" -eq 137 ]; then
     echo "test: timed out after $limit s (TEST_TIMEOUT); the preceding lines show which tests were running"
 fi
 [ "$status" -eq 0 ] || describe_machine
-[ -n "${YIN_LONG:-}" ] || name_expensive_tests
+[ "$mode" = all ] || name_expensive_tests
 echo "test: $((SECONDS - began)) s, YIN_SEED=$YIN_SEED"
 [ "$mode" != quick ] || echo "test: \`make test ALL=1\` also runs the slow tests"
 exit "$status"
