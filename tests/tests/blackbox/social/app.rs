@@ -235,7 +235,8 @@ pub(crate) async fn run(command: &mut Command) -> String {
     let output = output.expect("it ends").expect("it can be started");
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();
     let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{command:?}: {printed}{errors}");
+    // The summary of a run shows only the start of this message.
+    assert!(output.status.success(), "{errors}{printed}{command:?}");
     printed
 }
 
