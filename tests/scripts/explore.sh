@@ -14,15 +14,15 @@ cd "$YIN_ROOT"
 
 tests=("${@:2}")
 # By default, the tests that use the seed.
-[ $# -gt 1 ] || tests=(new_seeds scripts_reach abuse::fuzz:: cursors:: search:: sei:: clean:: hostile:: shapes:: words::
+[ $# -gt 1 ] || tests=(scripts_reach abuse::fuzz:: cursors:: search:: sei:: clean:: hostile:: shapes:: words::
     register:: keys:: laws:: marks:: overlay:: time:: breaker:: memtable:: _differential:: state_cache::
     state_snapshot:: accidents::)
 while [ "$SECONDS" -lt $((60 * $1)) ]; do
     seed=$((RANDOM << 15 | RANDOM))
     export YIN_SEED=$seed
-    # The simulator's test of new seeds is ignored by default.
+    # The tests of new seeds are ignored by default.
     if ! tests/scripts/test.sh --tests -- "${tests[@]}" ||
-        { [ $# -eq 1 ] && ! tests/scripts/test.sh --test seeds -- --include-ignored new_seeds; }; then
+        { [ $# -eq 1 ] && ! tests/scripts/test.sh --tests -- --include-ignored new_seeds; }; then
         awk '/^ +(FAIL|FL|TIMEOUT|SIG|ABORT)[^[]* \[/ { print $NF } /^test [^ ]+ \.\.\. FAILED/ { print $2 }' \
             "$CARGO_TARGET_DIR/test-log.txt" | sort -u | while read -r name; do
             echo "explore: repeat it with: YIN_SEED=$seed tests/scripts/test.sh $name -- --include-ignored" >&2

@@ -35,7 +35,8 @@ fn slow_fixed_seeds_violate_no_invariant() {
 
 /// The seeds follow from `YIN_SEED`. A failure prints the command that repeats it.
 #[test]
-fn slow_new_seeds_violate_no_invariant() {
+#[ignore = "long: with a constant seed, these are only more fixed seeds; `make explore` varies it"]
+fn new_seeds_violate_no_invariant() {
     let from = tier::seed() << 16;
     let seeds = if tier::is_long() { 20_000 } else { 500 };
     let played = run_seeds(from, seeds, STEPS);
