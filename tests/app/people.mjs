@@ -18,6 +18,26 @@ const HARMLESS = /net::ERR_|status of 503|sha256-YjaKGiklmzC6wjXA513HAMmzus8VE61
 /** Chromium asks its maker's servers at every start, unless told not to. */
 const QUIET = ["--disable-background-networking", "--disable-component-update", "--disable-sync", "--no-first-run"];
 
+const DISABLED_FEATURES = [
+  // Each window would load the pages of its address bar, which takes more than a CPU second.
+  "WebUIOmniboxAimPopup",
+  "WebUIOmniboxPopup",
+  // Chromium reads only the last list, so this repeats Playwright's (`disabledFeatures` in playwright-core).
+  "AvoidUnnecessaryBeforeUnloadCheckSync",
+  "BoundaryEventDispatchTracksNodeRemoval",
+  "DestroyProfileOnBrowserClose",
+  "DialMediaRouteProvider",
+  "GlobalMediaControls",
+  "HttpsUpgrades",
+  "LensOverlay",
+  "MediaRouter",
+  "OptimizationHints",
+  "PaintHolding",
+  "RenderDocument",
+  "ThirdPartyStoragePartitioning",
+  "Translate",
+];
+
 /** Starts an installed Chromium or Firefox. */
 export function openBrowser(program, ...flags) {
   if (/firefox[^/]*$/.test(program)) {
@@ -26,6 +46,7 @@ export function openBrowser(program, ...flags) {
   }
   // Without a GPU, Chromium would emulate one, which takes a quarter of a story's CPU time.
   const args = [...QUIET, "--disable-gpu", "--mute-audio", "--no-proxy-server", ...flags];
+  args.push(`--disable-features=${DISABLED_FEATURES.join()}`);
   return chromium.launch({ executablePath: program, args });
 }
 
