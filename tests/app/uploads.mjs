@@ -5,12 +5,12 @@
 import { strict as assert } from "node:assert";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
+import { copyFileSync, readFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { PHONE, Person, need, openBrowser, traceFailures } from "./people.mjs";
-import { call, register } from "./sample.mjs";
+import { call, register, until } from "./sample.mjs";
 import { glanceAt, lookAt } from "./screens.mjs";
 
 const CHUNK = 1 << 20;
@@ -18,7 +18,7 @@ const [program, out, ...given] = process.argv.slice(2);
 const nodes = given.map((text) => ({ url: text.split("=")[0], pid: Number(text.split("=")[1]) }));
 
 // Filler makes the clip large without making it expensive to decode.
-const path = `${out}/IMG_4711.mp4`;
+const path = `${out}/large.mp4`;
 const recipe = "-t 2 -an -c:v libx264 -preset ultrafast -b:v 40M -minrate 40M -maxrate 40M -bufsize 2M -nal-hrd cbr";
 execFileSync("ffmpeg", [
   "-v",
@@ -42,11 +42,12 @@ for (
 }
 const { id, name, token } = await register(nodes[0].url, "ada");
 
-/** Relays connections to the node that `pick` returns. Once `passes(bytes)` is false, a connection stays silent. */
+/** Relays connections to the node that `pick` returns. Once `passes(bytes, node)` is false, one stays silent. */
 async function relay(pick, passes) {
   const server = createServer((client) => {
-    const node = connect(new URL(pick().url).port, "127.0.0.1");
-    client.on("data", (bytes) => (passes(bytes.length) ? node.write(bytes) : client.pause()));
+    const picked = pick();
+    const node = connect(new URL(picked.url).port, "127.0.0.1");
+    client.on("data", (bytes) => (passes(bytes.length, picked) ? node.write(bytes) : client.pause()));
     client.on("end", () => node.end()).on("error", () => node.destroy());
     node.on("error", () => client.destroy()).pipe(client);
   }).listen(0, "127.0.0.1");
@@ -83,23 +84,26 @@ const ada = await Person.arrive(
   },
 );
 const choose = async (name) => {
-  await ada.page.locator("input[type=file]").setInputFiles({ name, mimeType: "video/mp4", buffer });
+  // Playwright would take seconds to pass a buffer to the page.
+  copyFileSync(path, `${out}/${name}`);
+  await ada.page.locator("input[type=file]").setInputFiles(`${out}/${name}`);
   await ada.page.locator(".preview video").evaluate((video) => {
     video.playbackRate = 0;
   });
 };
-/** Waits until the app is in the tunnel, and the cluster has what came before. Returns the upload's offset. */
+/** Waits until the app is in the tunnel, and the cluster has some of the file. Returns the upload's offset. */
 async function stalled() {
   for (let tries = 0; untilTunnel > 0; tries++) {
     assert.ok(tries < 900, "the app does not send");
     await sleep(100);
   }
   await ada.sees("Waiting for a connection…");
-  const head = await fetch(patches.at(-1).url, {
-    method: "HEAD",
-    headers: { Authorization: `Bearer ${token}`, "Tus-Resumable": "1.0.0" },
-  });
-  return Number(head.headers.get("Upload-Offset"));
+  const { url } = patches.at(-1);
+  const headers = { Authorization: `Bearer ${token}`, "Tus-Resumable": "1.0.0" };
+  return until(
+    async () => Number((await fetch(url, { method: "HEAD", headers })).headers.get("Upload-Offset")),
+    (offset) => offset > 0,
+  );
 }
 
 console.log("the upload begins before there is a title, and continues after a tunnel");
@@ -136,7 +140,9 @@ const survivor = nodes.find((node) => node !== victim);
 let received = 0;
 const balancer = await relay(
   () => (received < buffer.length / 2 ? victim : survivor),
-  (bytes) => {
+  (bytes, node) => {
+    // The browser may try several idle connections before it learns that they are closed.
+    if (node === victim && received >= buffer.length / 2) return true;
     if (received < buffer.length / 2 && received + bytes >= buffer.length / 2) process.kill(victim.pid, "SIGKILL");
     return (received += bytes);
   },
@@ -148,13 +154,21 @@ await page.goto(`${survivor.url}/healthz`);
 await page.setContent("<input type=file><video muted></video>");
 await page.addScriptTag({ path: need.resolve("tus-js-client").replace(/lib\.es5.*/, "dist/tus.min.js") });
 await page.locator("input").setInputFiles(path);
-const url = await page.evaluate(
+const { url, responses } = await page.evaluate(
   (options) =>
     new Promise((resolve, onError) => {
+      const responses = [];
       const upload = new tus.Upload(document.querySelector("input").files[0], {
         ...options,
         onError,
-        onSuccess: () => resolve(upload.url),
+        onAfterResponse: (request, response) => {
+          responses.push({
+            method: request.getMethod(),
+            status: response.getStatus(),
+            offset: response.getHeader("Upload-Offset"),
+          });
+        },
+        onSuccess: () => resolve({ url: upload.url, responses }),
       });
       upload.start();
     }),
@@ -166,7 +180,16 @@ const url = await page.evaluate(
   },
 );
 console.log(`tus-js-client sent ${received} bytes, with headers, for a file of ${buffer.length} in chunks of ${CHUNK}`);
-assert.ok(received > buffer.length && received < buffer.length + CHUNK + 40_000);
+const history = responses.map(({ method, status, offset }) => `${method} ${status} ${offset}`).join(", ");
+const offsets = responses.filter((it) => it.offset).map((it) => Number(it.offset));
+assert.ok(
+  offsets.every((offset, place) => place === 0 || offset >= offsets[place - 1]),
+  `acknowledged bytes were lost: ${history}`,
+);
+// The death costs one chunk. So does each that is rejected, as it is when the election outlasts a request's timeout.
+const rejected = responses.filter(({ method, status }) => method === "PATCH" && [409, 423].includes(status));
+const repeated = received - buffer.length;
+assert.ok(repeated > 0 && repeated < (1 + rejected.length) * CHUNK + 40_000, `${repeated} bytes repeated: ${history}`);
 await assert.rejects(fetch(`${victim.url}/healthz`));
 const video = await call(survivor.url, token, "POST", "videos", { upload_id: url.split("/").pop(), title: "By tus" });
 await page.locator("video").evaluate((player, src) => Object.assign(player, { src }).play(), video.play_url);
@@ -205,7 +228,7 @@ await glanceAt(ada, "upload-rejected", out);
 
 console.log("a proxy's size limit makes the chunks smaller, and posting again after a lost response makes one video");
 const tooLarge = { status: 413, headers: { "Access-Control-Allow-Origin": "*", "Access-Control-Expose-Headers": "*" } };
-await ada.routeOnce("**/v1/uploads/*", (route) => route.fulfill(tooLarge));
+await ada.routeOnce("**/v1/uploads/*", (route) => route.fulfill(tooLarge), "PATCH");
 await ada.page.goto("about:blank");
 await ada.page.goto(`${survivor.url}/#/upload`);
 await choose("IMG_4714.mp4");
