@@ -134,8 +134,11 @@ async function defend(browser, nodes, admin, out) {
   await mira.page.getByText("An urgent report needs a moderator").click();
   await mira.page.locator(".case").first().getByText("Urgent").waitFor();
   await glanceAt(mira, "urgent", out);
-  const writes = [];
-  mira.page.on("request", (request) => request.method() === "GET" || writes.push(request.url()));
+  // If a node is slow, the app repeats a write at another, with the same key.
+  const writes = new Map();
+  mira.page.on("request", (request) => {
+    if (request.method() !== "GET") writes.set(request.headers()["idempotency-key"] ?? request, request.url());
+  });
   await mira.open("#/moderation/accounts");
   await mira.page.getByRole("link", { name: "bot31" }).click();
   await mira.sees("Open cases");
@@ -151,7 +154,7 @@ async function defend(browser, nodes, admin, out) {
   await glanceAt(mira, "preview", out);
   await mira.press("Suspend and remove");
   await mira.seesNotice("32 accounts suspended");
-  assert.ok(writes.length <= 5, writes.join());
+  assert.ok(writes.size <= 5, [...writes.values()].join());
   process.kill(leader.pid, "SIGKILL");
   const killed = Date.now();
   for (const { url } of nodes) {
@@ -163,7 +166,7 @@ async function defend(browser, nodes, admin, out) {
     } = await until(get("moderation/reports"), (page) => page?.items.length === 1);
     assert.ok(last.urgent);
   }
-  console.log(`  ${writes.length} write requests; clean ${Date.now() - killed} ms after the leader was killed`);
+  console.log(`  ${writes.size} write requests; clean ${Date.now() - killed} ms after the leader was killed`);
 }
 
 function hasSpam({ items }) {

@@ -116,10 +116,18 @@ async function faultsOf(page) {
   return [...(width > page.viewportSize().width ? [`the page is ${width} px wide`] : []), ...(await audit(page))];
 }
 
+/** Runs in the page. A notice can appear during an audit, and lacks contrast while it fades in. */
+function showNoticesAtOnce() {
+  const sheet = new CSSStyleSheet();
+  sheet.replaceSync(".notice span { animation: none !important }");
+  document.adoptedStyleSheets.push(sheet);
+}
+
 /** Returns the grave faults that axe-core finds in a page. */
 export async function audit(page) {
   const isLoaded = await page.evaluate(() => "axe" in globalThis);
   if (!isLoaded) await page.evaluate(await readFile(need.resolve("axe-core/axe.min.js"), "utf8"));
+  await page.evaluate(showNoticesAtOnce);
   const { violations } = await page.evaluate(() => globalThis.axe.run({ resultTypes: ["violations"] }));
   const grave = violations.filter((one) => GRAVE.includes(one.impact));
   return grave.map((one) => `${one.help}: ${one.nodes.map((node) => node.html.slice(0, 160)).join("\n  ")}`);
