@@ -40,6 +40,9 @@ try {
   await until(() => run("Boolean(document.querySelector('article video'))").catch(() => false), Boolean);
   await run(`(${watchThoroughly})()`);
   console.log(`played with ManagedMediaSource: ${await run("'ManagedMediaSource' in window")}`);
+  // The code of this page is imported from blobs.
+  await run("location.hash = '#/settings'");
+  await until(() => run("Boolean(document.querySelector('.setting'))"), Boolean);
 } finally {
   writeFileSync(`${out}/feed.png`, await send("GET", `${session}/screenshot`), "base64");
   await send("DELETE", session);
