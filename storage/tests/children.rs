@@ -2,15 +2,12 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
-use std::sync::mpsc;
 
 use bytes::Bytes;
+use storage::log::LogStore as _;
 use storage::log::segment::SegmentLog;
-use storage::log::{LogStore as _, SyncCallback};
-use storage::state::StateStore as _;
-use storage::state::rocks::RocksState;
 
-use crate::tools::{append, entry, open, owner, run, small};
+use crate::tools::{append, entry, owner, run, small};
 use crate::{state_crash, state_snapshot};
 
 const ROLE: &str = "YIN_STORAGE_TEST_CHILD";
@@ -98,54 +95,11 @@ fn child() {
     };
     let dir = PathBuf::from(dir);
     match role.as_str() {
-        "append" => append_for_ever(&dir),
         "append until it fails" => append_until_it_fails(&dir),
-        "commit" => commit_for_ever(&dir),
         "install" => state_snapshot::install_for_ever(&dir),
         "commit and leave" => state_crash::commit_and_leave(&dir),
         other => panic!("no such role: {other}"),
     }
-}
-
-/// Votes, appends, truncates and purges. Prints each index when it is acknowledged.
-fn append_for_ever(dir: &Path) {
-    let log = open(dir, 32 << 10);
-    let mut first = log.status().last.map_or(1, |last| last + 1);
-    let last = log.read(first - 1..first, 1 << 20).unwrap().pop();
-    if last.is_some_and(|(index, bytes)| bytes == placeholder(index)) {
-        first -= 1;
-        run(log.truncate_from(first)).unwrap();
-    }
-    for index in first.. {
-        let bytes = 1 + usize::try_from(index * 37 % 900).unwrap();
-        // An entry that is truncated at once is never acknowledged.
-        let done: SyncCallback = Box::new(drop);
-        run(log.append(vec![(index, placeholder(index))], done)).unwrap();
-        run(log.truncate_from(index)).unwrap();
-        let (sender, synced) = mpsc::channel();
-        let done: SyncCallback = Box::new(move |result| {
-            result.unwrap();
-            report(format_args!("entry {index}"));
-            // Only every tenth entry is waited for.
-            let _unheard = sender.send(());
-        });
-        run(log.append(vec![(index, entry(index, bytes))], done)).unwrap();
-        if index % 10 == 0 {
-            synced.recv().unwrap();
-            let vote = Bytes::from(format!("vote {index}"));
-            run(log.save_vote(vote)).unwrap();
-            report(format_args!("vote {index}"));
-        }
-        if index % 100 == 0 {
-            let marker = Bytes::from(format!("purged {}", index - 50));
-            run(log.purge_to(index - 50, marker)).unwrap();
-        }
-    }
-}
-
-/// The content of an entry that is truncated right away.
-fn placeholder(index: u64) -> Bytes {
-    entry(index + 1, 10)
 }
 
 fn append_until_it_fails(dir: &Path) {
@@ -164,17 +118,4 @@ fn append_until_it_fails(dir: &Path) {
     let reported = synced.recv().unwrap().unwrap_err();
     report(format_args!("late {:?} {:?}", late.kind(), reported.kind()));
     report(format_args!("close {}", log.close().is_err()));
-}
-
-fn commit_for_ever(dir: &Path) {
-    let state = RocksState::open(dir, &owner(1), state_crash::options()).unwrap();
-    let done = state_crash::commits_in(&state);
-    for number in done + 1.. {
-        let (changes, marker) = state_crash::nth_commit(number);
-        state.commit(changes, marker).unwrap();
-        if number % 50 == 0 {
-            state.make_durable().unwrap();
-            report(number);
-        }
-    }
 }

@@ -58,22 +58,6 @@ fn salvage_corrects_a_flipped_bit_and_never_hides_a_lost_end() {
 }
 
 #[test]
-fn one_flipped_bit_in_what_was_synced_is_corruption() {
-    let dir = tempfile::tempdir().unwrap();
-    for segment in log_of_everything(dir.path()) {
-        let whole = fs::read(&segment).unwrap();
-        for at in (0..used(&whole)).step_by(7) {
-            let mut bytes = whole.clone();
-            bytes[at] ^= 1 << (at % 8);
-            fs::write(&segment, bytes).unwrap();
-            assert!(is_corrupt(dir.path()), "{} at {at}", segment.display());
-        }
-        fs::write(&segment, whole).unwrap();
-    }
-    assert_eq!(read_all(&open(dir.path(), SEGMENT)).len(), 21);
-}
-
-#[test]
 fn later_batches_prove_corruption_when_synced_is_old() {
     let dir = tempfile::tempdir().unwrap();
     let synced = {

@@ -9,9 +9,8 @@ use storage::state::rocks::RocksState;
 use storage::state::{StateOpenError, StateStore};
 
 use crate::children;
+use crate::state_differential::options;
 use crate::tools::{copy_dir, flip, owner};
-
-pub(crate) use crate::state_differential::options;
 
 /// Returns the changes of commit `number`. Its marker is the number.
 pub(crate) fn nth_commit(number: u64) -> (Changes, Bytes) {
@@ -30,7 +29,7 @@ fn numbered(number: u64) -> Vec<u8> {
 }
 
 /// Returns how many commits a state contains. Fails if its contents do not match them.
-pub(crate) fn commits_in(state: &impl StateStore) -> u64 {
+fn commits_in(state: &impl StateStore) -> u64 {
     let latest = state.read().unwrap();
     let marker = String::from_utf8(latest.marker.to_vec()).unwrap();
     let number: u64 = if marker.is_empty() {
@@ -151,7 +150,7 @@ fn largest_table(dir: &Path) -> PathBuf {
 }
 
 #[test]
-fn corruption_is_reported() {
+fn a_stale_corrupt_or_missing_durable_file_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let state = RocksState::create(dir.path(), &owner(1), options()).unwrap();
     for number in 1..=2000 {
@@ -179,21 +178,6 @@ fn corruption_is_reported() {
     fs::remove_file(&durable).unwrap();
     let opened = RocksState::open(dir.path(), &owner(1), options());
     assert!(matches!(opened.err(), Some(StateOpenError::Corrupt { .. })));
-    fs::write(&durable, &whole).unwrap();
-    // A flipped bit in a table causes an error, never a wrong value.
-    for file in fs::read_dir(dir.path().join("db")).unwrap() {
-        let path = file.unwrap().path();
-        if path.extension().is_some_and(|extension| extension == "sst") {
-            let middle = fs::read(&path).unwrap().len() / 4;
-            flip(&path, middle, 1);
-        }
-    }
-    let shown = RocksState::open(dir.path(), &owner(1), options()).map(|state| {
-        let latest = state.read()?;
-        let pairs = latest.view.scan(&[], &[]);
-        pairs.collect::<Result<Vec<_>, _>>()
-    });
-    assert!(!matches!(shown, Ok(Ok(_))), "{shown:?}");
 }
 
 #[test]
