@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bench bench-availability bench-backlog bench-before bench-delivery bench-discovery bench-feed bench-micro bench-playback bench-scale bench-soak bench-transcode bench-zones compare demo stop node-kill node-start release build check test test-long test-debian foreign-s3 stores clients sim model-runs chaos \
+.PHONY: help bench bench-availability bench-delivery bench-discovery bench-feed bench-playback bench-soak bench-transcode compare demo stop node-kill node-start release build check test test-long test-debian foreign-s3 stores clients sim model-runs chaos \
 	chaos-profiles chaos-selftest distance mutants lint fmt docs book reference check-deps \
 	check-deploy check-web rocksdb release-rocksdb explore deps packages check-packages demo-deps test-deps long-deps clean-data
 
@@ -80,19 +80,6 @@ bench-delivery: release-rocksdb ## compares video delivery with nginx's cache; p
 		--dir $(DATA)/bench $(if $(ROUNDS),--rounds $(ROUNDS)) \
 		$(if $(filter command line,$(origin SECONDS)),--seconds $(SECONDS))
 
-bench-before: release-rocksdb ## compares CPU time per request with an older build (BEFORE=COMMIT, ONLY=feed,like, AT_MOST=1.05, PAIRS=, SECONDS=, CITIES=DIR)
-	@$(RELEASE_ENV); $(MEASURED) $(BENCH_PARTS)
-	@$(ENV); before=$$(tests/scripts/old-yin.sh $(BEFORE)); exec "$$CARGO_TARGET_DIR/release/bench" compare \
-		--yin "$$CARGO_TARGET_DIR/release/yin" --before "$$before" --dir $(DATA)/bench $(if $(PAIRS),--pairs $(PAIRS)) \
-		$(if $(ONLY),--only $(ONLY)) $(if $(AT_MOST),--at-most $(AT_MOST)) \
-		$(if $(filter command line,$(origin SECONDS)),--seconds $(SECONDS)) $(if $(CITIES),--city-data $(CITIES))
-
-bench-scale: release-rocksdb ## measures many nodes against 0.9.0, long lists and a million videos (ONLY=nodes,frozen,lists,videos,bucket NODES=)
-	@$(RELEASE_ENV); $(MEASURED) $(BENCH_PARTS)
-	@$(ENV); before=$$(tests/scripts/old-yin.sh 5368dd1); exec "$$CARGO_TARGET_DIR/release/bench" scale \
-		--yin "$$CARGO_TARGET_DIR/release/yin" --before "$$before" --dir $(DATA)/bench \
-		$(if $(ONLY),--only $(ONLY)) $(if $(filter command line,$(origin NODES)),--nodes $(NODES))
-
 # These two measure ffmpeg and a browser, so the development build is enough.
 # Arguments: the script, the commit to compare with (default: the previous release), and a command to run it in.
 MEDIA_BENCH = $(ENV); before=$$(tests/scripts/old-yin.sh $(2)); YIN_APP_TOOLS=$$(tests/scripts/app-tools.sh) \
@@ -104,23 +91,12 @@ bench-transcode: $(if $(BINARY),,test-deps build) ## compares CPU time and bytes
 bench-playback: $(if $(BINARY),,test-deps build) ## compares playback on slow and lossy links with 0.10.0; needs root (TRACES="FILE:RTT_MS ...", ONLY=transfer,0.8,2,10,lossy,first,memory, VISITS=, SEED=, KEEP=1, BINARY=)
 	@$(call MEDIA_BENCH,playback,,unshare --net) --browser "$$(tests/scripts/chromium.sh)" $(if $(SEED),--seed $(SEED)) $(if $(VISITS),--visits $(VISITS)) $(if $(KEEP),--keep) $(TRACES)
 
-bench-backlog: $(if $(BINARY),,test-deps build) ## measures how much a backlog of media jobs delays a short upload (ROUNDS=, BINARY=)
-	@$(ENV); YIN_APP_TOOLS=$$(tests/scripts/app-tools.sh) exec node tests/bench/media/backlog.mjs \
-		--yin "$(or $(BINARY),$$CARGO_TARGET_DIR/debug/yin)" --dir $(DATA)/bench $(if $(ROUNDS),--rounds $(ROUNDS))
-
 bench-availability: release ## compares outages under faults with 0.10.0 and etcd; needs root and strace (ROUNDS=, ONLY="FAULT ...")
 	@$(ENV); before=$$(tests/scripts/old-yin.sh); exec unshare --net tests/bench/availability.py \
 		--yin "$$CARGO_TARGET_DIR/release/yin" --before "$$before" $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(ONLY),--only $(ONLY))
 
-bench-zones: release ## compares the traffic of videos and uploads in a far zone with 0.10.0; needs root and ffmpeg
-	@$(ENV); before=$$(tests/scripts/old-yin.sh); exec unshare --net tests/bench/zones.py \
-		--yin "$$CARGO_TARGET_DIR/release/yin" --before "$$before"
-
 bench-soak: release ## checks that memory, threads and open files stop growing under mixed load (MINUTES=60)
 	@$(ENV); exec tests/bench/soak.py --yin "$$CARGO_TARGET_DIR/release/yin" $(if $(MINUTES),--minutes $(MINUTES))
-
-bench-micro: release-rocksdb ## measures the word filter
-	@$(RELEASE_ENV); exec cargo bench --locked -p micro --bench micro
 
 bench-feed: release-rocksdb ## measures the for-you ranking on a log of impressions, or with simulated viewers (LOG=FILE.tsv[.xz], SET="NAME=VALUE ...")
 	@$(RELEASE_ENV); $(if $(LOG),xz -dcf $(LOG) |) cargo run --release --locked -p micro --bin replay -- $(if $(LOG),,--simulate) $(SET)
@@ -157,7 +133,6 @@ test-long: long-deps docs release ## runs all tests, all chaos profiles and the 
 	@tests/scripts/foreign-s3.sh
 	@tests/stores/run.sh
 	@if $(HAS_NODE_20); then $(MAKE) clients; else echo "SKIPPED make clients: it needs Node.js 20"; fi
-	@$(MAKE) bench-micro
 	@tests/scripts/chart-check.sh
 	@$(ENV); if [ "$$(id -u)" -eq 0 ] && command -v micromamba >/dev/null; then tests/scripts/chart-api-server.sh && \
 		tests/scripts/compose-test.sh "$$CARGO_TARGET_DIR/release/yin"; \

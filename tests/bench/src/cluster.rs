@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use harness::cluster::{KEYS, Node, S3, command, query};
-use harness::ports::free_address;
-use harness::process::{Process, run, words};
+use harness::process::{Process, run};
 
 use crate::baseline::ourselves;
 use crate::process::{await_port, await_that, stop};
@@ -51,10 +50,10 @@ pub(crate) struct Cluster {
     yin: PathBuf,
     dir: PathBuf,
     s3: S3,
-    pub(crate) members: Vec<Node>,
+    members: Vec<Node>,
     join_token: String,
     /// More lines of the configuration in production.
-    pub(crate) more_settings: String,
+    more_settings: String,
     /// Whether data is being loaded; cheap settings are used then.
     is_loading: bool,
     /// Time from the start of the first node's process, on an empty directory, until it was ready.
@@ -113,15 +112,6 @@ impl Cluster {
         Ok(began.elapsed())
     }
 
-    /// Lets one more node join, and returns the time until it is ready.
-    pub(crate) fn add(&mut self) -> Result<Duration> {
-        let (n, began) = (self.members.len(), Instant::now());
-        self.members.push(node(&self.dir, &self.dir, n + 1)?);
-        self.start_node(n)?;
-        self.await_ready(n)?;
-        Ok(began.elapsed())
-    }
-
     /// Takes effect at the next restart.
     pub(crate) fn disable_load_shedding(&mut self) {
         self.more_settings += "[api]\noverload_wait_ms = 0\n";
@@ -158,35 +148,6 @@ impl Cluster {
             self.await_ready(n)?;
         }
         Ok(began.elapsed())
-    }
-
-    /// From their next start on, the nodes do everything by which operators can watch them. They send traces to
-    /// this `collector`.
-    pub(crate) fn watch(&mut self, collector: &str, city_data: Option<&Path>) -> Result<()> {
-        for member in &mut self.members {
-            let ports = [free_address()?, free_address()?];
-            let [metrics, profiles] = ports.map(|port| port.to_string());
-            member.extra = words(&[
-                "--trace-endpoint",
-                collector,
-                "--admin-listen",
-                &metrics,
-                "--pprof-listen",
-                &profiles,
-            ]);
-        }
-        if let Some(data) = city_data {
-            let data = data
-                .canonicalize()
-                .context("looking for the GeoIP database")?;
-            self.more_settings = format!("[admin]\ncity_data = {data:?}\n");
-        }
-        Ok(())
-    }
-
-    pub(crate) fn data_directories(&self) -> Vec<PathBuf> {
-        let members = self.members.iter();
-        members.map(|member| member.data.clone()).collect()
     }
 
     /// Lets the first node recount all counters and indexes of its state.

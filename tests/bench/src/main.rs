@@ -8,7 +8,6 @@
 mod baseline;
 mod case;
 mod cluster;
-mod compare;
 mod delivery;
 mod depth;
 mod discovery;
@@ -20,8 +19,6 @@ mod quick;
 mod report;
 mod rounds;
 mod sample;
-mod scale;
-mod small;
 mod spread;
 mod stage;
 
@@ -45,14 +42,10 @@ struct Cli {
 enum Command {
     /// Starts an S3 server and three nodes, loads data, measures, and prints tables.
     Run(Box<Run>),
-    /// Compares the CPU time of requests with that of an older build.
-    Compare(compare::Compare),
     /// Compares video delivery with nginx's cache.
     Delivery(delivery::Delivery),
     /// Measures the "for you" feed, search and views on one node with 100,000 videos.
     Discovery(discovery::Discovery),
-    /// Measures many nodes against an older build, long lists, and a site with a million videos.
-    Scale(scale::Scale),
     /// A server to compare with (started by `run`).
     #[command(subcommand, hide = true)]
     Serve(Serve),
@@ -120,10 +113,8 @@ enum Serve {
 fn main() -> ExitCode {
     let done = match Cli::parse().command {
         Command::Run(run) => rounds::run(&run),
-        Command::Compare(compare) => compare.run(),
         Command::Delivery(delivery) => delivery.run(),
         Command::Discovery(discovery) => discovery.run(),
-        Command::Scale(scale) => scale.run(),
         Command::Serve(serve) => match serve {
             Serve::Stack {
                 listen,

@@ -102,7 +102,7 @@ pub(crate) const LAYERS: [(&str, &str, &[&str]); 25] = [
 ];
 
 /// What a package's tests may use in addition.
-pub(crate) const TEST_DEPENDENCIES: [(&str, &[&str]); 9] = [
+pub(crate) const TEST_DEPENDENCIES: [(&str, &[&str]); 8] = [
     // Seeds.
     ("index", &["harness"]),
     // Seeds, and a transport for a whole node in one process.
@@ -114,8 +114,6 @@ pub(crate) const TEST_DEPENDENCIES: [(&str, &[&str]); 9] = [
     ("router", &["harness"]),
     // Random histories.
     ("checkers", &["harness"]),
-    // Micro-benchmarks of whole responses, of the search for words and of QUIC.
-    ("micro", &["api"]),
     // The only place with both the bucket's client and a server.
     ("dev-s3", &["storage"]),
 ];

@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use storage::state::SharedView;
 
 use crate::fill::Filler;
-use crate::rest::{process_time, settle};
 use crate::world::{publish, token};
 use crate::zipf::skewed;
 
@@ -53,24 +52,6 @@ pub fn fill(filler: &mut Filler, videos: usize) -> Result<Value> {
     let tokens = Vec::from_iter((0..users).map(crate::roster::token));
     let queries = Vec::from_iter((0..1_000).map(|_| word(&mut rng)));
     Ok(json!([tokens, world.videos, queries]))
-}
-
-/// Adds `videos` videos, and prints the CPU time for building the search index after 45 %, 75 % and all of them.
-pub fn grow(filler: &mut Filler, videos: usize) -> Result<()> {
-    let (mut rng, users, mut first) = (Rng::new(1), videos.div_ceil(100), None);
-    filler.world(users, 0)?;
-    for [from, to] in
-        [[0, 45], [45, 75], [75, 100]].map(|it| it.map(|percent| videos * percent / 100))
-    {
-        add_videos(filler, &mut rng, from..to, users)?;
-        settle();
-        let before = process_time();
-        index::search::Search::build(&filler.store.view()?)?;
-        let cost = process_time() - before;
-        let ratio = cost.div_duration_f64(*first.get_or_insert(cost));
-        println!("Search index of {to} videos: {cost:.1?} = {ratio:.2} × (goal: at most 2.5)");
-    }
-    Ok(())
 }
 
 fn add_videos(

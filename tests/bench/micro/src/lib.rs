@@ -3,12 +3,12 @@
 //! - [`world`]: users and videos;
 //! - [`plan`]: how many objects of each kind a state holds;
 //! - [`mod@fill`]: builds such a state;
-//! - [`lists`]: the cost of a page behind hidden and deleted entries;
 //! - [`roster`]: lists its users and videos for clients over HTTP;
 //! - [`zipf`]: random numbers of which small ones are frequent.
 pub mod discovery;
 pub mod fill;
-pub mod lists;
+#[cfg(test)]
+mod lists;
 pub mod plan;
 pub mod rest;
 pub mod roster;

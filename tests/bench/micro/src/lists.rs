@@ -1,28 +1,30 @@
-//! Measures the first page of every list that can grow without limit: clean, behind hidden entries, and behind deleted
-//! ones. The times are those of the query on RocksDB alone; HTTP and JSON add the same to each.
-use std::time::{Duration, Instant};
-
+//! Tests the first page of every list that can grow without limit, on RocksDB: clean, behind hidden entries, and behind
+//! deleted ones.
 use anyhow::{Result, ensure};
+use harness::rng::Rng;
 use index::Index as _;
 use index::feed::FeedIndex;
 use model::engine::command::Operation;
+use model::engine::overlay::Overlay;
 use model::engine::view::View;
 use model::id::{UserId, VideoId};
 use model::moderation::action::Measure;
 use model::moderation::{Decide, Subject};
-use model::privacy::block::{self, SetBlock};
+use model::privacy::SetPrivacy;
+use model::privacy::block::{self, SetBlock, SetMute};
 use model::privacy::deletion::{DeleteVideo, ForceDelete};
 use model::privacy::purge::{self, PURGE_MAX, Purge};
-use model::privacy::visibility::Audience;
+use model::privacy::visibility::{Audience, Role};
 use model::social::comment::{self, AddComment};
 use model::social::conversation;
 use model::social::favorite::{self, Like};
 use model::social::message::SendMessage;
-use model::social::relation::{self, Follow};
+use model::social::relation::{self, Follow, Unfollow};
 use model::video::following;
 use model::video::{self, EditVideo, feed};
 
 use crate::fill::Filler;
+use crate::store::Store;
 use crate::world::{World, publish, token};
 
 const LISTS: [&str; 11] = [
@@ -139,23 +141,9 @@ fn share(video: VideoId, audience: Audience) -> Operation {
     edit.into()
 }
 
-/// Returns the result of `read`, and the times of its first and its fastest run.
-fn timed<T>(mut read: impl FnMut() -> Result<T>) -> Result<(T, Duration, Duration)> {
-    let mut run = || {
-        let began = Instant::now();
-        read().map(|it| (it, began.elapsed()))
-    };
-    let (result, first) = run()?;
-    let fastest = (0..40).try_fold(first, |fastest, _| anyhow::Ok(run()?.1.min(fastest)))?;
-    Ok((result, first, fastest))
-}
-
-/// Prints the costs behind `count` entries, and those of the following feed.
-///
-/// # Errors
-/// When a page differs from the clean one.
-pub fn measure(filler: &mut Filler, count: usize) -> Result<()> {
-    let measure = |filler: &mut Filler, world: &World| -> Result<Vec<_>> {
+/// Checks that the first pages stay the same behind `count` hidden or deleted entries.
+fn check_first_pages(filler: &mut Filler, count: usize) -> Result<()> {
+    let first_pages = |filler: &mut Filler, world: &World| -> Result<Vec<_>> {
         filler.flush()?;
         let state = filler.store.state();
         state
@@ -164,10 +152,15 @@ pub fn measure(filler: &mut Filler, count: usize) -> Result<()> {
             .transpose()?
             .transpose()?;
         let view = filler.store.view()?;
-        LISTS
-            .iter()
-            .map(|list| timed(|| page(&view, world, list, world.users[1], PAGE)))
-            .collect()
+        let mut pages = Vec::new();
+        for list in LISTS {
+            let first = page(&view, world, list, world.users[1], PAGE)?;
+            // The first read has cached the gaps.
+            let second = page(&view, world, list, world.users[1], PAGE)?;
+            ensure!(first == second, "{list}: the second read differs");
+            pages.push(first);
+        }
+        Ok(pages)
     };
     let bots = FIRST_BOT..FIRST_BOT + count;
     filler.world(bots.end + PAGE, 0)?;
@@ -175,9 +168,10 @@ pub fn measure(filler: &mut Filler, count: usize) -> Result<()> {
     for &user in &world.users[bots.end..] {
         filler.push(Some(token(2)), SetBlock { user, is_on: true }.into())?;
     }
-    let (clean, first) = (measure(filler, &world)?, world.videos.len());
+    let clean = first_pages(filler, &world)?;
+    let first = world.videos.len();
     let world = add_entries(filler, bots.clone())?;
-    measure_following(filler, &world, bots.end)?;
+    check_following(filler, &world, bots.end)?;
     let added = || bots.clone().zip(world.videos[first..].iter().step_by(2));
     for (bot, &video) in added() {
         filler.push(Some(token(0)), share(video, Audience::Private))?;
@@ -191,26 +185,18 @@ pub fn measure(filler: &mut Filler, count: usize) -> Result<()> {
         )?;
         filler.push(None, decide(world.users[bot], Measure::Suspend(None)))?;
     }
-    let hidden = measure(filler, &world)?;
+    let hidden = first_pages(filler, &world)?;
     for (bot, &video) in added() {
         filler.push(Some(token(0)), DeleteVideo { video }.into())?;
         filler.push(None, ForceDelete::Account(world.users[bot]).into())?;
     }
     finish_purges(filler)?;
-    let deleted = measure(filler, &world)?;
-    println!("A first page behind {count} entries (goal: at most 3 × clean):");
+    let deleted = first_pages(filler, &world)?;
     for (n, list) in LISTS.iter().enumerate() {
-        let (ids, _, usual) = &clean[n];
+        let ids = &clean[n];
         ensure!(
-            ids.len() == PAGE && hidden[n].0 == *ids && deleted[n].0 == *ids,
+            ids.len() == PAGE && hidden[n] == *ids && deleted[n] == *ids,
             "{list}: the pages differ"
-        );
-        let (cold, [hidden, deleted]) = (
-            hidden[n].1,
-            [&hidden, &deleted].map(|it| it[n].2.div_duration_f64(*usual)),
-        );
-        println!(
-            "  {list:18} clean {usual:6.0?}, hidden {hidden:4.1} × (first read {cold:.0?}), deleted {deleted:4.1} ×"
         );
     }
     Ok(())
@@ -238,9 +224,8 @@ fn finish_purges(filler: &mut Filler) -> Result<()> {
     Ok(())
 }
 
-/// Lets the user `reader` follow more and more authors.
-fn measure_following(filler: &mut Filler, world: &World, reader: usize) -> Result<()> {
-    let mut costs = Vec::new();
+/// Lets the user `reader` follow more and more authors. The bounds from the feed index must not change the page.
+fn check_following(filler: &mut Filler, world: &World, reader: usize) -> Result<()> {
     for follows in [20, 2_000] {
         for &user in world.users[FIRST_BOT..reader].iter().take(follows) {
             filler.push(Some(token(reader)), Follow { user }.into())?;
@@ -249,131 +234,96 @@ fn measure_following(filler: &mut Filler, world: &World, reader: usize) -> Resul
         storage::state::StateStore::make_durable(filler.store.state())?;
         let (view, me) = (filler.store.view()?, world.users[reader]);
         let index = FeedIndex::build(&view)?;
-        let (page, _, cost) = timed(|| {
-            let mut sources = following::sources(&view, me)?;
-            index.bound_sources(&mut sources);
-            Ok(following::page(
-                &view,
-                me,
-                sources,
-                &mut Vec::new(),
-                None,
-                20,
-            )?)
-        })?;
-        ensure!(
-            page.len() == 20
-                && page
-                    == following::page(
-                        &view,
-                        me,
-                        following::sources(&view, me)?,
-                        &mut Vec::new(),
-                        None,
-                        20
-                    )?
-        );
-        costs.push(cost);
+        let read = |sources| following::page(&view, me, sources, &mut Vec::new(), None, 20);
+        let expected = read(following::sources(&view, me)?)?;
+        let mut bounded = following::sources(&view, me)?;
+        index.bound_sources(&mut bounded);
+        ensure!(expected.len() == 20 && read(bounded)? == expected);
     }
-    let ratio = costs[1].div_duration_f64(costs[0]);
-    println!("Following feed, 20 and 2,000 follows: {costs:.0?} = {ratio:.1} × (goal: at most 5)");
     Ok(())
 }
 
-#[cfg(test)]
-mod tests {
-    use harness::rng::Rng;
-    use model::engine::overlay::Overlay;
-    use model::privacy::SetPrivacy;
-    use model::privacy::block::SetMute;
-    use model::privacy::visibility::Role;
-    use model::social::relation::Unfollow;
+#[test]
+fn first_pages_stay_full_behind_hidden_and_deleted_entries() {
+    let dir = tempfile::tempdir().unwrap();
+    check_first_pages(
+        &mut Filler::new(Store::create(dir.path()).unwrap(), 0).unwrap(),
+        600,
+    )
+    .unwrap();
+}
 
-    use super::*;
-    use crate::store::Store;
-
-    #[test]
-    fn first_pages_stay_full_behind_hidden_and_deleted_entries() {
-        let dir = tempfile::tempdir().unwrap();
-        measure(
-            &mut Filler::new(Store::create(dir.path()).unwrap(), 0).unwrap(),
-            600,
-        )
-        .unwrap();
-    }
-
-    /// An overlay has no gaps, and a page longer than its list is not filtered.
-    #[test]
-    fn gaps_hide_nothing_from_any_viewer_in_current_or_old_views() {
-        let (dir, mut rng) = (
-            tempfile::tempdir().unwrap(),
-            Rng::new(harness::tier::seed()),
+/// An overlay has no gaps, and a page longer than its list is not filtered.
+#[test]
+fn gaps_hide_nothing_from_any_viewer_in_current_or_old_views() {
+    let (dir, mut rng) = (
+        tempfile::tempdir().unwrap(),
+        Rng::new(harness::tier::seed()),
+    );
+    let mut filler = Filler::new(Store::create(dir.path()).unwrap(), 0).unwrap();
+    filler.world(4, 0).unwrap();
+    let world = add_entries(&mut filler, (0..150).map(|n| 1 + n / 50)).unwrap();
+    let (mut views, mut with_gaps) = (Vec::new(), 0);
+    for step in 0..300 {
+        let (actor, user, is_on) = (
+            rng.index(4),
+            world.users[rng.index(4)],
+            rng.in_thousand(400),
         );
-        let mut filler = Filler::new(Store::create(dir.path()).unwrap(), 0).unwrap();
-        filler.world(4, 0).unwrap();
-        let world = add_entries(&mut filler, (0..150).map(|n| 1 + n / 50)).unwrap();
-        let (mut views, mut with_gaps) = (Vec::new(), 0);
-        for step in 0..300 {
-            let (actor, user, is_on) = (
-                rng.index(4),
-                world.users[rng.index(4)],
-                rng.in_thousand(400),
-            );
-            let audience = [Audience::Public, Audience::Followers, Audience::Private][rng.index(3)];
-            let operations = match rng.below(9) {
-                0 | 1 => vec![decide(
-                    user,
-                    if is_on {
-                        Measure::Suspend(None)
-                    } else {
-                        Measure::Unsuspend
-                    },
-                )],
-                2 => vec![decide(user, Measure::SetRole(Role::ALL[rng.index(2)]))],
-                3 => vec![SetBlock { user, is_on }.into()],
-                4 => vec![SetMute { user, is_on }.into()],
-                5 => vec![
-                    SetPrivacy {
-                        is_private: Some(is_on),
-                        ..SetPrivacy::default()
-                    }
-                    .into(),
-                ],
-                6 => vec![if is_on {
-                    Unfollow { user }.into()
+        let audience = [Audience::Public, Audience::Followers, Audience::Private][rng.index(3)];
+        let operations = match rng.below(9) {
+            0 | 1 => vec![decide(
+                user,
+                if is_on {
+                    Measure::Suspend(None)
                 } else {
-                    Follow { user }.into()
-                }],
-                _ => world.videos[1 + rng.index(299)..]
-                    .iter()
-                    .map(|it| share(*it, audience))
-                    .collect(),
-            };
-            let commands = operations
-                .into_iter()
-                .map(|it| filler.store.command(Some(token(actor)), it))
-                .collect();
-            if let Err(error) = filler.store.apply(commands) {
-                assert!(error.to_string().contains("rejected"), "{error}");
-            }
-            views.push(filler.store.view().unwrap());
-            for list in &LISTS[..5] {
-                let (view, me) = (
-                    &views[views.len().saturating_sub(1 + rng.index(3))],
-                    world.users[rng.index(4)],
-                );
-                let mut expected = page(&Overlay::new(view), &world, list, me, 999).unwrap();
-                let limit = [5, 999][rng.index(2)];
-                expected.truncate(limit);
-                assert_eq!(
-                    page(view, &world, list, me, limit).unwrap(),
-                    expected,
-                    "step {step}: {list} for {me}"
-                );
-            }
-            let feed = <model::engine::key::Feed as model::engine::key::Key>::TAG;
-            with_gaps += usize::from(views[step].gaps().unwrap().any_in(feed));
+                    Measure::Unsuspend
+                },
+            )],
+            2 => vec![decide(user, Measure::SetRole(Role::ALL[rng.index(2)]))],
+            3 => vec![SetBlock { user, is_on }.into()],
+            4 => vec![SetMute { user, is_on }.into()],
+            5 => vec![
+                SetPrivacy {
+                    is_private: Some(is_on),
+                    ..SetPrivacy::default()
+                }
+                .into(),
+            ],
+            6 => vec![if is_on {
+                Unfollow { user }.into()
+            } else {
+                Follow { user }.into()
+            }],
+            _ => world.videos[1 + rng.index(299)..]
+                .iter()
+                .map(|it| share(*it, audience))
+                .collect(),
+        };
+        let commands = operations
+            .into_iter()
+            .map(|it| filler.store.command(Some(token(actor)), it))
+            .collect();
+        if let Err(error) = filler.store.apply(commands) {
+            assert!(error.to_string().contains("rejected"), "{error}");
         }
-        assert!(with_gaps > 30, "{with_gaps}");
+        views.push(filler.store.view().unwrap());
+        for list in &LISTS[..5] {
+            let (view, me) = (
+                &views[views.len().saturating_sub(1 + rng.index(3))],
+                world.users[rng.index(4)],
+            );
+            let mut expected = page(&Overlay::new(view), &world, list, me, 999).unwrap();
+            let limit = [5, 999][rng.index(2)];
+            expected.truncate(limit);
+            assert_eq!(
+                page(view, &world, list, me, limit).unwrap(),
+                expected,
+                "step {step}: {list} for {me}"
+            );
+        }
+        let feed = <model::engine::key::Feed as model::engine::key::Key>::TAG;
+        with_gaps += usize::from(views[step].gaps().unwrap().any_in(feed));
     }
+    assert!(with_gaps > 30, "{with_gaps}");
 }

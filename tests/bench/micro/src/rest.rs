@@ -6,13 +6,10 @@ use rustix::time::{ClockId, clock_gettime};
 /// Returns the CPU time of all threads of this process.
 #[must_use]
 pub fn process_time() -> Duration {
-    time(ClockId::ProcessCPUTime)
-}
-
-/// Returns the CPU time of the calling thread.
-#[must_use]
-pub fn thread_time() -> Duration {
-    time(ClockId::ThreadCPUTime)
+    let time = clock_gettime(ClockId::ProcessCPUTime);
+    let seconds = u64::try_from(time.tv_sec).unwrap_or_default();
+    let nanos = u32::try_from(time.tv_nsec).unwrap_or_default();
+    Duration::new(seconds, nanos)
 }
 
 /// Waits until flushes and compactions are done. That is the case when the process has used next to
@@ -34,10 +31,4 @@ pub fn settle() {
     eprintln!(
         "still not idle after ten minutes: the next measurements include earlier background work"
     );
-}
-
-fn time(clock: ClockId) -> Duration {
-    let time = clock_gettime(clock);
-    let (seconds, nanos) = (u64::try_from(time.tv_sec), u32::try_from(time.tv_nsec));
-    Duration::new(seconds.unwrap_or_default(), nanos.unwrap_or_default())
 }

@@ -1,4 +1,4 @@
-//! The order of media jobs on a node with one worker. `make bench-backlog` measures the delays.
+//! The order of media jobs on a node with one worker.
 use harness::client::Login;
 use harness::process::path;
 use harness::{tier, wait};

@@ -31,8 +31,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 #[command(name = "fill", about = "Fills the state of a stopped node")]
 struct Flags {
     /// `discovery` adds `objects` videos with views instead. `index-memory` only prints the size of the indexes in MB.
-    /// `grow` adds videos, and times the search index. `lists` creates a state of its own in `data`, and times pages.
-    #[arg(value_parser = ["discovery", "index-memory", "grow", "lists"])]
+    #[arg(value_parser = ["discovery", "index-memory"])]
     mode: Option<String>,
     /// The node's data directory. The node was started once, alone, and has no users.
     #[arg(long)]
@@ -56,12 +55,6 @@ struct Identity {
 
 fn main() -> Result<()> {
     let flags = Flags::parse();
-    if flags.mode.as_deref() == Some("lists") {
-        return micro::lists::measure(
-            &mut Filler::new(Store::create(&flags.data)?, 0)?,
-            flags.objects,
-        );
-    }
     let (plan, owner) = (Plan::of(flags.objects), owner(&flags.data)?);
     let open = |options| RocksState::open(&flags.data.join("state"), &owner, options);
     if flags.mode.as_deref() == Some("index-memory") {
@@ -77,7 +70,6 @@ fn main() -> Result<()> {
     let store = Store::adopt(open(Options::default())?, now()?, commands)?;
     let mut filler = Filler::new(store, commands)?;
     let roster = match flags.mode.as_deref() {
-        Some("grow") => discovery::grow(&mut filler, flags.objects).map(|()| Vec::new())?,
         Some(_) => serde_json::to_vec(&discovery::fill(&mut filler, flags.objects)?)?,
         None => serde_json::to_vec(&Roster::of(&plan, &by_plan(&mut filler, &plan)?))?,
     };
