@@ -9,37 +9,44 @@ import argparse
 import asyncio
 import base64
 import contextlib
-import fcntl
+import itertools
 import json
 import os
-import random
+import pathlib
 import shutil
 import statistics
-import struct
 import subprocess
+import sys
 import tempfile
 import time
-from urllib.parse import urlencode
+from urllib.parse import urlencode, urlsplit
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "clients"))
+from cluster import Cluster, Servers, register
+from network import Link, Network, Throttle, require_own_namespace
 
 FAULTS = ["kill", "slow-disks-kill", "throttle", "cut-from-leader", "reconnect", "kill-wan"]
-NODES = (1, 2, 3)
+NODES = range(3)
+LINKS = list(itertools.permutations(NODES, 2))
 FAULT_SECONDS = 12
 WRITE_TIMEOUT = 5
 TEXT = "音" * 466
-# From linux/if_tun.h.
-TUNSETIFF, IFF_TUN_NO_PI = 0x400454CA, 0x1001
-ENVIRONMENT = {**os.environ, "YIN_S3_ACCESS_KEY": "bench", "YIN_S3_SECRET_KEY": "bench-secret"}
+SLOW_SYNCS = ["strace", "-f", "-qq", "-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:delay_enter=350ms"]
 LIMITS = ["write_per_address", "write_per_user"]
 
 
-async def http(host, path, body=None):
+async def http(server, path, body=None):
     """Returns the JSON response to a GET, or to a POST of `body`; None after any failure.
 
-    `host` is an IP address, or the absolute path of a Unix socket.
+    `server` is a URL, or the `Path` of a Unix socket.
     """
 
     async def exchange():
-        reader, writer = await (asyncio.open_unix_connection(host) if "/" in host else asyncio.open_connection(host, 80))
+        if isinstance(server, pathlib.Path):
+            reader, writer = await asyncio.open_unix_connection(server)
+        else:
+            url = urlsplit(server)
+            reader, writer = await asyncio.open_connection(url.hostname, url.port)
         with contextlib.closing(writer):
             method, content = ("GET", "") if body is None else ("POST", body)
             writer.write(f"{method} {path} HTTP/1.0\r\nHost: bench\r\nContent-Length: {len(content)}\r\n".encode())
@@ -62,133 +69,70 @@ async def until(what, condition):
     return result
 
 
-class Network:
-    """The hosts 10.SUBNET.0.N. Host 9 is this process, whose links have no faults."""
-
-    def __init__(self, subnet, stack):
-        self.subnet, self.devices, self.holders = subnet, {}, {}
-        self.delay = self.jitter = self.loss = 0
-        self.cut, self.throttled, self.busy_until = set(), None, {}
-        self.loop = asyncio.get_running_loop()
-        for host in (*NODES, 9):
-            name, device = f"tun{subnet}-{host}", os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
-            fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH22x", name.encode(), IFF_TUN_NO_PI))
-            if host in NODES:
-                command = ["unshare", "--net", "sh", "-c", "echo; cat"]
-                holder = stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
-                holder.stdout.readline()
-                self.holders[host] = str(holder.pid)
-                subprocess.check_call(["ip", "link", "set", name, "netns", self.holders[host]])
-            setup = f"link set lo up\naddress add {self.address(host)}/24 dev {name}\nlink set {name} up\n"
-            subprocess.run([*self.enter(host), "ip", "-batch", "-"], input=setup.encode(), check=True)
-            self.devices[host] = device
-            self.loop.add_reader(device, self.route, host)
-            stack.callback(self.loop.remove_reader, device)
-        stack.callback(self.devices.clear)
-
-    def address(self, host):
-        return f"10.{self.subnet}.0.{host}"
-
-    def enter(self, host):
-        return ["nsenter", "--net", "--target", self.holders[host]] if host in NODES else []
-
-    def route(self, source):
-        packet = os.read(self.devices[source], 2048)
-        link = (source, packet[19])
-        if packet[0] >> 4 != 4 or link in self.cut:
-            return
-        if 9 in link:
-            self.deliver(packet)
-            return
-        now = sent = time.monotonic()
-        if source == self.throttled:
-            sent = max(now, self.busy_until.get(link, 0)) + len(packet) / 16_000
-        # A throttled link queues half a second of packets.
-        if sent - now < 0.5 and random.random() >= self.loss:
-            self.busy_until[link] = sent
-            self.loop.call_at(sent + self.delay + random.uniform(0, self.jitter), self.deliver, packet)
-
-    def deliver(self, packet):
-        if packet[19] in self.devices:
-            os.write(self.devices[packet[19]], packet)
-
-
-class Cluster:
-    def __init__(self, program, network, directory, stack, is_wan):
-        self.program, self.network, self.directory, self.stack = program, network, directory, stack
-        self.is_wan, self.processes = is_wan, {}
-
-    def spawn(self, host, command):
-        with open(f"{self.directory}/{host}.log", "ab") as log:
-            command = self.network.enter(host) + command
-            process = subprocess.Popen(command, stdout=log, stderr=log, env=ENVIRONMENT, cwd=self.directory)
-        self.stack.enter_context(process)
-        self.stack.callback(process.kill)
-        return process
-
-    def start(self, node):
-        self.processes[node] = self.spawn(node, [self.program, *self.arguments(node).split()])
-
-    async def leader(self):
-        """Returns the leader and its term, if all nodes are ready."""
-        states = [await self.state(node) for node in NODES]
-        leaders = [(node, state[1]) for node, state in zip(NODES, states) if state and state[0]]
-        return leaders[0] if all(states) and len(leaders) == 1 else None
-
-
 class Yin(Cluster):
-    async def create(self):
-        with open(f"{self.directory}/yin.toml", "w", encoding="utf-8") as config:
-            config.write(f'[cluster]\nprofile = "{"wan" if self.is_wan else "lan"}"\n[api.limits]\n')
-            config.writelines(f"{limit} = {{ per_second = 0, burst = 0 }}\n" for limit in LIMITS)
-        self.spawn(9, [self.program, "dev", "s3", "--dir", "s3", "--listen", f"{self.network.address(9)}:9000"])
-        init = [self.program, "init", "--data", "1", "--uses", "2"]
-        self.token = subprocess.run(init, cwd=self.directory, check=True, capture_output=True).stdout.decode()
-        for node in NODES:
-            self.start(node)
-        await until("three voters", self.leader)
-        self.users = {}
-        for node in NODES:
-            form = f"username=user{node}&password=a-long-password"
-            self.users[node] = await http(self.network.address(node), "/douyin/user/register/", form)
+    def __init__(self, program, work, network, is_wan):
+        config = f'[cluster]\nprofile = "{"wan" if is_wan else "lan"}"\n[api.limits]\n'
+        config += "".join(f"{limit} = {{ per_second = 0, burst = 0 }}\n" for limit in LIMITS)
+        super().__init__(program, work, len(NODES), config, network)
+        self.users = []
 
-    def arguments(self, node):
-        address = self.network.address
-        join = f"--join {address(1)}:7001 --token {self.token}" if node > 1 else ""
-        return f"""serve --config yin.toml --data {node} --http-listen {address(node)}:80 {join}
-            --cluster-listen {address(node)}:7001 --s3-endpoint http://{address(9)}:9000 --s3-path-style"""
+    def start_all(self):
+        super().start_all()
+        self.users = [register(self.urls[node], f"user{node}") for node in NODES]
 
     async def state(self, node):
-        is_ready = await http(self.network.address(node), "/readyz")
-        state = is_ready and await http(f"{self.directory}/{node}/admin.sock", "/status")
+        is_ready = await http(self.urls[node], "/readyz")
+        state = is_ready and await http(self.work / f"node{node}/admin.sock", "/status")
         return state and state["role"] != "learner" and (state["role"] == "leader", state["term"])
 
     async def write(self, node):
-        token, recipient = self.users[node]["token"], self.users[node % 3 + 1]["user_id"]
+        token = self.users[node]["token"]
+        recipient = self.users[(node + 1) % 3]["user_id"]
         form = urlencode({"token": token, "to_user_id": recipient, "action_type": 1, "content": TEXT})
-        response = await http(self.network.address(node), "/douyin/message/action/", form)
+        response = await http(self.urls[node], "/douyin/message/action/", form)
         return response and response["status_code"] == 0
 
 
-class Etcd(Cluster):
-    async def create(self):
-        for node in NODES:
-            self.start(node)
+class Etcd(Servers):
+    def __init__(self, program, work, network, is_wan):
+        super().__init__(program, work, network)
+        self.timing = ["--heartbeat-interval", "250", "--election-timeout", "2500"] if is_wan else []
+        self.urls = [f"http://{network.address(node)}:2379" for node in NODES]
+        self.peers = [f"http://{network.address(node)}:2380" for node in NODES]
 
-    def arguments(self, node):
-        url = f"http://{self.network.address(node)}"
-        peers = ",".join(f"{peer}=http://{self.network.address(peer)}:2380" for peer in NODES)
-        timing = "--heartbeat-interval 250 --election-timeout 2500" if self.is_wan else ""
-        return f"""--name {node} --pre-vote {timing} --initial-cluster {peers} --listen-peer-urls {url}:2380
-            --initial-advertise-peer-urls {url}:2380 --listen-client-urls {url}:80 --advertise-client-urls {url}:80"""
+    def start_all(self):
+        for node in NODES:
+            self.start_node(node)
+
+    def start_node(self, node):
+        name = f"node{node}"
+        members = ",".join(f"node{peer}={self.peers[peer]}" for peer in NODES)
+        self.start(
+            name, "--name", name, "--data-dir", self.work / name, "--pre-vote", *self.timing,
+            "--initial-cluster", members,
+            "--listen-peer-urls", self.peers[node], "--initial-advertise-peer-urls", self.peers[node],
+            "--listen-client-urls", self.urls[node], "--advertise-client-urls", self.urls[node],
+            host=node,
+        )
 
     async def state(self, node):
-        state = await http(self.network.address(node), "/v3/maintenance/status", "{}")
+        state = await http(self.urls[node], "/v3/maintenance/status", "{}")
         return state and "leader" in state and (state["leader"] == state["header"]["member_id"], int(state["raftTerm"]))
 
     async def write(self, node):
         body = json.dumps({"key": "a2V5", "value": base64.b64encode(TEXT.encode()).decode()})
-        return await http(self.network.address(node), "/v3/kv/put", body)
+        return await http(self.urls[node], "/v3/kv/put", body)
+
+
+async def leadership(cluster):
+    """Returns the leader and its term, once all nodes are ready."""
+
+    async def find():
+        states = [await cluster.state(node) for node in NODES]
+        leaders = [(node, state[1]) for node, state in zip(NODES, states) if state and state[0]]
+        return leaders[0] if all(states) and len(leaders) == 1 else None
+
+    return await until("a leader", find)
 
 
 async def load(cluster, seconds):
@@ -210,32 +154,40 @@ async def measure(cluster, fault):
         return all(succeeded and end - start < 1 for _, start, end, succeeded in await load(cluster, 2))
 
     await until("fast writes at all nodes", is_healthy)
-    network, (leader, term) = cluster.network, await until("a leader", cluster.leader)
-    judged, seconds, tracers = [node for node in NODES if node != leader], FAULT_SECONDS, []
+    leader, term = await leadership(cluster)
+    network = cluster.network
+    healthy = network.links
+    judged = [node for node in NODES if node != leader]
+    seconds = FAULT_SECONDS
+    tracers = []
     if fault == "slow-disks-kill":
-        strace = "strace -f -qq -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_enter=350ms -p"
-        tracers = [cluster.spawn(9, [*strace.split(), str(cluster.processes[node].pid)]) for node in judged]
+        for node in judged:
+            pid = cluster.processes[f"node{node}"].pid
+            tracers.append(subprocess.Popen([*SLOW_SYNCS, "-o", os.devnull, "-p", str(pid)]))
         await load(cluster, 1)
     if "kill" in fault:
-        cluster.processes[leader].kill()
+        cluster.kill(leader)
         seconds = 4 if fault == "kill" else seconds
     elif fault == "throttle":
-        network.throttled = leader
+        network.links = {(leader, node): Link(throttle=Throttle([16_000], queue_s=0.5)) for node in judged}
     elif fault == "cut-from-leader":
-        network.cut = {(leader, judged[0]), (judged[0], leader)}
+        network.links = {link: Link(loss=1) for link in LINKS if leader in link and judged[0] in link}
     elif fault == "reconnect":
-        network.cut = {link for node in NODES for link in ((node, judged[0]), (judged[0], node))}
+        network.links = {link: Link(loss=1) for link in LINKS if judged[0] in link}
         isolated = asyncio.ensure_future(load(cluster, 8))
         await asyncio.sleep(8)
-        network.cut, seconds = set(), 6
+        network.links = healthy
+        seconds = 6
     elif fault == "loss":
-        network.loss, network.jitter, seconds = 0.05, 0.04, 600
+        network.links = {link: Link(jitter=0.04, loss=0.05) for link in LINKS}
+        seconds = 600
     writes = [it for it in await load(cluster, seconds) if it[0] in judged]
-    network.cut, network.throttled, network.loss, network.jitter = set(), None, 0, 0
+    network.links = healthy
     for tracer in tracers:
         tracer.terminate()
+        await asyncio.to_thread(tracer.wait)
     if "kill" in fault:
-        cluster.start(leader)
+        await asyncio.to_thread(cluster.start_node, leader)
     elif fault == "reconnect":
         await isolated
     gaps = []
@@ -243,16 +195,17 @@ async def measure(cluster, fault):
         ends = sorted([0, seconds, *(end for at, _, end, succeeded in writes if at == node and succeeded)])
         gaps += [later - earlier for earlier, later in zip(ends, ends[1:])]
     failed = sum(start >= 5 and not succeeded for _, start, _, succeeded in writes)
-    return max(gaps), failed, (await until("a leader", cluster.leader))[1] - term
+    return max(gaps), failed, (await leadership(cluster))[1] - term
 
 
 async def run(name, program, subnet, faults, options):
     is_wan = faults == ["kill-wan"]
     directory = tempfile.mkdtemp(prefix=f"availability-{name}-", dir=options.dir)
-    with contextlib.ExitStack() as stack:
-        cluster = (Etcd if name == "etcd" else Yin)(program, Network(subnet, stack), directory, stack, is_wan)
-        await cluster.create()
-        cluster.network.delay = 0.06 if is_wan else 0
+    system = Etcd if name == "etcd" else Yin
+    # Starting blocks the event loop, so all systems have started before the first measurement.
+    with Network(len(NODES), subnet) as network, system(program, directory, network, is_wan) as cluster:
+        if is_wan:
+            network.links = {link: Link(delay=0.06) for link in LINKS}
         for fault in faults:
             rounds = 1 if fault == "loss" else options.rounds
             gaps, failed, terms = zip(*[await measure(cluster, fault) for _ in range(rounds)])
@@ -271,6 +224,7 @@ async def main():
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--only", nargs="+", choices=[*FAULTS, "loss"], default=FAULTS, help="loss takes ten minutes")
     options = parser.parse_args()
+    require_own_namespace()
     systems = [(name, program) for name in ("yin", "before", "etcd") if (program := getattr(options, name))]
     for is_wan in (False, True):
         if faults := [fault for fault in options.only if (fault == "kill-wan") == is_wan]:

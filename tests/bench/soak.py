@@ -16,21 +16,30 @@ import random
 import shutil
 import signal
 import statistics
-import subprocess
 import sys
 import tempfile
 import threading
 import time
 import urllib.parse
 
-NODES, USERS, VIDEOS_PER_USER, SAMPLES = range(3), 6, 30, 240
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "clients"))
+from cluster import ROOT, Cluster, free_port
+
+NODES = range(3)
+USERS = 6
+VIDEOS_PER_USER = 30
+SAMPLES = 240
 # Each user uploads once in this time, and watches ten videos.
 ROUND_SECONDS = 6
-CLIPS = sorted((pathlib.Path(__file__).resolve().parents[1] / "fixtures").glob("clip?.mp4"))
-WORDS = "cats ocean space mountains travel music dance cooking garden winter".split()
+CLIPS = sorted((ROOT / "tests/fixtures").glob("clip?.mp4"))
+WORDS = ["cats", "ocean", "space", "mountains", "travel", "music", "dance", "cooking", "garden", "winter"]
 # The two caches in memory are far smaller than the tolerance, so it does not matter when they become full.
-CACHE_BYTES, MEDIA = 1 << 20, "yin_media_cache_bytes"
-BUFFER, MEMORY, THREADS, FILES = "yin_state_write_buffer_bytes", "process_resident_memory_bytes", "process_threads", "process_open_fds"
+CACHE_BYTES = 1 << 20
+MEDIA = "yin_media_cache_bytes"
+BUFFER = "yin_state_write_buffer_bytes"
+MEMORY = "process_resident_memory_bytes"
+THREADS = "process_threads"
+FILES = "process_open_fds"
 CONFIG = f"""[raft]
 snapshot_entries = 5000
 keep_entries = 1000
@@ -42,39 +51,17 @@ media_cache_bytes = {2 * CACHE_BYTES}
 """
 
 
-class Site:
-    """An S3 server and three nodes, on ten loopback ports from `port` on."""
+class Site(Cluster):
+    """Three nodes with media jobs and admin ports."""
 
-    def __init__(self, program, port, directory, stack):
-        self.port, self.directory = port, directory
-        environment = {**os.environ, "YIN_S3_ACCESS_KEY": "bench", "YIN_S3_SECRET_KEY": "bench-secret"}
+    def __init__(self, yin, work):
+        self.admin_addresses = [f"127.0.0.1:{free_port()}" for _ in NODES]
+        super().__init__(yin, work, len(NODES), CONFIG, flags=lambda node: ["--admin-listen", self.admin_addresses[node]])
+        self.addresses = [url.removeprefix("http://") for url in self.urls]
 
-        def spawn(name, arguments):
-            with open(directory / f"{name}.log", "ab") as log:
-                process = subprocess.Popen([program, *arguments.split()], stdout=log, stderr=log, env=environment, cwd=directory)
-            stack.enter_context(process)
-            stack.callback(process.kill)
-
-        (directory / "yin.toml").write_text(CONFIG, encoding="utf-8")
-        spawn("s3", f"dev s3 --dir s3 --listen {self.address(9)}")
-        init = subprocess.run([program, "init", "--data", "0", "--uses", "2"], cwd=directory, check=True, capture_output=True)
-        for node in NODES:
-            join = f"--join {self.address(3)} --token {init.stdout.decode()}" if node else ""
-            spawn(node, f"""serve --config yin.toml --data {node} --http-listen {self.address(node)} {join}
-                --cluster-listen {self.address(3 + node)} --admin-listen {self.address(6 + node)}
-                --s3-endpoint http://{self.address(9)} --s3-path-style""")
-            deadline = time.monotonic() + 120
-            while self.request(node, "GET /readyz")[0] != 200:
-                if time.monotonic() > deadline:
-                    raise TimeoutError(f"node {node} is not ready")
-                time.sleep(0.2)
-
-    def address(self, offset):
-        return f"127.0.0.1:{self.port + offset}"
-
-    def request(self, offset, route, body=None, headers=None, length=None):
+    def request(self, address, route, body=None, headers=None, length=None):
         """Returns the status, which is 0 after a network error, and the body or its first `length` bytes."""
-        with contextlib.closing(http.client.HTTPConnection(self.address(offset), timeout=60)) as connection:
+        with contextlib.closing(http.client.HTTPConnection(address, timeout=60)) as connection:
             try:
                 connection.request(*route.split(), body, headers or {})
                 with connection.getresponse() as response:
@@ -83,8 +70,8 @@ class Site:
                 return 0, str(error).encode()
 
     def sample(self, node):
-        token = (self.directory / f"{node}/admin.token").read_text(encoding="utf-8").strip()
-        status, text = self.request(6 + node, "GET /metrics", headers={"Authorization": f"Bearer {token}"})
+        token = (self.work / f"node{node}/admin.token").read_text(encoding="utf-8").strip()
+        status, text = self.request(self.admin_addresses[node], "GET /metrics", headers={"Authorization": f"Bearer {token}"})
         if status != 200:
             raise RuntimeError(f"node {node} has no metrics: {status} {text}")
         values = {it.split()[0].split("{")[0]: it.split()[-1] for it in text.decode().splitlines() if it}
@@ -93,8 +80,11 @@ class Site:
 
 class User:
     def __init__(self, site, number):
-        self.site, self.random, self.counts = site, random.Random(number), collections.Counter()
-        self.headers, self.videos = {}, collections.deque()
+        self.site = site
+        self.random = random.Random(number)
+        self.counts = collections.Counter()
+        self.headers = {}
+        self.videos = collections.deque()
         login = self.call("POST /v1/users", {"name": f"user{number}", "password": "a-long-password"})
         self.headers = {"Authorization": f"Bearer {json.loads(login)['token']}"}
 
@@ -103,7 +93,7 @@ class User:
         headers = self.headers | {"Content-Type": content_type, "Idempotency-Key": self.random.randbytes(16).hex()}
         body = json.dumps(body) if isinstance(body, dict) else body
         for _ in range(30):
-            status, response = self.site.request(self.random.choice(NODES), route, body, headers, length)
+            status, response = self.site.request(self.random.choice(self.site.addresses), route, body, headers, length)
             self.counts["requests"] += 1
             # A cover that has been replaced redirects.
             if 200 <= status < 400:
@@ -158,11 +148,14 @@ class User:
 
 def measure(site, minutes):
     """Returns the samples of each node, and the sums of the users' counts."""
-    users, stop, series = [User(site, it) for it in range(USERS)], threading.Event(), [[] for _ in NODES]
+    users = [User(site, it) for it in range(USERS)]
+    stop = threading.Event()
+    series = [[] for _ in NODES]
     print("minute", *["| memory MB, buffer MB, threads, files"] * len(NODES))
     with concurrent.futures.ThreadPoolExecutor(USERS) as pool, contextlib.ExitStack() as stack:
         stack.callback(stop.set)
-        running, began = [pool.submit(it.run, stop) for it in users], time.monotonic()
+        running = [pool.submit(it.run, stop) for it in users]
+        began = time.monotonic()
         for step in range(1, SAMPLES + 1):
             minute = minutes * step / SAMPLES
             for failed in concurrent.futures.wait(running, began + 60 * minute - time.monotonic()).done:
@@ -188,7 +181,8 @@ def unfilled(samples):
 
 def grows(node, samples):
     """Compares the last two quarters. Memory falls with each flush, so its peaks count."""
-    quarters, verdicts = (samples[SAMPLES // 2 : -SAMPLES // 4], samples[-SAMPLES // 4 :]), []
+    quarters = (samples[SAMPLES // 2 : -SAMPLES // 4], samples[-SAMPLES // 4 :])
+    verdicts = []
     for name, summary in ((MEMORY, max), (THREADS, statistics.median), (FILES, statistics.median)):
         before, after = (summary(it[name] for it in quarter) for quarter in quarters)
         verdicts.append(after > (before * 1.05 if name == MEMORY else before + 4))
@@ -200,13 +194,12 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--yin", required=True, type=os.path.abspath)
     parser.add_argument("--minutes", type=float, default=60)
-    parser.add_argument("--port", type=int, default=7400, help="the first of ten free ports")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     directory = pathlib.Path(tempfile.mkdtemp(prefix="soak-"))
     print(f"data and logs: {directory}")
-    with contextlib.ExitStack() as stack:
-        series, counts = measure(Site(options.yin, options.port, directory, stack), options.minutes)
+    with Site(options.yin, directory) as site:
+        series, counts = measure(site, options.minutes)
     print(", ".join(f"{count} {name}" for name, count in counts.items()))
     growing = [node for node in NODES if grows(node, series[node])]
     if counts["retries"] + counts["not found"] > counts["requests"] / 50:

@@ -1,5 +1,5 @@
-"""Starts an S3 server and nodes of the built binary, for the scripts in this folder. They use real proxies and
-libraries of other languages, so they are not in Rust. Needs only Python's standard library."""
+"""Starts an S3 server and nodes of the built binary, for the Python scripts in this folder and in tests/bench. Needs
+only Python's standard library."""
 import contextlib
 import json
 import os
@@ -16,6 +16,8 @@ import urllib.request
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TIMEOUT_S = 60
 KEYS = {"YIN_S3_ACCESS_KEY": "test", "YIN_S3_SECRET_KEY": "test-secret-key"}
+# A proxy for downloads cannot reach the nodes.
+OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def free_port():
@@ -46,7 +48,7 @@ def call(url, method="GET", headers=None, **parameters):
     """Sends a request with parameters in its query, as the app does. Returns the JSON of the response."""
     query = urllib.parse.urlencode(parameters)
     request = urllib.request.Request(f"{url}?{query}", method=method, headers=headers or {})
-    with urllib.request.urlopen(request, timeout=TIMEOUT_S) as response:
+    with OPENER.open(request, timeout=TIMEOUT_S) as response:
         return json.load(response)
 
 
@@ -54,7 +56,7 @@ def v1(url, login, method, path, body=None, headers=None):
     """Sends a request to `/v1`, anonymously if `login` is None. Returns the JSON of the response, if it has any."""
     headers = (headers or {}) | ({"Authorization": f"Bearer {login['token']}"} if login else {})
     request = urllib.request.Request(f"{url}/v1{path}", body and json.dumps(body).encode(), headers, method=method)
-    with urllib.request.urlopen(request, timeout=TIMEOUT_S) as response:
+    with OPENER.open(request, timeout=TIMEOUT_S) as response:
         return json.loads(response.read() or "null")
 
 
@@ -65,29 +67,31 @@ def register(url, name):
     return login
 
 
-class Cluster:
-    """An S3 server and `count` nodes. `urls` are the addresses of their HTTP ports."""
+class Loopback:
+    """Takes the place of a `network.Network` if all processes share this host."""
 
-    def __init__(self, yin, work, count, config=""):
-        self.yin, self.work, self.processes = str(yin), pathlib.Path(work), {}
-        self.config = self.work / "yin.toml"
-        self.config.write_text(config)
-        # The user's own settings are for other nodes.
+    def address(self, _host):
+        return "127.0.0.1"
+
+    def enter(self, _host):
+        return []
+
+
+class Servers:
+    """Processes of one program, with their logs in `work`. They run for the duration of a `with` block."""
+
+    def __init__(self, program, work, network):
+        self.program = str(program)
+        self.work = pathlib.Path(work)
+        self.network = network
+        self.processes = {}
+        # The user's own settings are for other nodes, and a proxy cannot reach these.
         kept = {name: value for name, value in os.environ.items() if not name.startswith("YIN_")}
-        self.environment = kept | KEYS
-        self.s3, ports = free_port(), [free_port() for _ in range(count)]
-        self.cluster = [free_port() for _ in range(count)]
-        self.urls = [f"http://127.0.0.1:{port}" for port in ports]
+        self.environment = kept | KEYS | {"no_proxy": "*", "NO_PROXY": "*"}
 
     def __enter__(self):
         try:
-            self.start("s3", "dev", "s3", "--listen", f"127.0.0.1:{self.s3}", "--dir", self.work / "s3")
-            until("the S3 server", lambda: socket.create_connection(("127.0.0.1", self.s3), 1).close() or True)
-            self.admin("init", 0)
-            for node in range(len(self.urls)):
-                joins = ["--join", f"127.0.0.1:{self.cluster[0]}", "--token", self.token()] if node else []
-                self.start_node(node, *joins)
-            until("all nodes to vote", lambda: len(self.status(0)["voters"]) == min(len(self.urls), 3))
+            self.start_all()
         except BaseException:
             self.stop()
             raise
@@ -96,38 +100,12 @@ class Cluster:
     def __exit__(self, *_):
         self.stop()
 
-    def admin(self, command, node, *flags):
-        """Runs a command of `yin` with the data of a node. Returns what it prints."""
-        command = [self.yin, *command.split(), "--data", self.work / f"node{node}", *flags]
-        done = subprocess.run(command, env=self.environment, capture_output=True, text=True, check=False)
-        # 3: it was served, with a warning.
-        assert done.returncode in [0, 3], f"{command}: {done.stdout}{done.stderr}"
-        return done.stdout
+    def start_all(self):
+        raise NotImplementedError
 
-    def status(self, node):
-        """What `yin status` knows of a node."""
-        return json.loads(self.admin("status", node, "--output", "json"))
-
-    def token(self):
-        """A join token for one more node."""
-        return re.search(r"YINJOIN-\S+", self.admin("token", 0)).group()
-
-    def start_node(self, node, *flags):
-        """Starts a node and waits until it is ready."""
-        port = urllib.parse.urlsplit(self.urls[node]).port
-        self.start(
-            f"node{node}", "serve", "--config", self.config, "--data", self.work / f"node{node}",
-            "--http-listen", f"127.0.0.1:{port}", "--cluster-listen", f"127.0.0.1:{self.cluster[node]}",
-            "--s3-endpoint", f"http://127.0.0.1:{self.s3}", "--s3-path-style", *flags,
-            # The tests compare what is served with what was uploaded.
-            "--media-jobs-max", "0",
-        )
-        ready = f"{self.urls[node]}/readyz"
-        until(f"node {node} to be ready", lambda: urllib.request.urlopen(ready, timeout=5).status == 200)
-
-    def start(self, name, *arguments):
+    def start(self, name, *arguments, host=None):
         with open(self.work / f"{name}.log", "a", encoding="utf-8") as log:
-            command = [self.yin, *arguments]
+            command = [*self.network.enter(host), self.program, *arguments]
             self.processes[name] = subprocess.Popen(command, env=self.environment, stdout=log, stderr=log)
 
     def log(self, node):
@@ -144,3 +122,63 @@ class Cluster:
             with contextlib.suppress(ProcessLookupError):
                 process.kill()
             process.wait()
+
+
+def without_media_jobs(_node):
+    """Most tests compare what is served with what was uploaded."""
+    return ["--media-jobs-max", "0"]
+
+
+class Cluster(Servers):
+    """An S3 server and `count` nodes. `urls` are the addresses of their HTTP ports.
+
+    Node N runs on host N of `network`, and `flags(N)` returns further arguments for its `yin serve`.
+    """
+
+    def __init__(self, yin, work, count, config="", network=Loopback(), flags=without_media_jobs):
+        super().__init__(yin, work, network)
+        self.flags = flags
+        self.config = self.work / "yin.toml"
+        self.config.write_text(config)
+        self.s3 = f"{network.address(None)}:{free_port()}"
+        self.cluster = [f"{network.address(node)}:{free_port()}" for node in range(count)]
+        self.urls = [f"http://{network.address(node)}:{free_port()}" for node in range(count)]
+
+    def start_all(self):
+        self.start_s3()
+        until("the S3 server", lambda: socket.create_connection(self.s3.split(":"), 1).close() or True)
+        self.admin("init", 0)
+        for node in range(len(self.urls)):
+            joins = ["--join", self.cluster[0], "--token", self.token()] if node else []
+            self.start_node(node, *joins)
+        until("all nodes to vote", lambda: len(self.status(0)["voters"]) == min(len(self.urls), 3))
+
+    def start_s3(self):
+        self.start("s3", "dev", "s3", "--listen", self.s3, "--dir", self.work / "s3")
+
+    def admin(self, command, node, *flags):
+        """Runs a command of `yin` with the data of a node. Returns what it prints."""
+        command = [self.program, *command.split(), "--data", self.work / f"node{node}", *flags]
+        done = subprocess.run(command, env=self.environment, capture_output=True, text=True, check=False)
+        # 3: it was served, with a warning.
+        assert done.returncode in [0, 3], f"{command}: {done.stdout}{done.stderr}"
+        return done.stdout
+
+    def status(self, node):
+        """What `yin status` knows of a node."""
+        return json.loads(self.admin("status", node, "--output", "json"))
+
+    def token(self):
+        """A join token for one more node."""
+        return re.search(r"YINJOIN-\S+", self.admin("token", 0)).group()
+
+    def start_node(self, node, *flags):
+        """Starts a node and waits until it is ready."""
+        self.start(
+            f"node{node}", "serve", "--config", self.config, "--data", self.work / f"node{node}",
+            "--http-listen", self.urls[node].removeprefix("http://"), "--cluster-listen", self.cluster[node],
+            "--s3-endpoint", f"http://{self.s3}", "--s3-path-style", *self.flags(node), *flags,
+            host=node,
+        )
+        ready = f"{self.urls[node]}/readyz"
+        until(f"node {node} to be ready", lambda: OPENER.open(ready, timeout=5).status == 200)

@@ -128,13 +128,11 @@ def clients(yin, work):
 
 
 class OnVersity(Cluster):
-    def start(self, name, *arguments):
-        if name != "s3":
-            return super().start(name, *arguments)
+    def start_s3(self):
         (self.work / "s3/yin").mkdir(parents=True)
         tools = run([ROOT / "tests/stores/install.sh", "versitygw"], ".").strip()
-        self.processes[name] = subprocess.Popen([
-            f"{tools}/versitygw", "--quiet", "--port", f"127.0.0.1:{self.s3}", "--access", KEYS["YIN_S3_ACCESS_KEY"],
+        self.processes["s3"] = subprocess.Popen([
+            f"{tools}/versitygw", "--quiet", "--port", self.s3, "--access", KEYS["YIN_S3_ACCESS_KEY"],
             "--secret", KEYS["YIN_S3_SECRET_KEY"], "posix", self.work / "s3"], stdout=subprocess.DEVNULL)
 
 

@@ -87,7 +87,7 @@ def main():
     chosen = arguments.parse_args()
     os.environ.update(SMTP_PORT=str(free_port()), OIDC_PORT=str(free_port()))
     with tempfile.TemporaryDirectory() as work, Cluster(chosen.yin, work, 1, config(work)) as cluster:
-        os.environ.update(YIN=cluster.yin, YIN_DATA=f"{work}/node0")
+        os.environ.update(YIN=cluster.program, YIN_DATA=f"{work}/node0")
         for name in chosen.tools:
             os.chdir(shutil.copytree(SOURCES, f"{work}/{name}"))
             urllib.request.urlretrieve(f"{cluster.urls[0]}/v1/openapi.json", "openapi.json")
