@@ -3,7 +3,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .PHONY: help bench bench-availability bench-delivery bench-discovery bench-feed bench-playback bench-soak bench-transcode compare demo stop node-kill node-start release build check test test-long test-debian foreign-s3 stores clients sim model-runs chaos \
-	chaos-profiles chaos-selftest distance mutants lint fmt docs book reference check-deps \
+	chaos-profiles chaos-selftest mutants lint fmt docs book reference check-deps \
 	check-deploy check-web rocksdb release-rocksdb explore deps packages check-packages demo-deps test-deps long-deps clean-data
 
 ifneq ($(shell uname -s),Linux)
@@ -30,7 +30,7 @@ CHAOS_FLAGS = --yin "$(or $(BINARY),$$CARGO_TARGET_DIR/debug/yin)" --clip $(CLIP
 	$(if $(NODES),--nodes $(NODES)) $(if $(RATE),--rate $(RATE)) $(FLAGS)
 
 # These run long enough to repay the optimisation of our own crates (Cargo.toml).
-sim model-runs explore mutants chaos chaos-profiles distance test-long $(if $(filter 1,$(ALL)),test): \
+sim model-runs explore mutants chaos chaos-profiles test-long $(if $(filter 1,$(ALL)),test): \
 	export CARGO_PROFILE_DEV_OPT_LEVEL := 1
 
 # Incremental state pays only from the second build on. To edit Rust between two runs, set CARGO_INCREMENTAL=1: they then
@@ -138,8 +138,10 @@ test-long: long-deps docs release ## runs all tests, all chaos profiles and the 
 		tests/scripts/compose-test.sh "$$CARGO_TARGET_DIR/release/yin"; \
 		else echo "SKIPPED chart-api-server.sh and compose-test.sh: they need root and micromamba"; fi
 	@$(ENV); if [ "$$(id -u)" -eq 0 ]; then tests/scripts/server-test.sh "$$CARGO_TARGET_DIR/debug/yin" && \
-		tests/scripts/chart-check.sh --pods "$$CARGO_TARGET_DIR/debug/yin" && $(MAKE) chaos-profiles distance test-debian; \
-		else echo "SKIPPED server-test.sh, the chart's pods, chaos-profiles, distance and test-debian: they need root"; fi
+		tests/scripts/chart-check.sh --pods "$$CARGO_TARGET_DIR/debug/yin" && \
+		unshare --net tests/clients/distance.py --yin "$$CARGO_TARGET_DIR/release/yin" && \
+		$(MAKE) chaos-profiles test-debian; \
+		else echo "SKIPPED server-test.sh, the chart's pods, distance.py, the chaos runs and test-debian: they need root"; fi
 
 test-debian: ## runs `make demo` and `make test` as a new user of an empty Debian 13; needs root and mmdebstrap (SUITE=bookworm)
 	@tests/scripts/fresh-debian.sh $(SUITE)
@@ -180,11 +182,6 @@ chaos-profiles: test-deps build ## runs eight chaos profiles for one minute each
 
 chaos-selftest: test-deps build ## checks that each fault takes effect and can be healed
 	@$(ENV); exec $(JEPSEN) self-test --yin "$$CARGO_TARGET_DIR/debug/yin" --clip $(CLIP)
-
-distance: test-deps build ## measures a cluster across three zones with 40 to 180 ms of latency; needs root (ONLY=, PAIRS=, SECONDS=, NODES=, SEED=)
-	@$(ENV); exec $(JEPSEN) distance --yin "$$CARGO_TARGET_DIR/debug/yin" --clip $(CLIP) --out $(DATA)/jepsen/distance \
-		$(if $(ONLY),--only $(ONLY)) $(if $(PAIRS),--pairs $(PAIRS)) $(if $(NODES),--nodes $(NODES)) \
-		$(if $(filter command line,$(origin SECONDS)),--seconds $(SECONDS)) $(if $(SEED),--seed $(SEED))
 
 mutants: deps rocksdb ## checks that the tests detect injected bugs (MUTANT=canary, TRIES=, ROTATE=)
 	@tests/mutants/build.sh

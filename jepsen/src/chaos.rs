@@ -15,7 +15,6 @@ use harness::wait;
 use tokio::sync::watch as report;
 use tokio::task::JoinSet;
 
-use crate::distance::zones::{ZONES, zone_of};
 use crate::evidence::{Evidence, Phase, RunStart};
 use crate::nemesis::fault_claims::FaultClaims;
 use crate::nemesis::journal::{HarnessViolation, Journal};
@@ -27,6 +26,7 @@ use crate::target::Target;
 use crate::workload::{self, Load};
 use crate::world::config::{self, Election};
 use crate::world::stall::Probe;
+use crate::world::zones::{ZONES, zone_of};
 use crate::world::{self, Environment, World, admin};
 use watch::Monitor;
 

@@ -1,15 +1,13 @@
 //! Checks a cluster's consistency guarantees. `jepsen chaos` starts a cluster and injects faults.
-//! `jepsen run` checks an existing cluster. `jepsen distance` measures a geographically distributed one.
+//! `jepsen run` checks an existing cluster.
 //!
 //! Read [`chaos`] first: it contains the phases of a run. [`world`] is the cluster under test, [`nemesis`]
 //! defines the faults, [`schedule`] their timing, and [`workload`] the clients. [`coverage`] defines what
 //! must have happened. [`evidence`] holds the data of a run, and [`report`] renders it.
 //!
-//! Exit codes: 0 no violation found, 1 violation, 2 unknown, 3 the harness failed. `jepsen distance` also ends
-//! with 3 if a check could not be measured.
+//! Exit codes: 0 no violation found, 1 violation, 2 unknown, 3 the harness failed.
 mod chaos;
 mod coverage;
-mod distance;
 mod edn;
 mod evidence;
 mod nemesis;
@@ -45,8 +43,6 @@ enum Command {
     Chaos(Box<chaos::Chaos>),
     /// Tests an existing cluster through its public API, with your commands as faults.
     Run(Box<run::Run>),
-    /// Starts nodes in three distant zones, and measures latency and consistency.
-    Distance(Box<distance::Distance>),
     /// Lists the faults that this machine supports, and why others are unavailable.
     Doctor,
     /// Injects each fault in isolation, and checks that it takes effect and can be healed.
@@ -71,7 +67,6 @@ fn main() -> ExitCode {
         .expect("nothing else installs a TLS provider");
     let result = match command {
         Command::Chaos(chaos) => chaos.run(),
-        Command::Distance(distance) => distance.run(),
         Command::Run(run) => runtime().and_then(|runtime| runtime.block_on(run.run())),
         Command::Doctor => self_test::doctor(),
         Command::SelfTest(test) => test.run(),

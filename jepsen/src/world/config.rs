@@ -42,21 +42,6 @@ keep_entries = 100
     )
 }
 
-/// Returns the settings for nodes that are far apart. Passwords cost little, since many users are registered.
-pub(crate) fn far_apart() -> String {
-    format!(
-        "[cluster]
-profile = \"wan\"
-[raft]
-snapshot_entries = 20000
-keep_entries = 5000
-[api.password]
-memory_kib = 64
-passes = 1
-{SMALL}"
-    )
-}
-
 /// Small stores, and no limits for the few addresses of the clients.
 const SMALL: &str = "[storage]
 disk_reserve_bytes = 33554432

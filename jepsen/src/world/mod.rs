@@ -18,6 +18,7 @@ pub(crate) mod s3;
 pub(crate) mod s3_proxy;
 pub(crate) mod scratch;
 pub(crate) mod stall;
+pub(crate) mod zones;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -29,7 +30,6 @@ use harness::wait::{self, TIMEOUT};
 use parking_lot::RwLock;
 use router::{Link, Member, Network};
 
-use crate::distance::zones::{round_trip, zone_of};
 use crate::evidence::{NodeStatus, RunStart};
 use capabilities::Capabilities;
 use disk::Disk;
@@ -38,6 +38,7 @@ use node::Node;
 use receiver::Receiver;
 use s3::S3;
 use scratch::Scratch;
+use zones::{round_trip, zone_of};
 
 const KNOCK: Duration = Duration::from_millis(500);
 

@@ -1,8 +1,6 @@
 //! The three zones and the latencies between them.
 use std::time::Duration;
 
-use router::{Link, Member, Network};
-
 /// Their labels, as operators would choose them.
 pub(crate) const ZONES: [&str; 3] = ["amsterdam", "new-york", "singapore"];
 /// Half a round trip between two zones, in microseconds. So the round trips are 40, 120 and 180 ms.
@@ -12,9 +10,6 @@ const ONE_WAY_US: [[u64; 3]; 3] = [
     [90_000, 60_000, 200],
 ];
 
-/// A member of the network, and its zone.
-pub(crate) type Placed = (Member, usize);
-
 /// Returns the zone of the node with this number, from 0. Any number of nodes is spread evenly.
 pub(crate) fn zone_of(node: usize) -> usize {
     node % ZONES.len()
@@ -23,26 +18,6 @@ pub(crate) fn zone_of(node: usize) -> usize {
 /// Returns the round trip between two zones, or within one.
 pub(crate) fn round_trip(one: usize, other: usize) -> Duration {
     2 * Duration::from_micros(ONE_WAY_US[one][other])
-}
-
-/// Sets all links. Between zones, `loss` of the packets get lost; with `cut_off`, nothing gets from or to that
-/// zone.
-pub(crate) fn connect(network: &Network, all: &[Placed], loss: f64, cut_off: Option<usize>) {
-    for &(from, here) in all {
-        for &(to, there) in all {
-            if from == to {
-                continue;
-            }
-            let is_far = here != there;
-            let link = Link {
-                is_cut: is_far && cut_off.is_some_and(|zone| zone == here || zone == there),
-                delay: Duration::from_micros(ONE_WAY_US[here][there]),
-                loss: if is_far { loss } else { 0.0 },
-                ..Link::default()
-            };
-            network.set(from, to, link);
-        }
-    }
 }
 
 #[cfg(test)]
