@@ -125,6 +125,8 @@ check: check-web rocksdb lint ## for the edit loop: runs check-web, rustfmt, cli
 test: test-deps rocksdb ## runs the tests; ends with "N passed, N failed" (ALL=1: also the slow ones, as in CI; YIN_SEED=)
 	@$(HUGE_PAGES) tests/scripts/test.sh $(if $(filter 1,$(ALL)),,--quick)
 
+# The load is low, because outages on a starved machine are inconclusive.
+BUDGET_RUN := PROFILE=grey SECONDS=300 RATE=50 SEED=$${YIN_SEED:-1} FLAGS=--enforce-budgets
 test-long: long-deps docs release ## runs all tests, all chaos profiles and the timing assertions (three hours or more)
 	@$(RELEASE_ENV); YIN_LONG=1 YIN_RELEASE="$$CARGO_TARGET_DIR/release/yin" YIN_FEATURES=node/jemalloc \
 		YIN_WHISPER="$$(tests/scripts/whisper.sh)" \
@@ -140,6 +142,7 @@ test-long: long-deps docs release ## runs all tests, all chaos profiles and the 
 	@$(ENV); if [ "$$(id -u)" -eq 0 ]; then tests/scripts/server-test.sh "$$CARGO_TARGET_DIR/debug/yin" && \
 		tests/scripts/chart-check.sh --pods "$$CARGO_TARGET_DIR/debug/yin" && \
 		unshare --net tests/clients/distance.py --yin "$$CARGO_TARGET_DIR/release/yin" && \
+		$(MAKE) chaos BINARY="$$CARGO_TARGET_DIR/release/yin" $(BUDGET_RUN) && \
 		$(MAKE) chaos-profiles test-debian; \
 		else echo "SKIPPED server-test.sh, the chart's pods, distance.py, the chaos runs and test-debian: they need root"; fi
 
