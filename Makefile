@@ -2,9 +2,10 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bench bench-availability bench-delivery bench-discovery bench-feed bench-playback bench-soak bench-transcode compare demo stop node-kill node-start release build check test test-long test-debian foreign-s3 stores clients sim model-runs chaos \
-	chaos-profiles chaos-selftest mutants lint fmt docs book reference check-deps \
-	check-deploy check-web rocksdb release-rocksdb explore deps packages check-packages demo-deps test-deps long-deps clean-data
+.PHONY: help demo stop node-kill node-start bench release-tools compare release build check-web check test \
+	test-long test-debian explore foreign-s3 stores clients sim model-runs chaos chaos-profiles chaos-selftest \
+	mutants lint fmt docs book reference check-deps check-deploy rocksdb release-rocksdb deps packages \
+	check-packages demo-deps test-deps long-deps clean-data
 
 ifneq ($(shell uname -s),Linux)
 $(error yin builds only on Linux. Use a development container: see "Setup" in CONTRIBUTING.md)
@@ -14,7 +15,6 @@ ENV := source deploy/env.sh
 # The release build links RocksDB statically and uses jemalloc. `yin --version` prints its commit.
 RELEASE_ENV := export YIN_ROCKSDB=static YIN_COMMIT=$${YIN_COMMIT:-$$(git --git-dir=.git rev-parse HEAD 2>/dev/null)}; $(ENV)
 RELEASE = cargo build --release --locked --features node/jemalloc
-MEASURED = $(RELEASE),micro/jemalloc
 # rustc's allocator is jemalloc. With this setting it asks Linux for huge pages, which saves about 6 % of
 # its time on systems that only give them on request (`madvise`).
 HUGE_PAGES := MALLOC_CONF=thp:always,metadata_thp:always
@@ -24,8 +24,9 @@ DEMO_FLAGS = --yin "$$CARGO_TARGET_DIR/debug/yin" --data $(DATA)
 JEPSEN = "$$CARGO_TARGET_DIR/debug/jepsen"
 HAS_NODE_20 := node -e 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)'
 CLIP := tests/fixtures/clip1.mp4
-# Bash also sets SECONDS, so only a value from make's command line is used.
-CHAOS_SECONDS = $(if $(HOURS),$$(( $(HOURS) * 3600 )),$(if $(filter command line,$(origin SECONDS)),$(SECONDS),600))
+# A variable's value, if it is from make's command line. The environment may have SECONDS or NAME for other reasons.
+argument = $(if $(filter command line,$(origin $(1))),$($(1)))
+CHAOS_SECONDS = $(if $(HOURS),$$(( $(HOURS) * 3600 )),$(or $(call argument,SECONDS),600))
 CHAOS_FLAGS = --yin "$(or $(BINARY),$$CARGO_TARGET_DIR/debug/yin)" --clip $(CLIP) --out $(DATA)/jepsen \
 	$(if $(NODES),--nodes $(NODES)) $(if $(RATE),--rate $(RATE)) $(FLAGS)
 
@@ -58,48 +59,12 @@ node-kill: ## kills a demo node with SIGKILL: make node-kill N=1
 node-start: ## restarts a killed node: make node-start N=1
 	@$(ENV); exec $(DEMO) start $(DEMO_FLAGS) $(N)
 
-# The bench measures the release build, since operators run that.
-BENCH_PARTS = -p node -p bench -p micro --bin yin --bin bench --bin fill
-bench: release-rocksdb ## runs the benchmark suite (ROUNDS=, SECONDS=, SCALE=, ONLY=, NODES=, CONNECTIONS=, DEPTH=, LASTING=)
-	@$(RELEASE_ENV); $(MEASURED) $(BENCH_PARTS)
-	@$(ENV); exec "$$CARGO_TARGET_DIR/release/bench" run --yin "$$CARGO_TARGET_DIR/release/yin" \
-		--dir $(DATA)/bench $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE)) \
-		$(if $(filter command line,$(origin SECONDS)),--seconds $(SECONDS)) $(if $(ONLY),--only $(ONLY)) \
-		$(if $(NODES),--nodes $(NODES)) $(if $(CONNECTIONS),--connections $(CONNECTIONS)) \
-		$(if $(DEPTH),--depth $(DEPTH)) $(if $(LASTING),--lasting $(LASTING))
-	@$(if $(ONLY),,$(MAKE) --no-print-directory bench-delivery bench-discovery)
+bench: ## runs the benchmark suite, or the benchmark NAME=; NAME=list shows all
+	@DURATION=$(call argument,SECONDS) exec tests/bench/run.sh $(call argument,NAME)
 
-bench-discovery: release-rocksdb ## measures the "for you" feed, search and views with 100,000 videos; part of `make bench`
-	@$(RELEASE_ENV); $(MEASURED) $(BENCH_PARTS)
-	@$(ENV); exec "$$CARGO_TARGET_DIR/release/bench" discovery --yin "$$CARGO_TARGET_DIR/release/yin" --dir $(DATA)/bench
-
-bench-delivery: release-rocksdb ## compares video delivery with nginx's cache; part of `make bench` (ROUNDS=, SECONDS=)
-	@$(RELEASE_ENV); $(MEASURED) $(BENCH_PARTS)
-	@$(ENV); nginx=$$(command -v nginx || echo "$$(tests/scripts/proxy-tools.sh)/usr/sbin/nginx"); \
-		exec "$$CARGO_TARGET_DIR/release/bench" delivery --yin "$$CARGO_TARGET_DIR/release/yin" --nginx "$$nginx" \
-		--dir $(DATA)/bench $(if $(ROUNDS),--rounds $(ROUNDS)) \
-		$(if $(filter command line,$(origin SECONDS)),--seconds $(SECONDS))
-
-# These two measure ffmpeg and a browser, so the development build is enough.
-# Arguments: the script, the commit to compare with (default: the previous release), and a command to run it in.
-MEDIA_BENCH = $(ENV); before=$$(tests/scripts/old-yin.sh $(2)); YIN_APP_TOOLS=$$(tests/scripts/app-tools.sh) \
-	exec $(3) node tests/bench/media/$(1).mjs --yin "$(or $(BINARY),$$CARGO_TARGET_DIR/debug/yin)" --before "$$before" \
-	--dir $(DATA)/bench $(if $(ONLY),--only $(ONLY))
-bench-transcode: $(if $(BINARY),,test-deps build) ## compares CPU time and bytes of renditions with 0.9.0 (CLIPS="FILE ...", ONLY=cpu|bytes, BINARY=)
-	@$(call MEDIA_BENCH,transcode,5368dd1) --vmaf "$$(tests/scripts/vmaf-ffmpeg.sh)" $(CLIPS)
-
-bench-playback: $(if $(BINARY),,test-deps build) ## compares playback on slow and lossy links with 0.10.0; needs root (TRACES="FILE:RTT_MS ...", ONLY=transfer,0.8,2,10,lossy,first,memory, VISITS=, SEED=, KEEP=1, BINARY=)
-	@$(call MEDIA_BENCH,playback,,unshare --net) --browser "$$(tests/scripts/chromium.sh)" $(if $(SEED),--seed $(SEED)) $(if $(VISITS),--visits $(VISITS)) $(if $(KEEP),--keep) $(TRACES)
-
-bench-availability: release ## compares outages under faults with 0.10.0 and etcd; needs root and strace (ROUNDS=, ONLY="FAULT ...")
-	@$(ENV); before=$$(tests/scripts/old-yin.sh); exec unshare --net tests/bench/availability.py \
-		--yin "$$CARGO_TARGET_DIR/release/yin" --before "$$before" $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(ONLY),--only $(ONLY))
-
-bench-soak: release ## checks that memory, threads and open files stop growing under mixed load (MINUTES=60)
-	@$(ENV); exec tests/bench/soak.py --yin "$$CARGO_TARGET_DIR/release/yin" $(if $(MINUTES),--minutes $(MINUTES))
-
-bench-feed: release-rocksdb ## measures the for-you ranking on a log of impressions, or with simulated viewers (LOG=FILE.tsv[.xz], SET="NAME=VALUE ...")
-	@$(RELEASE_ENV); $(if $(LOG),xz -dcf $(LOG) |) cargo run --release --locked -p micro --bin replay -- $(if $(LOG),,--simulate) $(SET)
+# The benchmarks measure the release build, since operators run that.
+release-tools: release-rocksdb
+	@$(RELEASE_ENV); $(RELEASE),micro/jemalloc -p node -p bench -p micro --bin yin --bin bench --bin fill
 
 compare: release-rocksdb ## compares instruction counts of a feed and a like with an older commit; needs valgrind (BEFORE=COMMIT)
 	@tests/ratchet/compare.sh $(BEFORE)

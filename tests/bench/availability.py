@@ -3,7 +3,7 @@
 
 Each system has three nodes, each in a network namespace. This process routes their packets, and sends every node a
 write of 1.4 kB five times a second. A gap is the longest time between two successful writes at one node; the node that
-is killed or throttled does not count. Run it in a new network namespace, as `make bench-availability` does.
+is killed or throttled does not count. Run it in a new network namespace, as `make bench NAME=availability` does.
 """
 import argparse
 import asyncio

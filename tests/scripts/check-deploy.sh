@@ -33,7 +33,7 @@ must_reject() {
 }
 
 scripts=(.ci/* deploy/*.sh deploy/chart/*.sh deploy/logs/*.sh findings/*.sh tests/mutants/*.sh tests/ratchet/*.sh
-    tests/scripts/*.sh tests/stores/*.sh)
+    tests/bench/*.sh tests/scripts/*.sh tests/stores/*.sh)
 echo "check: shellcheck ${scripts[*]}"
 # shellcheck disable=SC2016  # the broken copy must contain the text as it is
 printf '#!/bin/bash\nrm -rf $1/*\n' >"$broken/script.sh"

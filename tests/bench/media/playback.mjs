@@ -1,4 +1,4 @@
-// `make bench-playback`: a scripted guest watches and swipes in Chromium, over HTTP/2 on the links of link.mjs.
+// `make bench NAME=playback`: a scripted guest watches and swipes in Chromium, over HTTP/2 on the links of link.mjs.
 //
 // A visit opens a share link with an empty cache, and swipes ten times. *Start* and *swipe* are the seconds until the
 // picture moves. *Total wait* is their sum plus the stalls, per visit.

@@ -1,4 +1,4 @@
-// `make bench-transcode`: the CPU time and the bytes of renditions, against an older build and PeerTube's options.
+// `make bench NAME=transcode`: the CPU time and the bytes of renditions, against an older build and PeerTube's options.
 //
 // CPU time is that of a node's child processes, from the response to the upload on. For quality, each clip is first
 // converted to a lossless SDR reference at 720p and 30 frames per second at most, and that is uploaded. Its renditions
@@ -18,7 +18,7 @@ const X264 = "-threads 1 -preset veryfast -maxrate 3M -bufsize 6M -force_key_fra
 /** PeerTube's default profile, which does not tone-map. */
 const PEERTUBE = `${X264} -b_strategy 1 -bf 16`;
 
-if (clips.length === 0) throw new Error("name some recordings of 10 seconds or more: make bench-transcode CLIPS='a.mov b.mp4'");
+if (clips.length === 0) throw new Error("name some recordings of 10 seconds or more: make bench NAME=transcode CLIPS='a.mov b.mp4'");
 rmSync(dir, { recursive: true, force: true });
 const [before, now] = [await startSite(resolve(args.before), `${dir}/before`), await startSite(resolve(args.yin), `${dir}/now`)];
 now.admin("config set media.av1_views_min 1");

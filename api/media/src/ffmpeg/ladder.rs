@@ -1,7 +1,7 @@
 //! Which renditions a video needs, and their sizes, bit rates and encoder settings.
 //!
-//! The *height* of a rendition is its shorter side, as in "720p", for portrait videos too. `make bench-transcode` and
-//! `make bench-playback` measure the numbers in this file.
+//! The *height* of a rendition is its shorter side, as in "720p", for portrait videos too. `make bench NAME=transcode` and
+//! `make bench NAME=playback` measure the numbers in this file.
 
 use crate::clip::Clip;
 

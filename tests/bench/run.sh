@@ -1,0 +1,143 @@
+#!/usr/bin/env bash
+# Builds and runs one benchmark, for `make bench NAME=…`. make passes the options as environment variables, and
+# SECONDS, which bash reserves, as DURATION.
+set -euo pipefail
+
+list() {
+    cat <<'END'
+make bench NAME=… [OPTION=VALUE …]; see docs/guides/benchmarks.md
+
+  suite         the default: requests against etcd, MariaDB and Redis; without ONLY, also the next two
+                  ONLY=like,feed ROUNDS= SECONDS= SCALE= NODES= CONNECTIONS= DEPTH= LASTING=
+  delivery      video delivery against nginx's cache
+                  ROUNDS= SECONDS=
+  discovery     the "for you" feed, search and views with 100,000 videos
+  feed          the quality of the ranking, on a log of impressions or with simulated viewers
+                  LOG=FILE.tsv[.xz] SET="NAME=VALUE …"
+  transcode     CPU time and bytes of renditions against 0.9.0
+                  CLIPS="FILE …" ONLY=cpu|bytes BINARY=
+  playback      playback on slow and lossy links against 0.10.0; needs root
+                  ONLY=transfer,0.8,2,10,lossy,first,memory TRACES="FILE:RTT_MS …" VISITS= SEED= KEEP=1 BINARY=
+  availability  outages under faults against 0.10.0 and etcd; needs root and strace
+                  ONLY="FAULT …" ROUNDS= BINARY=
+  soak          whether memory, threads and open files stop growing under mixed load
+                  MINUTES=60 BINARY=
+END
+}
+
+source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
+cd "$YIN_ROOT"
+dir=${DATA:-data}/bench
+release=$CARGO_TARGET_DIR/release
+flags=()
+
+# pass VARIABLE...: adds `--variable VALUE` to the flags, for each one that is set.
+pass() {
+    local variable
+    for variable in "$@"; do
+        if [ -n "${!variable:-}" ]; then flags+=("--${variable,,}" "${!variable}"); fi
+    done
+}
+
+# pass_words TEXT: adds each word to the flags, and expands file patterns.
+pass_words() {
+    local word
+    for word in $1; do flags+=("${word/#\~\//$HOME/}"); done
+}
+
+# pass_yin PROFILE TARGET...: adds BINARY to the flags, or else the binary that these targets build.
+pass_yin() {
+    if [ -z "${BINARY:-}" ]; then build "${@:2}"; fi
+    flags+=(--yin "${BINARY:-$CARGO_TARGET_DIR/$1/yin}")
+}
+
+# pass_before [COMMIT]: adds an older build to the flags.
+pass_before() {
+    local before
+    before=$(tests/scripts/old-yin.sh "$@")
+    flags+=(--before "$before")
+}
+
+build() {
+    make --no-print-directory "$@"
+}
+
+# bench COMMAND [FLAG...]: runs the program `bench`.
+bench() {
+    build release-tools
+    "$release/bench" "$@" --yin "$release/yin" --dir "$dir" "${flags[@]}"
+}
+
+# media COMMAND...: these measure ffmpeg and a browser, so the development build is enough.
+media() {
+    YIN_APP_TOOLS=$(tests/scripts/app-tools.sh)
+    export YIN_APP_TOOLS
+    exec "$@" --dir "$dir" "${flags[@]}"
+}
+
+case ${1:-suite} in
+suite)
+    pass ONLY ROUNDS SCALE NODES CONNECTIONS DEPTH LASTING
+    bench run ${DURATION:+--seconds "$DURATION"}
+    if [ -z "${ONLY:-}" ]; then
+        tests/bench/run.sh delivery
+        tests/bench/run.sh discovery
+    fi
+    ;;
+delivery)
+    nginx=$(command -v nginx) || nginx=$(tests/scripts/proxy-tools.sh)/usr/sbin/nginx
+    pass ROUNDS
+    bench delivery --nginx "$nginx" ${DURATION:+--seconds "$DURATION"}
+    ;;
+discovery)
+    bench discovery
+    ;;
+feed)
+    build release-rocksdb
+    export YIN_ROCKSDB=static
+    source deploy/env.sh
+    pass_words "${SET:-}"
+    replay=(cargo run --release --locked -p micro --bin replay --)
+    if [ -n "${LOG:-}" ]; then
+        xz -dcf "$LOG" | "${replay[@]}" "${flags[@]}"
+    else
+        "${replay[@]}" --simulate "${flags[@]}"
+    fi
+    ;;
+transcode)
+    pass_yin debug test-deps build
+    pass_before 5368dd1
+    pass ONLY
+    pass_words "${CLIPS:-}"
+    vmaf=$(tests/scripts/vmaf-ffmpeg.sh)
+    media node tests/bench/media/transcode.mjs --vmaf "$vmaf"
+    ;;
+playback)
+    pass_yin debug test-deps build
+    pass_before
+    pass ONLY VISITS SEED
+    pass_words "${TRACES:-}"
+    browser=$(tests/scripts/chromium.sh)
+    media unshare --net node tests/bench/media/playback.mjs --browser "$browser" ${KEEP:+--keep}
+    ;;
+availability)
+    pass_yin release release
+    pass_before
+    pass ROUNDS
+    pass_words "${ONLY:+--only $ONLY}"
+    exec unshare --net tests/bench/availability.py "${flags[@]}"
+    ;;
+soak)
+    pass_yin release release
+    pass MINUTES
+    exec tests/bench/soak.py "${flags[@]}"
+    ;;
+list)
+    list
+    ;;
+*)
+    echo "there is no benchmark named $1" >&2
+    list >&2
+    exit 2
+    ;;
+esac
