@@ -1,4 +1,4 @@
-# `make help` lists the targets.
+# `make help` lists the common targets, and CONTRIBUTING.md the others.
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
@@ -38,61 +38,86 @@ sim model-runs explore mutants chaos chaos-profiles test-long $(if $(filter 1,$(
 # share the output of `make build`, `make check` and plain cargo.
 demo test: export CARGO_INCREMENTAL ?= 0
 
-help: ## lists the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
-	@echo "Start with 'make demo': it installs missing packages, builds yin, and starts three nodes."
+# Keep this within 24 lines of 80 columns.
+define HELP
+Try yin
+  make demo        builds yin and runs three nodes with sample data (DETACH=1)
+  make node-kill   kills a node of the demo (N=1)
+  make node-start  restarts that node (N=1)
+  make stop        stops the demo
+  make clean-data  stops the demo and deletes ./data
+  make release     builds an optimized `yin` for servers
+
+Develop
+  make deps        installs missing packages and RocksDB, for plain cargo
+  make build       builds all programs with the development profile
+  make fmt         formats the Rust code and the web app
+  make check       runs the linters and the fast in-process tests
+  make test        runs the quick tests (ALL=1: also the slow ones)
+  make reference   regenerates the manual's reference pages
+
+Test in depth
+  make sim         runs the deterministic cluster simulator (SEEDS=300)
+  make chaos       injects faults into a real cluster; needs root (SECONDS=600)
+  make bench       runs benchmarks (NAME=list shows them)
+
+CONTRIBUTING.md describes the other targets.
+endef
+
+help:
+	@$(info $(HELP)):
 
 # Only the programs of the demo. Their libraries have the features that the tests need
 # (deploy/demo/Cargo.toml).
 DEMO_PARTS = -p node -p demo --bins
-demo: demo-deps rocksdb ## runs an S3 server and three nodes with sample data until Ctrl-C (DETACH=1: in the background)
+demo: demo-deps rocksdb
 	@$(ENV); if [ ! -x $(DEMO) ]; then echo "building yin; the first build takes about 10 minutes on two cores"; fi; \
 		$(HUGE_PAGES) cargo build --locked $(DEMO_PARTS)
 	@$(ENV); exec $(DEMO) up $(DEMO_FLAGS) $(if $(filter 1,$(DETACH)),--detach)
 
-stop: ## stops the processes of `make demo`
+stop:
 	@$(ENV); if [ -x $(DEMO) ]; then exec $(DEMO) stop --data $(DATA); else echo "the demo is not running"; fi
 
-node-kill: ## kills a demo node with SIGKILL: make node-kill N=1
+node-kill:
 	@$(ENV); exec $(DEMO) kill --data $(DATA) $(N)
 
-node-start: ## restarts a killed node: make node-start N=1
+node-start:
 	@$(ENV); exec $(DEMO) start $(DEMO_FLAGS) $(N)
 
-bench: ## runs the benchmark suite, or the benchmark NAME=; NAME=list shows all
+bench:
 	@DURATION=$(call argument,SECONDS) exec tests/bench/run.sh $(call argument,NAME)
 
 # The benchmarks measure the release build, since operators run that.
 release-tools: release-rocksdb
 	@$(RELEASE_ENV); $(RELEASE),micro/jemalloc -p node -p bench -p micro --bin yin --bin bench --bin fill
 
-compare: release-rocksdb ## compares instruction counts of a feed and a like with an older commit; needs valgrind (BEFORE=COMMIT)
+compare: release-rocksdb
 	@tests/ratchet/compare.sh $(BEFORE)
 
-release: release-rocksdb ## builds an optimized `yin` for servers, with RocksDB linked statically
+release: release-rocksdb
 	@$(RELEASE_ENV); $(RELEASE) -p node --bin yin; deploy/smoke-test.sh "$$CARGO_TARGET_DIR/release/yin"; \
 		ls -l "$$CARGO_TARGET_DIR/release/yin"
 
 # `--test tidy` gives the libraries the features that the tests need. Otherwise cargo would compile tokio and
 # all that depends on it a second time for the tests.
-build: rocksdb ## builds all programs with the development profile
+build: rocksdb
 	@$(ENV); $(HUGE_PAGES) cargo build --workspace --locked --bins --test tidy
 
 # The unit tests of all libraries, the model's suite and four histories, the HTTP API on in-process nodes, and the
 # repository rules.
 CHECK_TESTS := --lib --test suite --test model_runs --test contract --test tidy
-check-web: check-packages ## checks the web app: format, lints, types, translations and unit tests
+check-web: check-packages
 	@tests/scripts/check-web.sh
 
-check: check-web rocksdb lint ## for the edit loop: runs check-web, rustfmt, clippy and the fast in-process tests
+check: check-web rocksdb lint
 	@$(HUGE_PAGES) tests/scripts/test.sh --in-process $(CHECK_TESTS)
 
-test: test-deps rocksdb ## runs the tests; ends with "N passed, N failed" (ALL=1: also the slow ones, as in CI; YIN_SEED=)
+test: test-deps rocksdb
 	@$(HUGE_PAGES) tests/scripts/test.sh $(if $(filter 1,$(ALL)),,--quick)
 
 # The load is low, because outages on a starved machine are inconclusive.
 BUDGET_RUN := PROFILE=grey SECONDS=300 RATE=50 SEED=$${YIN_SEED:-1} FLAGS=--enforce-budgets
-test-long: long-deps docs release ## runs all tests, all chaos profiles and the timing assertions (three hours or more)
+test-long: long-deps docs release
 	@$(RELEASE_ENV); YIN_LONG=1 YIN_RELEASE="$$CARGO_TARGET_DIR/release/yin" YIN_FEATURES=node/jemalloc \
 		YIN_WHISPER="$$(tests/scripts/whisper.sh)" \
 		TEST_TIMEOUT=$${TEST_TIMEOUT:-14400} tests/scripts/test.sh
@@ -111,19 +136,19 @@ test-long: long-deps docs release ## runs all tests, all chaos profiles and the 
 		$(MAKE) chaos-profiles test-debian; \
 		else echo "SKIPPED server-test.sh, the chart's pods, distance.py, the chaos runs and test-debian: they need root"; fi
 
-test-debian: ## runs `make demo` and `make test` as a new user of an empty Debian 13; needs root and mmdebstrap (SUITE=bookworm)
+test-debian:
 	@tests/scripts/fresh-debian.sh $(SUITE)
 
-explore: test-deps rocksdb ## runs the randomized tests with new seeds (MINUTES=10)
+explore: test-deps rocksdb
 	@tests/scripts/explore.sh $(or $(MINUTES),10)
 
-foreign-s3: test-deps build ## tests the error messages for common bucket misconfigurations; needs Go
+foreign-s3: test-deps build
 	@tests/scripts/foreign-s3.sh
 
-stores: test-deps build ## tests five third-party S3 servers; needs Go, Java with Maven, and Node.js (ONLY=)
+stores: test-deps build
 	@tests/stores/run.sh $(ONLY)
 
-clients: test-deps build ## tests generated clients, schemathesis, uploads with eleven HTTP libraries, tus and event stream clients, Web Push, feed readers, HLS players, and nginx, HAProxy and Caddy
+clients: test-deps build
 	@$(HAS_NODE_20) || { echo "the JavaScript clients need Node.js 20 or later: see https://nodejs.org"; exit 1; }
 	@$(ENV); source tests/scripts/seed.sh; tests/clients/v1.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/uploads.py --yin "$$CARGO_TARGET_DIR/debug/yin"
@@ -134,60 +159,60 @@ clients: test-deps build ## tests generated clients, schemathesis, uploads with 
 	@$(ENV); tests/clients/push.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/reach.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 
-sim: build ## runs the deterministic cluster simulator (SEEDS=300, FROM=, PROFILE=, SECS=)
+sim: build
 	@$(ENV); exec "$$CARGO_TARGET_DIR/debug/sim" --seed $(or $(FROM),$$(date +%s)000) --count $(or $(SEEDS),300) \
 		--profile $(or $(PROFILE),mixed) $(if $(SECS),--seconds $(SECS))
 
-model-runs: build ## runs random histories against the state machine (SEEDS=10000, FROM=)
+model-runs: build
 	@$(ENV); exec "$$CARGO_TARGET_DIR/debug/model" --seeds $(or $(SEEDS),10000) --from $(or $(FROM),1)
 
-chaos: test-deps build ## injects faults into a real cluster for ten minutes; needs root (SECONDS=, HOURS=, SEED=, PROFILE=, NODES=, RATE=, BINARY=, FLAGS=)
+chaos: test-deps build
 	@$(ENV); exec $(JEPSEN) chaos $(CHAOS_FLAGS) --profile $(or $(PROFILE),all) --seconds $(CHAOS_SECONDS) \
 		$(if $(SEED),--seed $(SEED))
 
-chaos-profiles: test-deps build ## runs eight chaos profiles for one minute each; needs root (SHORT=1: only `all`, as in CI; SEED=)
+chaos-profiles: test-deps build
 	@$(ENV); $(if $(SEED),YIN_SEED=$(SEED)) tests/scripts/chaos-profiles.sh $(if $(filter 1,$(SHORT)),--short) $(JEPSEN) $(CHAOS_FLAGS)
 
-chaos-selftest: test-deps build ## checks that each fault takes effect and can be healed
+chaos-selftest: test-deps build
 	@$(ENV); exec $(JEPSEN) self-test --yin "$$CARGO_TARGET_DIR/debug/yin" --clip $(CLIP)
 
-mutants: deps rocksdb ## checks that the tests detect injected bugs (MUTANT=canary, TRIES=, ROTATE=)
+mutants: deps rocksdb
 	@tests/mutants/build.sh
 	@$(ENV); exec "$$CARGO_TARGET_DIR/mutants/bin/mutants" --tries $(or $(TRIES),10) \
 		$(if $(MUTANT),--only $(MUTANT)) $(if $(ROTATE),--rotate $(ROTATE))
 
-lint: packages ## checks formatting, and runs clippy with warnings as errors
+lint: packages
 	@$(ENV); cargo fmt --all --check
 	@$(ENV); cargo clippy --workspace --all-targets --locked -- -D warnings
 
-fmt: ## formats the Rust code and the web app
+fmt:
 	@cargo fmt --all
 	@"$$(tests/scripts/app-tools.sh)/node_modules/.bin/biome" format --write api/web tests/app deploy/*.mjs
 
 # Links to private items are allowed, since these pages are only for developers of yin.
-docs: packages ## builds the crates' documentation, with warnings as errors
+docs: packages
 	@$(ENV); RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" cargo doc --workspace --no-deps --locked
 
-book: ## builds the manual in target/book; needs mdbook (YIN_SOURCE_URL=: base URL of links to the repository)
+book:
 	@mdbook build docs
 
-reference: deps rocksdb ## regenerates the manual's pages on the CLI, cluster settings, metrics, error codes and OpenAPI
+reference: deps rocksdb
 	@$(ENV); UPDATE_EXPECT=1 cargo test --workspace --locked --lib --bin yin page_is_current
 
-check-deps: ## checks dependencies: licences, banned crates, sources, unused crates
+check-deps:
 	@tests/scripts/check-deps.sh
 
-check-deploy: ## checks the scripts, Dockerfile, compose file, systemd unit, alerts and workflows
+check-deploy:
 	@tests/scripts/check-deploy.sh
 
-rocksdb: packages ## downloads or compiles RocksDB into ~/.cache/yin
+rocksdb: packages
 	@deploy/rocksdb.sh
 	@deploy/cargo-config.sh
 
 release-rocksdb: packages
 	@deploy/rocksdb.sh static
 
-deps: rocksdb ## installs missing packages and RocksDB; plain cargo and rust-analyzer work after it
+deps: rocksdb
 
 packages:
 	@deploy/install-deps.sh
@@ -198,11 +223,11 @@ check-packages:
 demo-deps:
 	@deploy/install-deps.sh --demo
 
-test-deps: ## also installs the packages for the tests
+test-deps:
 	@deploy/install-deps.sh --tests
 
-long-deps: ## also installs the packages for the long tests
+long-deps:
 	@deploy/install-deps.sh --long
 
-clean-data: stop ## stops the demo and deletes ./data
+clean-data: stop
 	rm -rf $(DATA)
