@@ -69,6 +69,19 @@ async def until(what, condition):
     return result
 
 
+class SlowUplink(Throttle):
+    """Drops a packet that would take half a second to leave. A small one may pass where a large one does not."""
+
+    RATE = 16_000
+
+    def __init__(self):
+        super().__init__([self.RATE], queue_s=0.5)
+
+    def has_room(self, size, now):
+        busy_until = self.queue[-1][0] if self.queue else now
+        return (busy_until - now) * self.RATE + size < self.capacity
+
+
 class Yin(Cluster):
     def __init__(self, program, work, network, is_wan):
         config = f'[cluster]\nprofile = "{"wan" if is_wan else "lan"}"\n[api.limits]\n'
@@ -169,7 +182,7 @@ async def measure(cluster, fault):
         cluster.kill(leader)
         seconds = 4 if fault == "kill" else seconds
     elif fault == "throttle":
-        network.links = {(leader, node): Link(throttle=Throttle([16_000], queue_s=0.5)) for node in judged}
+        network.links = {(leader, node): Link(throttle=SlowUplink()) for node in judged}
     elif fault == "cut-from-leader":
         network.links = {link: Link(loss=1) for link in LINKS if leader in link and judged[0] in link}
     elif fault == "reconnect":

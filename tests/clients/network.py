@@ -38,12 +38,15 @@ class Throttle:
         self.queued = 0
         self.bytes = 0
 
+    def has_room(self, _size, _now):
+        return self.queued <= self.capacity
+
     def departure(self, size):
         """Returns when a packet has been sent, or None if the queue is full."""
         now = time.monotonic() - self.began
         while self.queue and self.queue[0][0] <= now:
             self.queued -= self.queue.popleft()[1]
-        if self.queued > self.capacity:
+        if not self.has_room(size, now):
             return None
         start = self.queue[-1][0] if self.queue else now
         left = size
