@@ -26,7 +26,11 @@ ROUND_TRIPS_S = [
 FAR = 2
 CONFIG = """[cluster]
 profile = "wan"
+[api.password]
+memory_kib = 64
+passes = 1
 [api.limits]
+register_per_address = { per_second = 0, burst = 0 }
 write_per_address = { per_second = 0, burst = 0 }
 write_per_user = { per_second = 0, burst = 0 }
 """
@@ -49,16 +53,21 @@ def write(cluster, node, users):
     v1(cluster.urls[node], sender, "POST", f"/conversations/{recipient['user_id']}/messages", {"text": "x" * 500})
 
 
-def switching_nodes_is_cheap(cluster, users):
-    """The first read takes a round trip to the leader, and one from there to the previous node."""
+def switching_nodes_is_cheap(cluster):
+    """The first read takes one round trip to the leader, and a short one from there. Later reads take none."""
+    to_leader = ROUND_TRIPS_S[FAR][0]
+
+    def read(node, user):
+        return seconds(v1, cluster.urls[node], user, "GET", "/me")
+
     times = []
-    for _ in range(9):
-        for _ in range(3):
-            v1(cluster.urls[1], users[0], "GET", "/me")
-        times.append(seconds(v1, cluster.urls[FAR], users[0], "GET", "/me"))
-    # Less than the shortest round trip.
-    noise = 0.035
-    assert statistics.median(times) < ROUND_TRIPS_S[FAR][0] + ROUND_TRIPS_S[0][1] + noise, times
+    for number in range(9):
+        user = register(cluster.urls[1], f"user{number}")
+        read(1, user)
+        times.append(read(FAR, user))
+        # The session lease moves a second after the previous node's request.
+        until("a local read", lambda: read(FAR, user) < to_leader)
+    assert statistics.median(times) < 2 * to_leader, times
     print(f"the first read after switching nodes takes {statistics.median(times):.3f} s")
 
 
@@ -135,7 +144,7 @@ def main():
             users = [register(cluster.urls[0], name) for name in ["ann", "bob"]]
             assert cluster.status(0)["role"] == "leader", "there was an election"
             unreliable_links_cause_no_election(cluster, users)
-            switching_nodes_is_cheap(cluster, users)
+            switching_nodes_is_cheap(cluster)
             leadership_follows_the_writes(cluster, users)
             clients_get_the_nearest_node(cluster)
 
