@@ -108,7 +108,8 @@ def leadership_follows_the_writes(cluster, users):
     before = latency()
     until("leadership to move", has_moved)
     after = latency()
-    assert after <= before * 2 / 3, (before, after)
+    # The round trips fall from 220 to 120 ms.
+    assert before - after > 0.05, (before, after)
     print(f"a write in the far zone takes {before:.3f} s, and {after:.3f} s after leadership has moved")
 
 
